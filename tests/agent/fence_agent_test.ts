@@ -2,16 +2,22 @@
 import assert from "node:assert/strict";
 import { probeDevice, runAgent } from "../../src/agent/fencing/fence_agent.ts";
 import { fenceNode, restorePower } from "../../src/agent/fencing/fence_methods.ts";
-import { agentProblems, exposedFiles } from "../../src/cli/check/fence_agents.ts";
+import { agentProblems, exposedFiles, methodProblems } from "../../src/cli/check/fence_agents.ts";
 import type { FenceAgent, FenceMethod } from "../../src/config/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { testWith } from "../needs.ts";
+import { dirname } from "node:path";
+import { DeviceWatch } from "../../src/agent/fencing/device_watch.ts";
 
 const DUMMY = "/usr/sbin/fence_dummy";
+/** A link to it under another name, because a method with only `fence_dummy` is refused. */
+const OUTLET = `${Deno.makeTempDirSync({ prefix: "bascule-fence-" })}/fence_outlet`;
+Deno.symlinkSync(DUMMY, OUTLET);
+addEventListener("unload", () => Deno.removeSync(dirname(OUTLET), { recursive: true }));
 const call = { node: "b", signal: new AbortController().signal };
 
 const device = (parameters: FenceAgent["parameters"], more = {}): FenceAgent => ({
-  agent: DUMMY,
+  agent: OUTLET,
   parameters,
   parameterFiles: {},
   action: "off",
@@ -77,7 +83,7 @@ test("one of two power supplies confirms nothing", async (folder) => {
   assert.equal(confirmed, false);
   assert.match(
     detail,
-    /^fence_dummy \(plug 1\) exited with code 1: .*Timed out waiting to power OFF/,
+    /^fence_outlet \(plug 1\) exited with code 1: .*Timed out waiting to power OFF/,
   );
 });
 
@@ -104,7 +110,7 @@ test("a password reaches the agent on its standard input, and no message", async
 test("a password file that is missing or has several lines fails the method", async (folder) => {
   const path = `${folder}/password`;
   const guarded = outlet(folder, "outlet", { parameterFiles: { password: path } });
-  assert.match((await fence(guarded.device)).detail, /password for fence_dummy, does not exist/);
+  assert.match((await fence(guarded.device)).detail, /password for fence_outlet, does not exist/);
   Deno.writeTextFileSync(path, "secret\naction=status\n", { mode: 0o644 });
   assert.match((await fence(guarded.device)).detail, /has more than one line/);
   assert.equal(guarded.power(), "on");
@@ -135,5 +141,43 @@ test("check finds unknown and missing parameters, and agents that leave the node
   );
   assert.match(await problems(ipmi, { lanplus: "true" }), /address/);
   assert.match(await problems("/usr/sbin/fence_scsi", {}), /does not switch the power off/);
+  assert.match(await problems("/usr/sbin/fence_pve", { pve_node_auto: "false" }), /Proxmox host/);
   assert.match(await problems("/bin/true", {}), /is not a fence agent/);
+});
+
+test("a method without a device that isolates the node confirms nothing", async (folder) => {
+  // Breaks when an answered ping counts as a power-off, and both nodes then serve.
+  const ping = device({}, { agent: `${folder}/fence_heuristics_ping` });
+  Deno.renameSync(script(folder, "cat >/dev/null"), ping.agent);
+  assert.equal((await fence(ping, { devices: [ping, ping] })).confirmed, false);
+  assert.match(methodProblems([ping]).join(), /only tests a condition/);
+  const conditional = { devices: [ping, outlet(folder, "outlet").device] };
+  assert.deepEqual(methodProblems([conditional]), []);
+  assert.ok((await fence(conditional)).confirmed);
+});
+
+Deno.test("a method that can never fence is a failed device from the start", async () => {
+  // Breaks when the forecast relies on a device that answers its status but cannot fence.
+  const config = makeConfig();
+  const fence = [device({}, { agent: DUMMY }), device({ delay: "60" })];
+  const nodes = config.nodes.map((node) => ({ ...node, fence }));
+  const watch = new DeviceWatch({ ...config, nodes }, "a", { lastHeard: () => null, changed() {} });
+  await watch.close();
+  const [dummy, delayed] = watch.states.map(({ state, detail }) => `${state}: ${detail}`);
+  assert.match(dummy!, /^failed: fence_dummy only simulates/);
+  assert.match(delayed!, /^failed: .* waits 60 s during a fence, but is killed after 60 s/);
+});
+
+test("a false flag is left out unless it is on by default", async (folder) => {
+  // Breaks when use_sudo = false switches sudo on, or when a number 0 is taken for a flag.
+  const agent = script(
+    folder,
+    `cat >${folder}/seen; grep -q =metadata ${folder}/seen && /usr/sbin/fence_ilo4 -o metadata`,
+  );
+  const parameters = { "use-sudo": "false", verbose: "No", lanplus: "false", plug: "0" };
+  await runAgent(device(parameters, { agent }), "off", call);
+  assert.equal(
+    Deno.readTextFileSync(`${folder}/seen`),
+    "nodename=b\nlanplus=false\nplug=0\naction=off\n",
+  );
 });

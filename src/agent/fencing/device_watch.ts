@@ -4,6 +4,7 @@ import { boottimeMs } from "../../os/clock.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import type { FenceDeviceStatus } from "../../status/fence_status.ts";
 import { deviceName, probeDevice } from "./fence_agent.ts";
+import { whyUnusable } from "../../config/values/fence_traits.ts";
 
 /** Milliseconds until a device that did not report `on` is checked again. */
 const RECHECK = 10_000;
@@ -31,10 +32,11 @@ export class DeviceWatch {
     const isWitness = nodes.some(({ name, witness }) => name === self && witness);
     for (const { name: node, fence } of nodes.filter(({ name }) => name !== self && !isWitness)) {
       for (const [method, devices] of fence.map(devicesOf).entries()) {
+        const unusable = whyUnusable(fence[method]!);
         for (const each of devices) {
           const device = "agent" in each ? deviceName(each) : each.command[0]!;
           const count = this.#states.push({ node, method, device, state: "unchecked", detail: "" });
-          if ("agent" in each) this.#loops.push(this.#watch(each, count - 1));
+          if ("agent" in each) this.#loops.push(this.#watch(each, count - 1, unusable));
         }
       }
     }
@@ -61,8 +63,13 @@ export class DeviceWatch {
     await Promise.all(this.#loops);
   }
 
-  async #watch(device: FenceAgent, index: number): Promise<void> {
+  async #watch(device: FenceAgent, index: number, unusable: string | null): Promise<void> {
     const { signal: closing } = this.#closing;
+    if (unusable !== null) {
+      // The ports must not be called before the constructor has returned.
+      await pause(0, closing);
+      return this.#set(index, "failed", unusable);
+    }
     const { node } = this.#states[index]!;
     let previous = { state: "on", at: 0 };
     while (!closing.aborted) {

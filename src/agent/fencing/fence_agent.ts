@@ -8,6 +8,8 @@ import { basename } from "node:path";
 import type { FenceAgent } from "../../config/types.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
+import { isFalse, withoutFalseFlags } from "./fence_flags.ts";
+import { standardName } from "../../config/values/fence_traits.ts";
 
 /** How a run of an agent ended. `code` is null if it could not start or was killed. */
 export interface AgentResult {
@@ -59,7 +61,11 @@ export async function runAgent(
   try {
     const fromFiles = await readParameterFiles(device);
     hide = hider([...Object.values(fromFiles), ...secretsOf(device)]);
-    const values = { nodename: node, ...device.parameters, ...fromFiles, action };
+    const given = { ...device.parameters, ...fromFiles };
+    const metadata = Object.values(given).some(isFalse) ? (await describe(device, signal)).xml : "";
+    // To fence_pve, nodename is the Proxmox host on which the guest runs.
+    const target = standardName(device) === "pve" ? {} : { nodename: node };
+    const values = { ...target, ...withoutFalseFlags(given, metadata), action };
     const input = Object.entries(values).map(([name, value]) => `${name}=${quoted(value)}\n`);
     // The first error is the cause. Further errors follow from it.
     let [reason, isError] = ["", false];
@@ -85,6 +91,13 @@ export async function runAgent(
 
 /** The XML in which an agent describes its parameters and actions. Rejects if the agent fails. */
 export async function metadataOf(device: FenceAgent, signal: AbortSignal): Promise<string> {
+  const { code, text, xml } = await describe(device, signal);
+  if (code !== 0) throw new Error(text);
+  return xml;
+}
+
+/** An agent of the administrator's own may have no metadata, and must still be able to fence. */
+async function describe(device: FenceAgent, signal: AbortSignal) {
   const lines: string[] = [];
   const { code, text } = await withTimeout(device, signal, (signal) =>
     runCommand({
@@ -93,8 +106,7 @@ export async function metadataOf(device: FenceAgent, signal: AbortSignal): Promi
       input: "action=metadata\n",
       onLine: (line, from) => void (from === "stdout" && lines.push(line)),
     }, signal));
-  if (code !== 0) throw new Error(text);
-  return lines.join("\n");
+  return { code, text, xml: lines.join("\n") };
 }
 
 /** Asks a device for the power state of its node, and changes nothing. */

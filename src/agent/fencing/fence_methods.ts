@@ -11,6 +11,7 @@
 import type { BoundedCommand, Config, FenceAgent } from "../../config/types.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { type AgentCall, deviceName, runAgent, withTimeout } from "./fence_agent.ts";
+import { whyNotIsolating } from "../../config/values/fence_traits.ts";
 
 /** The outcome of a fence. */
 export interface FenceResult {
@@ -58,6 +59,8 @@ async function switchOff(
   toRestore: FenceAgent[],
   call: AgentCall,
 ): Promise<Attempt> {
+  const why = whyNotIsolating(devices);
+  if (why !== null) return { confirmed: false, detail: why };
   for (const device of devices) {
     const { code, text } = await runAgent(device, "off", call);
     if (code !== 0) return { confirmed: false, detail: text };

@@ -9,7 +9,7 @@ import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { findingsOf, missingAddresses } from "../../resource/host/findings.ts";
 import { hasSocket } from "../base/ask_agent.ts";
 import { exposureOf } from "./disk_exposure.ts";
-import { agentProblems, exposedFiles } from "./fence_agents.ts";
+import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
 import { runsHook } from "../../config/hook_types.ts";
 import { checksOn } from "../../config/ties/check_results.ts";
 import { findAccount } from "../../resource/process/account.ts";
@@ -184,7 +184,10 @@ async function fencePrograms({ nodes }: Config, host: string): Promise<string[]>
       return problems.map((text) => `nodes.${name}.fence: ${text}`);
     })
   );
-  return (await Promise.all(findings)).flat();
+  const ofMethods = nodes.flatMap(({ name, fence }) =>
+    methodProblems(fence).map((text) => `nodes.${name}.fence: ${text}`)
+  );
+  return [...ofMethods, ...(await Promise.all(findings)).flat()];
 }
 
 /** Reports an alert program that cannot be run on `host`. */

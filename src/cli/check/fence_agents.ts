@@ -1,8 +1,27 @@
 /** Checks the fence agents of a configuration against their metadata. No device is contacted. */
 import { parseXml, XmlElement } from "@rgrove/parse-xml";
 import { metadataOf, runAgent } from "../../agent/fencing/fence_agent.ts";
-import type { FenceAgent } from "../../config/types.ts";
+import { devicesOf, type FenceAgent, type FenceMethod } from "../../config/types.ts";
 import { didYouMean } from "../../config/syntax/suggest.ts";
+import { standardName, whyUnusable } from "../../config/values/fence_traits.ts";
+import { isTrue, normalName } from "../../agent/fencing/fence_flags.ts";
+
+/** Flags with which an agent reports success while the machine may still be running. */
+const PREMATURE = ["network_fencing", "earlyexit"];
+const SBD_PID_FILE = "/run/sbd.pid";
+
+/** Returns what is wrong with the fence methods of one node, whether or not they are installed. */
+export function methodProblems(methods: readonly FenceMethod[]): string[] {
+  const problems = methods.flatMap((method) => whyUnusable(method) ?? []);
+  const needsCrash = (method: FenceMethod) =>
+    devicesOf(method).some((device) => "agent" in device && standardName(device) === "kdump");
+  if (methods.length > 0 && methods.every(needsCrash)) {
+    problems.push(
+      "fence_kdump succeeds only after a kernel crash. Add a method that switches the power off",
+    );
+  }
+  return problems;
+}
 
 /** Returns what is wrong with the way in which an installed agent is configured for `node`. */
 export async function agentProblems(device: FenceAgent, node: string): Promise<string[]> {
@@ -25,11 +44,41 @@ export async function agentProblems(device: FenceAgent, node: string): Promise<s
   }
   const known = named("parameter").map(({ name = "" }) => name);
   const unknown = Object.keys({ ...device.parameters, ...device.parameterFiles })
-    .filter((name) => name !== "nodename" && !known.includes(name.replaceAll("-", "_")))
+    .filter((name) => name !== "nodename" && !known.includes(normalName(name)))
     .map((name) => `${device.agent} has no parameter ${name}${didYouMean(name, known)}`);
-  if (unknown.length > 0 || !actions.has("validate-all")) return unknown;
+  const problems = [...unknown, ...await pitfallsOf(device)];
+  if (device.action === "reboot" && !actions.has("on")) {
+    problems.push(`${device.agent} cannot switch the power on. Remove action = "reboot"`);
+  }
+  if (problems.length > 0 || !actions.has("validate-all")) return problems;
   const { code, text } = await runAgent(device, "validate-all", { node, signal });
   return code === 0 ? [] : [text];
+}
+
+/** The mistakes that the agents' own validation accepts. */
+async function pitfallsOf(device: FenceAgent): Promise<string[]> {
+  const given = new Map(
+    Object.entries({ ...device.parameters, ...device.parameterFiles })
+      .map(([name, value]) => [normalName(name), value]),
+  );
+  const found = PREMATURE.filter((flag) => isTrue(given.get(flag))).map((flag) =>
+    `with ${flag}, ${device.agent} reports success before the power is off. Remove ${flag}`
+  );
+  const name = standardName(device);
+  const hasHost = given.get("pve_node") || given.get("nodename") ||
+    isTrue(given.get("pve_node_auto"));
+  if (name === "pve" && !hasHost) {
+    found.push(
+      `${device.agent} must know the Proxmox host of the guest. Set pve_node_auto = true or pve_node`,
+    );
+  }
+  if (name === "sbd" && !await Deno.stat(SBD_PID_FILE).catch(() => null)) {
+    found.push(
+      `${device.agent} also reports success for a node on which the sbd daemon does not run, and ` +
+        `${SBD_PID_FILE} does not exist. Run sbd with a watchdog on every data node, or use a power fence`,
+    );
+  }
+  return found;
 }
 
 /** Returns a message for each parameter file that other users can read. */

@@ -19,6 +19,7 @@ import { nodeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { confirm, yesOption } from "./by_hand.ts";
+import { whyUnusable } from "../../config/values/fence_traits.ts";
 
 interface FenceOptions extends GlobalOptions {
   readonly target: string | undefined;
@@ -117,7 +118,11 @@ async function checkDevices(
   for (const { name: node, fence } of nodes) {
     const isRunning = node === self ||
       status?.nodes.some(({ name, state }) => name === node && state !== "offline");
-    for (const device of fence.flatMap(devicesOf)) {
+    for (const why of fence.flatMap((method) => whyUnusable(method) ?? [])) {
+      failures++;
+      printLine(`${node}: FAILED: ${why}`);
+    }
+    for (const device of fence.filter((method) => !whyUnusable(method)).flatMap(devicesOf)) {
       if ("command" in device) {
         printLine(
           `${node}: ${device.command[0]}: not checked, because a command has no status action`,

@@ -51,7 +51,7 @@ function byParameter(reader: Reader<string>): Reader<Readonly<Record<string, str
       const problem = RESERVED.includes(name)
         ? `bascule selects the agent's action; remove ${name}, and write action = "reboot" next ` +
           "to agent if the node is to be powered on again"
-        : /^[A-Za-z][\w-]*$/.test(name)
+        : /^[A-Za-z][\w.-]*$/.test(name)
         ? null
         : `${
           JSON.stringify(name)

@@ -1,6 +1,7 @@
 /** The fence devices of the old cluster, before they are assigned to nodes. */
 
 import type { Item } from "../tree/item.ts";
+import { insteadOfIsolation } from "../../config/values/fence_traits.ts";
 
 /** A fence agent with everything that it needs to switch off one node. */
 export interface AgentDraft {
@@ -39,16 +40,15 @@ export interface Level {
   readonly ids: readonly string[];
 }
 
-/** Agents that block access to storage, wait for the node to reset itself, or only test something. */
-const NO_POWER =
-  /^(scsi|mpath|sbd|watchdog|sanlock|kdump|brocade|cisco_mds|ifmib|sanbox2|compute|evacuate|heuristics_\w+|dummy|(ack_)?manual|legacy|rcd_serial)$/;
+/** Agents that wait for the node to reset itself, or that depend on the old cluster software. */
+const NO_POWER = /^(sbd|watchdog|sanlock|kdump|manual|legacy)$/;
 /** Agents for the management controller of one machine. They need no outlet or machine name. */
 const CONTROLLER =
   /^(alom|amt(_ws)?|i?drac|ilo\d?(_ssh)?|ilo_mp|imm|ipmilan(plus)?|redfish|rs[ab])$/;
 
 /** Whether an agent can confirm that the power of a machine is off. */
 export function cutsPower(agent: string): boolean {
-  return !NO_POWER.test(agent);
+  return !NO_POWER.test(agent) && insteadOfIsolation(agent) === undefined;
 }
 
 /** Whether the address of the agent's device determines the machine. */

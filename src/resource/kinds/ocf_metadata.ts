@@ -41,6 +41,7 @@ export interface AgentMetadata {
     readonly name: string;
     readonly required: boolean;
     readonly default?: string;
+    readonly isFlag?: true;
   }[];
   readonly actions: readonly string[];
   /** By action, in milliseconds. */
@@ -107,7 +108,7 @@ const TAG = /<(parameter|content|action)\b((?:\s+[\w:-]+\s*=\s*(?:"[^"]*"|'[^']*
 /** Reads the tags that matter; descriptions hold none, as they are escaped. `depth`: of the monitor. */
 export function parseMetadata(xml: string, depth = 0): AgentMetadata {
   const plain = xml.replace(/<!--.*?-->|<!\[CDATA\[.*?\]\]>/gs, "");
-  const parameters: { name: string; required: boolean; default?: string }[] = [];
+  const parameters: { name: string; required: boolean; default?: string; isFlag?: true }[] = [];
   const actions = new Set<string>();
   const timeouts: Record<string, number> = {};
   for (const [, tag, attributes = ""] of plain.matchAll(TAG)) {
@@ -119,6 +120,7 @@ export function parseMetadata(xml: string, depth = 0): AgentMetadata {
       parameters.push({ name, required: ["1", "true"].includes(values.get("required") ?? "") });
     } else if (tag === "content") {
       const [parameter, value] = [parameters.at(-1), values.get("default")];
+      if (parameter && values.get("type") === "boolean") parameter.isFlag = true;
       if (parameter && value) {
         parameter.default = value.replace(/&(\w+);/g, (all, it) => ENTITIES[it] ?? all);
       }

@@ -17,7 +17,9 @@ export function fenceProblems(survey: Survey): Problem[] {
         consequence: isLast
           ? `If ${name} fails, a failover that needs a fence waits for an administrator`
           : `Fencing ${name} takes longer and depends on the remaining methods`,
-        remedies: [repair(report, "Check the device's power, network connection and password")],
+        remedies: [
+          repair(report, "Check the device's settings, power, network connection and password"),
+        ],
       });
     });
   const wrong = survey.reports("fence-device-wrong").map((report) =>
