@@ -8,7 +8,7 @@
 import { encode, NOTHING } from "../wire/link_messages.ts";
 import { type BackupHead, Manifest } from "./manifest.ts";
 import { Objects, ObjectSet } from "./objects.ts";
-import { BackupError, BusyError } from "./patch.ts";
+import { BackupError, BusyError, NoBackupError } from "./patch.ts";
 import { DeniedError, FORMAT_FILE, type Storage } from "./storage/storage.ts";
 
 const FORMATS = /^bascule backup (?:1|2\nkey ([0-9a-f]{16}))\n$/;
@@ -73,7 +73,7 @@ export class Folder implements AsyncDisposable {
     const read = async () => new TextDecoder().decode(await storage.read(FORMAT_FILE) ?? NOTHING);
     if (await storage.read(FORMAT_FILE) === null) {
       if (access !== "write") {
-        throw new BackupError(`there is no backup of volume ${opening.volume}`);
+        throw new NoBackupError(`there is no backup of volume ${opening.volume}`);
       }
       if (!await storage.create()) {
         throw new BackupError(`${storage.location} already contains other files`);

@@ -27,6 +27,12 @@ export class BackupError extends Error {
 /** Another command holds the lock of the destination. */
 export class BusyError extends BackupError {}
 
+/** The repository has no backup that a command could use. */
+export class NoBackupError extends BackupError {}
+
+/** The key is not that of the repository. */
+export class KeyError extends BackupError {}
+
 /** Data at an offset within a range. */
 export interface Extent {
   readonly offset: number;

@@ -3,7 +3,16 @@ import { ENTRIES_MAX } from "../wire/shape.ts";
 import type { BackupKey } from "./encryption.ts";
 import type { Access, Listed, Verification } from "./folder.ts";
 import { Manifest, type Reference } from "./manifest.ts";
-import { BackupError, encodePatch, type Extent, pack, sumOf, unpack } from "./patch.ts";
+import {
+  BackupError,
+  encodePatch,
+  type Extent,
+  KeyError,
+  NoBackupError,
+  pack,
+  sumOf,
+  unpack,
+} from "./patch.ts";
 import { mergePatches, sumsOfRange } from "./ranges.ts";
 import type { Features } from "./receiver.ts";
 import { prunedIds } from "./retention.ts";
@@ -43,7 +52,9 @@ export class Repository extends Session {
       return repository;
     } catch (error) {
       await transport.close();
-      throw error;
+      // A receiver of version 0.2.0 does not distinguish a missing repository from other refusals.
+      const isOld = error instanceof RefusedError && repository.features === null;
+      throw isOld && access !== "write" ? new NoBackupError(error.message) : error;
     }
   }
 
@@ -203,12 +214,12 @@ export class Repository extends Session {
     const [needed, given] = [this.#fingerprint, this.#key?.fingerprint ?? null];
     if (needed === given) return;
     if (needed === null) {
-      throw new BackupError(
+      throw new KeyError(
         "a key was specified, but the repository is not encrypted. Encrypted backups need a new " +
           "location. To read the existing ones, use --from without a key",
       );
     }
-    throw new BackupError(
+    throw new KeyError(
       given === null
         ? `the repository is encrypted with key ${needed}. Specify key_file or --key-file`
         : `wrong key: the repository is encrypted with key ${needed}, but the file has key ${given}`,

@@ -3,7 +3,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { watchPauses } from "../os/process/running_time.ts";
 import { encode, NOTHING } from "../wire/link_messages.ts";
 import { object, type Shape, ShapeError, text } from "../wire/shape.ts";
-import { BackupError, BusyError } from "./patch.ts";
+import { BackupError, BusyError, NoBackupError } from "./patch.ts";
 import { encodeMessage, GREETING, type Message, MessageReader } from "./stream.ts";
 
 /**
@@ -28,6 +28,7 @@ interface Reply {
   readonly result?: unknown;
   readonly error?: string;
   readonly busy?: boolean;
+  readonly empty?: boolean;
 }
 
 /** The receiver has answered with an error. */
@@ -79,7 +80,8 @@ export class Session implements AsyncDisposable {
   ): Promise<Result> {
     this.sentBytes += data.length;
     const reply = await this.#transport.exchange({ json: { type, argument }, data });
-    const { result = reply.data, error, busy } = reply.json as Reply;
+    const { result = reply.data, error, busy, empty } = reply.json as Reply;
+    if (empty) throw new NoBackupError(error);
     if (error !== undefined) throw busy ? new BusyError(error) : new RefusedError(error);
     return result as Result;
   }
@@ -153,7 +155,11 @@ async function answer(receiver: Receiver, { json, data }: Message): Promise<Mess
       : { json: { result }, data: NOTHING };
   } catch (error) {
     return {
-      json: { error: (error as Error).message, busy: error instanceof BusyError },
+      json: {
+        error: (error as Error).message,
+        busy: error instanceof BusyError,
+        ...(error instanceof NoBackupError && { empty: true }),
+      },
       data: NOTHING,
     };
   }

@@ -198,6 +198,11 @@ const TABLE = {
   "restore-test-overdue": warning("No restore test has passed for twice its interval."),
   "backup-damaged": warning("A verification has found backups that cannot be restored."),
   "backup-suspect": warning("The newest backup may contain damage that was found on a replica."),
+  "backup-unmatched": warning("The newest backups of a group's volumes are not of one moment."),
+  "backup-key-wrong": warning(
+    "The backup key on a node is unreadable or does not fit the repository.",
+  ),
+  "offsite-unmatched": warning("The off-site copies of a group's volumes are not of one moment."),
   "offsite-suspect": warning("The off-site copy may contain damage that was found on a replica."),
   "offsite-failed": warning("The last attempt to update the off-site copy has failed."),
   "offsite-overdue": warning("The off-site copy is older than `warn_after`."),

@@ -9,8 +9,6 @@ export interface BackupStatus {
   readonly overdue: boolean;
   /** The backups that are known to be damaged. */
   readonly damaged: readonly number[];
-  /** The newest copy was made before a difference between the replicas was found or repaired. */
-  readonly suspect?: boolean;
   /** Why the last attempt failed. */
   readonly failure?: string;
 }
@@ -28,9 +26,13 @@ export interface RestoreTestStatus {
   readonly failure?: string;
 }
 
+/** The codes of the problems that a node can see even if it does not make the copies. */
+export type CopyProblem = `${"backup" | "offsite"}-${"suspect" | "unmatched"}` | "backup-key-wrong";
+
 /** The scheduled copies of one volume. */
 export interface CopiesStatus {
   readonly backup?: BackupStatus;
   readonly offsite?: BackupStatus;
   readonly restoreTest?: RestoreTestStatus;
+  readonly copyProblems?: readonly CopyProblem[];
 }

@@ -24,7 +24,7 @@ import type {
   WalkProgress,
 } from "../volume/types.ts";
 import type { SnapshotsReport } from "../volume/layer_types.ts";
-import type { BackupStatus, RestoreTestStatus } from "./backup_status.ts";
+import type { BackupStatus, CopyProblem, RestoreTestStatus } from "./backup_status.ts";
 import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
 import type { SharedStatus } from "../attachment/types.ts";
@@ -316,6 +316,7 @@ export interface VolumeStatus {
   readonly backup?: BackupStatus;
   readonly offsite?: BackupStatus;
   readonly restoreTest?: RestoreTestStatus;
+  readonly copyProblems?: readonly CopyProblem[];
   readonly shared?: SharedStatus;
   /** `/dev/nbdN`, where this node's kernel has the volume. */
   readonly device?: string;

@@ -1,5 +1,8 @@
 /** Particular histories that the model test does not reach, including those of older versions. */
 import assert from "node:assert/strict";
+import { ofHistory } from "../../src/agent/snapshots/restore_record.ts";
+import { newestSet, ownBackups } from "../../src/backup/attach/trial_choice.ts";
+import { NoBackupError } from "../../src/backup/patch.ts";
 import { lastOwn, placeInSeries, suspectIds } from "../../src/backup/series.ts";
 import { adopt, shared, trackedFrom } from "../../src/volume/history/generations.ts";
 import { labelOfCopy, standsIn } from "../../src/wire/copy_origin.ts";
@@ -7,10 +10,11 @@ import type { SnapshotLabel } from "../../src/wire/snapshot_frames.ts";
 import { labelOf, test } from "./images.ts";
 import { Life } from "./model/life.ts";
 import { Replicas } from "./model/replicas.ts";
+import { open } from "./repositories.ts";
 
 function backup(id: number, origin: Partial<SnapshotLabel> = {}, lineage = "one") {
   const snapshot = labelOfCopy({ ...labelOf(new Uint8Array()), ...origin });
-  return { id, head: { cluster: "web", lineage, snapshot, increments: 0 } };
+  return { id, pinned: false, head: { cluster: "web", lineage, snapshot, increments: 0 } };
 }
 
 // Breaks when an upgrade abandons the existing backups, or exempts them from a finding.
@@ -71,4 +75,23 @@ Deno.test("a resync from an older Primary repairs a known difference", () => {
   replicas.synchronize();
   assert.equal(replicas.report(0).differs, undefined);
   assert.notEqual(replicas.pair.superblock(0).overwritten, undefined);
+});
+
+// Breaks when the backup of discarded data, or an old result, passes for the present volume.
+Deno.test("a restore test counts only the backups of the volume's history", () => {
+  const history = { lineage: "one", ancestry: ["g"] };
+  const [own, other] = [backup(1, { generation: "g" }), backup(2, { generation: "h" }, "one+x")];
+  assert.deepEqual(ownBackups([own, other], history), [own]);
+  assert.deepEqual(ownBackups([own, other], null), [own, other]);
+  assert.throws(() => ownBackups([other], history), NoBackupError);
+  const unreadable = { ...other, head: null };
+  assert.throws(() => newestSet(ownBackups([own, unreadable], history), []), /2 is damaged/);
+  const passedAt = ({ head }: typeof own) =>
+    ofHistory({ passedAt: 7, origin: head }, history).passedAt;
+  assert.deepEqual([own, other].map(passedAt), [7, undefined]);
+});
+
+// Breaks when a restore test fails merely because the first backup has not been made yet.
+test("a repository without backups is recognized by the type of its error", async (root) => {
+  await assert.rejects(open(root, "read"), NoBackupError);
 });

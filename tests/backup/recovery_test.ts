@@ -137,8 +137,7 @@ async function abortIdleCheck({ root }: Machine): Promise<void> {
   await using repository = await open(root, "read", readKey(`${root}/key`));
   using view = new BackupView(repository, await repository.manifest(1));
   const limit = new AbortController();
-  const failure = await runTrial(view, {
-    fileSystem: undefined,
+  const failure = await runTrial([{ volume: "data", view, fileSystem: undefined }], {
     command: ["sh", "-c", "echo idle; sleep 60"],
     environment: {},
     onLine: () => setTimeout(() => limit.abort(), 500),

@@ -40,8 +40,10 @@ async function repairDamage(cluster: Cluster): Promise<void> {
   await cluster.until("the verification ends", async () => !!(await alpha.volume())?.verified);
   await must(alpha.command("volume", "verify", "data", "--repair"));
   await cluster.until("the replica is repaired", async () => !(await alpha.volume())?.differs);
+  assert.deepEqual((await alpha.volume())!.copyProblems, ["backup-suspect"]);
   assert.match(await backup(beta, "list"), new RegExp(`may contain damage.* ${id}$`, "m"));
   await backup(alpha, "run");
+  assert.equal((await alpha.volume())!.copyProblems, undefined);
   const restore = (id: number) =>
     alpha.bascule(
       "backup",

@@ -1,10 +1,11 @@
 /** The copies of a group with two volumes, while a client writes to both. */
 import assert from "node:assert/strict";
+import { BackupKey } from "../../src/backup/encryption.ts";
 import { NbdConnection } from "../../src/demo/nbd_connection.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
-import { PATIENT, refused } from "./snapshots.ts";
+import { PATIENT, refused, waitForProblem } from "./snapshots.ts";
 
 const VOLUMES = ["wal", "data"];
 
@@ -17,9 +18,12 @@ const connect = ({ socket }: Node, volume: string) =>
 function configure(cluster: Cluster): void {
   const { alpha, beta, network: { directory } } = cluster;
   for (const name of ["backups", "offsite", "images"]) Deno.mkdirSync(`${directory}/${name}`);
+  Deno.writeTextFileSync(`${directory}/backup.key`, BackupKey.generate(), { mode: 0o600 });
+  const check = `for v in wal data; do cmp $BASCULE_SET/$v/image ${directory}/images/$v.img; done`;
+  const test = `test.command = ["/bin/sh", "-ec", "${check}"]`;
   const tables = `${PATIENT}
     snapshots = { size = "8MiB", before = { command = ["/bin/sh", "-c", "ip a | grep -q 0.10/"] } }
-    backup = { to = "${directory}/backups", keep = 1 }
+    backup = { to = "${directory}/backups", keep = 1, key_file = "${directory}/backup.key", ${test} }
     offsite = { to = "${directory}/offsite" }`;
   cluster.reconfigure(
     ...[alpha, beta].flatMap(({ disk }) => [disk, `${disk}1`])
@@ -54,9 +58,18 @@ function expectOneMoment([wal = 0, data = 0]: number[]): void {
   assert.ok(data > 0 && [0, 1].includes(wal - data), `wal has ${wal}, and data has ${data}`);
 }
 
+// Breaks when a hint leads to a backup of one volume, or only a backup reveals a wrong key.
+async function spoilRepository(cluster: Cluster): Promise<void> {
+  const { alpha, network: { directory } } = cluster;
+  await Deno.truncate(`${directory}/backups/data/backups/1`, 10);
+  await refused(alpha, "backup verify data", /"bascule backup run data --group"/);
+  await Deno.writeTextFile(`${directory}/backup.key`, BackupKey.generate());
+  await waitForProblem(cluster, "backup-key-wrong:data:alpha");
+}
+
 e2eTest(
   "the snapshots, backups and off-site copies of a group are of one moment",
-  [],
+  ["/dev/fuse"],
   () =>
     withCluster({ sizeMiB: 8, second: "wal" }, async (cluster) => {
       const { alpha, beta, network: { directory } } = cluster;
@@ -84,7 +97,8 @@ e2eTest(
       const single = await alpha.bascule("backup", "run", "data");
       assert.equal(single.code, 0, single.stderr);
       assert.match(single.stderr, /leaves out volume wal/);
-      const from = `--group --from ${directory}/backups`;
+      await waitForProblem(cluster, "backup-unmatched:data");
+      const from = `--group --from ${directory}/backups --key-file ${directory}/backup.key`;
       assert.match(
         await bascule(beta, `backup list data ${from}`),
         /1 +1 +complete\n.*2 +- +INCOMPLETE/,
@@ -92,6 +106,7 @@ e2eTest(
       await refused(alpha, "backup restore data 2 --group --yes", /wal has no backup of the same/);
       await bascule(beta, `backup restore data 1 ${from} --to ${directory}/images`);
       expectOneMoment(recordsIn("images"));
+      assert.match(await bascule(beta, "backup test data"), /backup 1 passed/);
 
       await bascule(alpha, "snapshot rollback wal both --group --yes");
       const rolledBack = await recordsOn(alpha);
@@ -99,5 +114,6 @@ e2eTest(
       assert.ok(rolledBack[0]! < recordsIn("images")[0]!);
       await bascule(alpha, "backup restore data 1 --group --yes");
       assert.deepEqual(await recordsOn(alpha), recordsIn("images"));
+      await spoilRepository(cluster);
     }),
 );

@@ -3,7 +3,7 @@
  * this node's duty. The nodes need no agreement, because the destination has a lock and shows whether
  * a copy is due. All intervals are measured with the time since boot.
  */
-import { needsRenewal, standsIn } from "../../wire/copy_origin.ts";
+import { standsIn } from "../../wire/copy_origin.ts";
 import type { Note } from "../../cluster/protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
@@ -84,7 +84,6 @@ export class BackupSchedule {
       newestAt: this.#record.newestAt ?? null,
       running: this.#isRunning || this.parts.isSetRunning?.() === true,
       overdue: isInformed && (newestAt === undefined ? onDuty : this.#ageOf(newestAt)) > warnAfter,
-      ...(this.#judge(needsRenewal) && { suspect: true }),
       damaged: this.#record.damaged ?? [],
       ...(this.#failure && { failure: this.#failure.why }),
     };
@@ -121,11 +120,14 @@ export class BackupSchedule {
   }
 
   /** Tests the newest known copy against the volume's history, if both are known. */
-  #judge(test: typeof standsIn): boolean | undefined {
+  #standsIn(): boolean | undefined {
     const store = this.parts.report()?.store;
     if (store?.lineage === undefined || this.#record.newestAt === undefined) return undefined;
     // The record of an older version states no origin.
-    return test(this.#record.newest ?? { lineage: store.lineage, snapshot: { name: "" } }, store);
+    return standsIn(
+      this.#record.newest ?? { lineage: store.lineage, snapshot: { name: "" } },
+      store,
+    );
   }
 
   #ageOf(at: number): number {
@@ -149,7 +151,7 @@ export class BackupSchedule {
     this.#responsibleSince = duty === "none" ? null : since ?? now;
     if (since === null) this.#forgetFailure();
     await this.#readRecord();
-    const newestAt = this.#judge(standsIn) === false ? undefined : this.#record.newestAt;
+    const newestAt = this.#standsIn() === false ? undefined : this.#record.newestAt;
     const late = newestAt === undefined
       ? Infinity
       : this.#ageOf(newestAt) - intervalAfter(newestAt, this.parts);

@@ -7,7 +7,7 @@ import type { ScheduleParts } from "./backup_schedule.ts";
 import { runCopy } from "./copy_command.ts";
 import { dutyOf } from "./copy_duty.ts";
 import { RestorePlan } from "./restore_plan.ts";
-import { RestoreRecordFile } from "./restore_record.ts";
+import { ofHistory, RestoreRecordFile } from "./restore_record.ts";
 
 /** Milliseconds between two checks, and that the command may exceed its own timeout. */
 const INTERVAL = 5000;
@@ -53,7 +53,7 @@ export class RestoreSchedule {
   async #check(): Promise<void> {
     const { context, volume, report } = this.#parts;
     this.#isReading = true;
-    const record = await this.#file.read();
+    const record = ofHistory(await this.#file.read(), report()?.store);
     this.#isReading = false;
     const duty = dutyOf({ volume, kind: "backup" }, report(), context.document?.nodes ?? []);
     if (this.#plan.begins(record, duty !== "none", present())) void this.#run();

@@ -24,6 +24,8 @@ import {
 import type { VolumeAsk } from "../../volume/types.ts";
 import { CANCEL_NAME, cancelBackups, cancelLocally, type CancelParts } from "./backup_cancel.ts";
 import { BackupSchedule, type ScheduleParts, type Timing } from "./backup_schedule.ts";
+import { CopyWatch } from "./copy_watch.ts";
+import { KeyWatch } from "./key_watch.ts";
 import { RestoreSchedule } from "./restore_schedule.ts";
 import { ScheduleContext } from "./schedule_context.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
@@ -43,6 +45,7 @@ export class Snapshots {
   readonly context: ScheduleContext;
   readonly #copies: BackupSchedule[] = [];
   readonly #tests = new Map<string, RestoreSchedule>();
+  readonly #watches: (CopyWatch | KeyWatch)[] = [];
   readonly #config: Config;
   readonly #node: string;
   readonly #volumes: SnapshotVolumes;
@@ -78,6 +81,9 @@ export class Snapshots {
       }
       if (backup) this.#tests.set(name, new RestoreSchedule(this.#partsOf(name), backup.test));
       if (offsite !== undefined) this.#scheduleCopies(name, { ...offsite, kind: "offsite" });
+      if (backup?.keyFile) this.#watches.push(new KeyWatch(this.#partsOf(name), backup.keyFile));
+      if (backup) this.#watchCopies(name, "backup", backup.every !== undefined);
+      if (offsite) this.#watchCopies(name, "offsite", true);
       const { every, keep } = snapshots;
       if (every === undefined) continue;
       const interval = Math.min(every / 4, SCHEDULE_INTERVAL);
@@ -144,13 +150,21 @@ export class Snapshots {
         status ? [[parts.kind, status]] : []
       ),
     );
-    return { ...copies, ...(restoreTest && { restoreTest }) };
+    const copyProblems = this.#watches.flatMap((each) =>
+      each.volume === volume ? each.problems : []
+    );
+    return {
+      ...copies,
+      ...(restoreTest && { restoreTest }),
+      ...(copyProblems.length > 0 && { copyProblems }),
+    };
   }
 
   /** Ends the schedules. */
   close(): void {
     for (const timer of this.#timers) clearInterval(timer);
     for (const schedule of [...this.#copies, ...this.#tests.values()]) schedule.close();
+    for (const watch of this.#watches) watch.close();
   }
 
   #cancelParts(): CancelParts {
@@ -169,6 +183,11 @@ export class Snapshots {
         scheduledSet(this.context.config, volume, timing.kind).includes(parts.volume)
       );
     this.#copies.push(new BackupSchedule({ ...this.#partsOf(volume), ...timing, isSetRunning }));
+  }
+
+  #watchCopies(volume: string, kind: Timing["kind"], isScheduled: boolean): void {
+    const reportOf = (name: string) => this.#volumes.report(name);
+    this.#watches.push(new CopyWatch({ ...this.#partsOf(volume), kind, isScheduled, reportOf }));
   }
 
   #partsOf(volume: string): Omit<ScheduleParts, keyof Timing> {

@@ -7,22 +7,25 @@ import { FuseFile } from "../../os/device/fuse_file.ts";
 import { afterRunning, watchPauses } from "../../os/process/running_time.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { forEachLine } from "../../resource/process/output/lines.ts";
+import { volumeShape } from "../session.ts";
 import type { BackupView } from "./view.ts";
 
 /** Each check mounts its own tmpfs on this directory, which stays empty for all other processes. */
 const PLACE = "/run/bascule-restore-test";
-const [IMAGE, MOUNT] = [`${PLACE}/image`, `${PLACE}/mount`];
+/** The commands for a file system find its directory in a shell variable. */
+const [IMAGE, MOUNT] = ['"$directory/image"', '"$directory/mount"'];
 /** Milliseconds for closing the repository after a timeout. */
 const CLOSING = 5000;
 /** Where the superblock of ext4 has the UUID of a journal on another device. */
 const EXTERNAL_JOURNAL = 1024 + 0xd0;
 
 /**
- * The script reports that its namespace exists, and waits until the image is mounted there. Slave
+ * The script reports that its namespace exists, and waits until the images are mounted there. Slave
  * propagation lets the agent still unmount its volumes.
  */
 const ENCLOSURE = `mkdir -p ${PLACE}; mount -n -t tmpfs -o mode=755 bascule ${PLACE}
-mkdir ${MOUNT}; : >${IMAGE}; echo; read -r mounted
+for volume in $BASCULE_VOLUMES; do directory=${PLACE}/$volume; mkdir -p ${MOUNT}; : >${IMAGE}; done
+echo; read -r mounted
 exec </dev/null >&2
 exec unshare --pid --kill-child --mount-proc --propagation slave sh -ec "$0" sh "$@"`;
 
@@ -61,9 +64,15 @@ export async function fileSystemOf(view: BackupView): Promise<FileSystem | undef
   return found === EXT4 && isPartial ? undefined : found;
 }
 
-/** One run. It needs a file system or a command. */
-export interface Trial {
+/** One backup in a run. */
+export interface TrialImage {
+  readonly volume: string;
+  readonly view: BackupView;
   readonly fileSystem: FileSystem | undefined;
+}
+
+/** One run. Without a command, each image needs a file system. */
+export interface Trial {
   readonly command: readonly string[] | undefined;
   readonly environment: Readonly<Record<string, string>>;
   readonly onLine: (line: string) => void;
@@ -71,37 +80,47 @@ export interface Trial {
   readonly signal: AbortSignal;
 }
 
-/** Resolves to the reason for the failure, or to null. */
-export async function runTrial(view: BackupView, trial: Trial): Promise<string | null> {
-  const { fileSystem: { mount, check = "false" } = {}, command, environment, signal } = trial;
+/** Resolves to the reason for the failure, or to null. The first image is the one under test. */
+export async function runTrial(
+  images: readonly TrialImage[],
+  trial: Trial,
+): Promise<string | null> {
+  const { command, environment, signal } = trial;
   signal.throwIfAborted();
+  const directories = images.map(({ volume }) => `${PLACE}/${volumeShape(volume, "volume")}`);
+  const steps = images.map(({ fileSystem: { mount = ":", check = "false" } = {} }, index) =>
+    `directory=${directories[index]}; ${command ? mount : check}`
+  ).join("; ");
   // The shell stays as the first process of the namespace, which does not receive ordinary signals.
-  const script = command ? `${mount ?? ":"}; "$@"; exit` : check;
+  const script = command ? `${steps}; "$@"; exit` : steps;
   let [lastLine, ioError] = ["", null as string | null];
-  view.onError = (why) => ioError ??= why;
-  await using file = new FuseFile(view);
+  for (const { view } of images) view.onError = (why) => ioError ??= why;
+  await using open = new AsyncDisposableStack();
+  const files = images.map(({ view }) => open.use(new FuseFile(view)));
   const enclosed = "--pdeathsig KILL unshare --mount --propagation slave sh -ec".split(" ");
   const child = spawnOrdinary("setpriv", {
     args: [...enclosed, ENCLOSURE, script, ...command ?? []],
     env: {
       ...environment,
       PATH: `${Deno.env.get("PATH") ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`,
-      BASCULE_IMAGE: IMAGE,
+      BASCULE_SET: PLACE,
+      BASCULE_VOLUMES: images.map(({ volume }) => volume).join(" "),
+      BASCULE_IMAGE: `${directories[0]}/image`,
       // If this were empty, a command that appends a path would examine the node's own files.
-      BASCULE_MOUNT: MOUNT,
+      BASCULE_MOUNT: `${directories[0]}/mount`,
     },
     stdin: "piped",
     stderr: "piped",
     stdout: "piped",
   });
   const kill = () => {
-    file.close();
+    for (const file of files) file.close();
     child.kill("SIGKILL");
   };
   signal.addEventListener("abort", kill);
   const [{ code }] = await Promise.all([
     child.status.finally(() => signal.removeEventListener("abort", kill)),
-    mountImage(file, child),
+    mountImages(files, directories, child),
     forEachLine(child.stderr, (line) => {
       lastLine = line.trim() || lastLine;
       trial.onLine(line);
@@ -112,11 +131,17 @@ export async function runTrial(view: BackupView, trial: Trial): Promise<string |
   return `${what} exited with code ${code}${lastLine && `: ${lastLine}`}`;
 }
 
-async function mountImage(file: FuseFile, child: Deno.ChildProcess): Promise<void> {
+async function mountImages(
+  files: readonly FuseFile[],
+  directories: readonly string[],
+  child: Deno.ChildProcess,
+): Promise<void> {
   const input = child.stdin.getWriter();
   try {
     for await (const _ready of child.stdout) {
-      await file.mount(IMAGE, child.pid);
+      for (const [index, file] of files.entries()) {
+        await file.mount(`${directories[index]}/image`, child.pid);
+      }
       await input.write(Uint8Array.of(10));
     }
   } finally {

@@ -15,7 +15,7 @@ import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
 import { groupOption } from "../snapshot/group.ts";
-import { listSets } from "./sets.ts";
+import { listSets, partnersOf } from "./sets.ts";
 import {
   backupId,
   informAgent,
@@ -32,6 +32,7 @@ import { supervised } from "./scheduled.ts";
 import { expiryCommands } from "./expiry.ts";
 import { listBackups } from "./list.ts";
 import { keyCommand } from "./key.ts";
+import { checkCommand } from "./check.ts";
 import { cancelCommand } from "./cancel.ts";
 
 /** The members of the command `backup`. */
@@ -94,6 +95,7 @@ export const backupCommands: readonly Command[] = [
   testCommand,
   ...expiryCommands,
   keyCommand,
+  checkCommand,
   defineCommand(
     "receive",
     message`Serve a repository on standard input and output. The other backup commands run this through ssh.`,
@@ -117,8 +119,10 @@ async function verify(repository: Repository, options: PlaceOptions): Promise<vo
     `volume ${volume}: checked ${count(backups, "backup")} with ${count(objects, "object")}`,
   );
   if (damaged.length === 0) return printLine("All backups are intact.");
+  const heads = (await repository.list()).flatMap(({ head }) => head ?? []);
+  const scope = partnersOf(options, heads.slice(-1)).length > 0 ? " --group" : "";
   throw new CommandError(
     `these backups are damaged: ${damaged.join(", ")}. To make an intact one, run ` +
-      `"bascule backup run ${volume}"`,
+      `"bascule backup run ${volume}${scope}"`,
   );
 }

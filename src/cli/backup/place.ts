@@ -138,6 +138,7 @@ function failureOf(options: PlaceOptions, error: unknown): CommandError {
   return new CommandError(
     `volume ${volume}: ${(error as Error).message} (repository ${from})`,
     exitCodeOf(error, ifDue),
+    { cause: error },
   );
 }
 

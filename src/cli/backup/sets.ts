@@ -83,7 +83,7 @@ export async function listSets(
 }
 
 /** The configuration decides for a backup that does not name its group's volumes. */
-function partnersOf(options: PlaceOptions, heads: readonly BackupHead[]): string[] {
+export function partnersOf(options: PlaceOptions, heads: readonly BackupHead[]): string[] {
   const configured = options.from !== undefined
     ? []
     : groupVolumes(openConfig(options), options.volume)

@@ -5,34 +5,47 @@ import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { BY_AGENT, EXIT_BUSY } from "../../agent/snapshots/backup_record.ts";
-import { RestoreRecordFile } from "../../agent/snapshots/restore_record.ts";
+import { ofHistory, RestoreRecordFile } from "../../agent/snapshots/restore_record.ts";
 import { obstacleTo } from "../../backup/attach/attachment.ts";
-import { fileSystemOf, runTrial, withTimeLimit } from "../../backup/attach/trial.ts";
+import {
+  fileSystemOf,
+  runTrial,
+  type TrialImage,
+  withTimeLimit,
+} from "../../backup/attach/trial.ts";
+import { newestSet, ownBackups } from "../../backup/attach/trial_choice.ts";
 import { BackupView } from "../../backup/attach/view.ts";
+import type { Listed } from "../../backup/folder.ts";
 import { exists } from "../../backup/image.ts";
+import { NoBackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { damagedRanges } from "../../backup/transfer.ts";
 import { TEST_TIMEOUT } from "../../config/sections/restore_trial.ts";
+import { copySet } from "../../config/ties/volume_sets.ts";
+import type { History } from "../../wire/copy_origin.ts";
 import { formatDuration } from "../../status/amounts.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
+import { groupOption } from "../snapshot/group.ts";
+import { storeOf, subjectOf } from "../snapshot/inventory.ts";
+import { partnersOf } from "./sets.ts";
 import { warnIfSuspect } from "./history.ts";
 import {
   backupId,
+  concerning,
   type PlaceOptions,
   placeOptions,
   progressOf,
   settingsOf,
+  withRepositories,
   withRepository,
 } from "./place.ts";
 
-/** Receivers of all versions report this before the first backup. */
-const NO_BACKUP = "there is no backup of volume";
-
 type Options = PlaceOptions & {
   readonly id: number | undefined;
+  readonly group: boolean;
   readonly command: string | undefined;
 };
 
@@ -46,6 +59,7 @@ export const testCommand = defineCommand(
   object({
     ...placeOptions,
     id: optional(backupId),
+    group: groupOption,
     command: optional(option("--command", string({ metavar: "COMMAND" }), {
       description: message`Run this shell command as the check.`,
     })),
@@ -63,11 +77,13 @@ async function testAndRecord(options: Options): Promise<void> {
   const { volume, from, id, command, keyFile, credentialsFile } = options;
   // Only the configured test of the newest backup may end or cause a health problem.
   const counts = [from, id, command, keyFile, credentialsFile].every((each) => each === undefined);
-  const state = counts ? openConfig(options).paths.state : null;
+  const history = from === undefined && id === undefined ? await localHistory(options) : null;
+  const state = counts && history !== null ? openConfig(options).paths.state : null;
   const file = state !== null && exists(state) ? new RestoreRecordFile(state, volume) : null;
-  const passed = await testInTime(options).catch(async (error) => {
+  const passed = await testInTime(options, history).catch(async (error) => {
     // An empty repository is a failure only if it is known to have had a backup.
-    if (error.message.includes(NO_BACKUP) && (await file?.read())?.passedAt === undefined) {
+    const { passedAt } = ofHistory(await file?.read() ?? {}, history);
+    if (error.cause instanceof NoBackupError && passedAt === undefined) {
       throw new CommandError(error.message, options.loaded ? EXIT_BUSY : EXIT.failed);
     }
     if (!(error instanceof Untestable) && error.exitCode !== EXIT.usage) {
@@ -75,14 +91,29 @@ async function testAndRecord(options: Options): Promise<void> {
     }
     throw error;
   });
-  printLine(`volume ${volume}: backup ${passed} passed the restore test`);
-  await file?.passed(passed).catch((error) => {
+  printLine(`volume ${volume}: backup ${passed.id} passed the restore test`);
+  await file?.passed(passed.id, passed.head!).catch((error) => {
     throw new CommandError(`the result could not be recorded: ${error.message}`);
   });
 }
 
-/** Resolves to the id of the backup that has passed. */
-async function testInTime(options: Options): Promise<number> {
+/** Null if no local agent knows the history of the volume's data. */
+async function localHistory(options: Options): Promise<History | null> {
+  settingsOf(options);
+  try {
+    const store = await storeOf(subjectOf(options));
+    if (store.lineage !== undefined) return store;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+  }
+  const why = `no local agent knows the history of volume ${options.volume}`;
+  if (options.loaded) throw new CommandError(why, EXIT_BUSY);
+  printError(`warning: ${why}, so the newest backup may hold other data. No result is recorded`);
+  return null;
+}
+
+/** Resolves to the backup that has passed. */
+async function testInTime(options: Options, history: History | null): Promise<Listed> {
   const settings = options.from === undefined ? settingsOf(options).test : undefined;
   const command = options.command === undefined ? settings?.command : ["sh", "-c", options.command];
   const obstacle = obstacleTo("file");
@@ -91,50 +122,90 @@ async function testInTime(options: Options): Promise<number> {
   const late = new CommandError(
     `volume ${options.volume}: the test did not finish within ${formatDuration(timeout)} (timeout)`,
   );
-  let id = 0;
-  await withTimeLimit(
-    timeout,
-    late,
-    (signal) =>
-      withRepository(options, "read", async (repository) => {
-        id = options.id ?? await newestOf(repository, options);
-        await warnIfSuspect(repository, { ...options, id });
-        const failure = await check(repository, options.volume, id, command, signal);
-        signal.throwIfAborted();
-        if (failure === null) return;
-        throw new CommandError(`volume ${options.volume}: backup ${id} did not pass: ${failure}`);
-      }),
-  );
-  return id;
+  let tested!: Listed;
+  await withTimeLimit(timeout, late, (signal) =>
+    withBackups(options, history, async (backups) => {
+      tested = backups[0]!.backup;
+      const failure = await check(backups, command, signal);
+      signal.throwIfAborted();
+      if (failure === null) return;
+      throw new CommandError(
+        `volume ${options.volume}: backup ${tested.id} did not pass: ${failure}`,
+      );
+    }));
+  return tested;
 }
 
-async function newestOf(repository: Repository, { volume }: Options): Promise<number> {
-  const newest = (await repository.list()).at(-1);
-  if (newest !== undefined) return newest.id;
-  throw new Error(`${NO_BACKUP} ${volume}`);
+/** A backup in its open repository. */
+interface Chosen {
+  readonly place: PlaceOptions;
+  readonly repository: Repository;
+  readonly backup: Listed;
+}
+
+/** Runs `work` on the backup under test, which is followed by the other backups of its set. */
+function withBackups(
+  options: Options,
+  history: History | null,
+  work: (backups: Chosen[]) => Promise<void>,
+): Promise<number> {
+  return withRepository(options, "read", async (own) => {
+    const candidates = ownBackups(await own.list(), history).filter(({ id }) =>
+      id === (options.id ?? id)
+    );
+    if (candidates.length === 0) throw new NoBackupError(`there is no backup ${options.id}`);
+    const partners = partnersFor(options, candidates.at(-1)!).map((volume) => ({
+      ...options,
+      volume,
+    }));
+    await withRepositories(partners, "read", async (others) => {
+      const [places, repositories] = [[options, ...partners], [own, ...others]];
+      const listings = Promise.all(others.map((each) => each.list()));
+      const set = await concerning(options, listings.then((all) => newestSet(candidates, all)));
+      await work(
+        set.map((backup, i) => ({ backup, place: places[i]!, repository: repositories[i]! })),
+      );
+    });
+  });
+}
+
+/** The configured command always sees the volumes that are backed up together. */
+function partnersFor(options: Options, { head }: Listed): string[] {
+  const { volume, group, from, command } = options;
+  const named = partnersOf(options, head ? [head] : []);
+  if (group) return named;
+  if (from !== undefined || command !== undefined || !settingsOf(options).test?.command) return [];
+  return copySet(openConfig(options), volume, "backup").filter((each) => named.includes(each));
 }
 
 /** Resolves to the reason for the failure, or to null. */
 async function check(
-  repository: Repository,
-  volume: string,
-  id: number,
+  backups: readonly Chosen[],
   command: readonly string[] | undefined,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const manifest = await repository.manifest(id);
-  using view = new BackupView(repository, manifest);
-  const fileSystem = await fileSystemOf(view);
-  if (fileSystem === undefined && command === undefined) {
-    throw new Untestable(
-      `volume ${volume}: backup ${id} has no ext4, XFS or Btrfs file system that can be checked. ` +
-        `If that is expected, set command under [volumes.${volume}.backup.test], or add --command`,
-    );
+  using views = new DisposableStack();
+  const images: TrialImage[] = [];
+  for (const { place, place: { volume }, repository, backup: { id } } of backups) {
+    await warnIfSuspect(repository, { ...place, id });
+    const manifest = await concerning(place, repository.manifest(id));
+    const view = views.use(new BackupView(repository, manifest));
+    const fileSystem = await concerning(place, fileSystemOf(view));
+    if (fileSystem === undefined && command === undefined) {
+      throw new Untestable(
+        `volume ${volume}: backup ${id} has no ext4, XFS or Btrfs file system that can be checked. ` +
+          `If that is expected, set command under [volumes.${
+            backups[0]!.place.volume
+          }.backup.test], ` + "or add --command",
+      );
+    }
+    // A check reads little more than metadata, but a real restore needs every range.
+    if ((await damagedRanges(repository, manifest, progressOf(view.size))).length > 0) {
+      return `some data of volume ${volume} is missing or damaged. Run "bascule backup verify ${volume}"`;
+    }
+    images.push({ volume, view, fileSystem });
   }
-  // A check reads little more than metadata, but a real restore needs every range.
-  if ((await damagedRanges(repository, manifest, progressOf(view.size))).length > 0) {
-    return `some of its data is missing or damaged. Run "bascule backup verify ${volume}"`;
-  }
-  const environment = { BASCULE_VOLUME: volume, BASCULE_BACKUP: String(id) };
-  return await runTrial(view, { fileSystem, command, environment, onLine: printError, signal });
+  const { place, backup } = backups[0]!;
+  const environment = { BASCULE_VOLUME: place.volume, BASCULE_BACKUP: String(backup.id) };
+  return await runTrial(images, { command, environment, onLine: printError, signal });
 }

@@ -37,12 +37,18 @@ export function groupVolumes({ groups, volumes }: Layout, volume: string): Volum
   return names.sort().flatMap((name) => volumes.filter((each) => each.name === name));
 }
 
-/** The names of the volumes that the schedule copies together with this one, including itself. */
-export function scheduledSet(layout: Layout, volume: string, table: Table): string[] {
+/** The names of the volumes whose copies are meant to match this one's, including itself. */
+export function copySet(layout: Layout, volume: string, table: Table): string[] {
   const all = groupVolumes(layout, volume);
   const own = all.find(({ name }) => name === volume);
-  if (own?.[table]?.every === undefined) return [volume];
+  if (own?.[table] === undefined) return [volume];
   return all.filter((each) => keyOf(each, table) === keyOf(own, table)).map(({ name }) => name);
+}
+
+/** The names of the volumes that the schedule copies together with this one, including itself. */
+export function scheduledSet(layout: Layout, volume: string, table: Table): string[] {
+  const own = layout.volumes.find(({ name }) => name === volume);
+  return own?.[table]?.every === undefined ? [volume] : copySet(layout, volume, table);
 }
 
 /** A warning for each group and kind of copy for which one moment is impossible. */

@@ -2,16 +2,14 @@
 import type { Code } from "../../journal/problem_codes.ts";
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
-import { problem, remedy, run } from "./problem.ts";
+import { manual, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
 /** Returns the problems that the responsible nodes report. */
 export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
-  // Separate backups would clear the problem without giving the group a set of one moment.
-  const volumes = survey.groupOf(volume)?.resources.filter(({ id }) => id.startsWith("volume:"));
-  const scope = (volumes?.length ?? 0) > 1 ? " --group" : "";
-  const backUp = (node: string) => run(node, "Make a backup", `bascule backup run ${name}${scope}`);
+  const backUp = (node: string) =>
+    run(node, "Make a backup", copyCommand(survey, volume, "backup"));
   const unless = (code: Code) =>
     code.endsWith("-failed") && survey.reports(code, name).length === 1
       ? ", unless the other data node can copy them"
@@ -39,6 +37,8 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
       })
     );
   return [
+    ...unmatchedCopies(survey, volume),
+    ...wrongKeys(survey, name),
     ...restoreTestProblems(survey, name),
     ...stale("offsite-failed", `The last update of the off-site copy of volume ${name} failed`),
     ...stale("offsite-overdue", `The off-site copy of volume ${name} is out of date`),
@@ -57,6 +57,54 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
       })
     ),
   ];
+}
+
+/** Separate backups would not give a group a set of one moment. Off-site updates always do. */
+export function copyCommand(
+  survey: Survey,
+  volume: VolumeStatus,
+  kind: "backup" | "offsite",
+): string {
+  const volumes = survey.groupOf(volume)?.resources.filter(({ id }) => id.startsWith("volume:"));
+  const scope = kind === "backup" && (volumes?.length ?? 0) > 1 ? " --group" : "";
+  return `bascule ${kind} run ${volume.name}${scope}`;
+}
+
+function unmatchedCopies(survey: Survey, volume: VolumeStatus): Problem[] {
+  const { name } = volume;
+  const unmatched = (kind: "backup" | "offsite", copies: string, consequence: string) =>
+    survey.reports(`${kind}-unmatched`, name).slice(0, 1).map(({ node }) =>
+      problem(`${kind}-unmatched`, "volume", name, {
+        summary: `The ${copies} of volume ${name} and the rest of its group are not of one moment`,
+        consequence,
+        remedies: [remedy(
+          "Copy all volumes of the group together",
+          run(
+            survey.groupOf(volume)?.owner ?? node,
+            "Make a set",
+            copyCommand(survey, volume, kind),
+          ),
+        )],
+      })
+    );
+  return [
+    ...unmatched("backup", "newest backups", "A recovery needs an older set, if there is one"),
+    ...unmatched("offsite", "off-site copies", "Data that spans the volumes may be unusable"),
+  ];
+}
+
+function wrongKeys(survey: Survey, name: string): Problem[] {
+  return survey.reports("backup-key-wrong", name).map(({ node }) =>
+    problem("backup-key-wrong", "volume", name, {
+      at: node,
+      summary: `The backup key of volume ${name} on ${node} is wrong or unreadable`,
+      consequence: `${node} can neither make nor restore backups`,
+      remedies: [remedy(
+        "Install the key of the repository",
+        manual(node, `Replace the key file. "bascule backup check ${name}" shows what is wrong`),
+      )],
+    })
+  );
 }
 
 function restoreTestProblems(survey: Survey, name: string): Problem[] {

@@ -1,6 +1,7 @@
 /** The problems that follow when a verification finds that the replicas differ. */
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
+import { copyCommand } from "./backup_problems.ts";
 import { destructive, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
@@ -10,12 +11,15 @@ export function differenceProblems(survey: Survey, volume: VolumeStatus): Proble
   const suspect = (kind: "backup" | "offsite", copy: string) =>
     survey.reports(`${kind}-suspect`, name).slice(0, 1).map(({ node }) =>
       problem(`${kind}-suspect`, "volume", name, {
-        at: node,
         summary: `The ${copy} of volume ${name} may contain damage that was found on a replica`,
         consequence: "A recovery from it could return wrong data",
         remedies: [remedy(
-          "The schedule makes a new copy at once. If that fails, make one manually",
-          run(node, "Make a copy", `bascule ${kind} run ${name}`),
+          "Make a new copy, unless a schedule has already begun one",
+          run(
+            survey.groupOf(volume)?.owner ?? node,
+            "Make a copy",
+            copyCommand(survey, volume, kind),
+          ),
         )],
       })
     );

@@ -129,15 +129,15 @@ function snapshotFindings({ name, store, disk }: VolumeStatus): Finding[] {
 }
 
 /** The cause of a failure is left out, because it quotes the configured location. */
-function backupFindings({ name, backup, offsite, restoreTest }: VolumeStatus): Finding[] {
+function backupFindings(volume: VolumeStatus): Finding[] {
+  const { name, backup, offsite, restoreTest, copyProblems = [] } = volume;
   const { failure, overdue, damaged = [] } = backup ?? {};
   return [
     ...(failure === undefined ? [] : [found("backup-failed", name)]),
     ...(overdue ? [found("backup-overdue", name)] : []),
     ...(damaged.length === 0 ? [] : [found("backup-damaged", name, damaged.join(", "))]),
     ...(offsite?.failure === undefined ? [] : [found("offsite-failed", name)]),
-    ...(backup?.suspect ? [found("backup-suspect", name)] : []),
-    ...(offsite?.suspect ? [found("offsite-suspect", name)] : []),
+    ...copyProblems.map((code) => found(code, name)),
     ...(offsite?.overdue ? [found("offsite-overdue", name)] : []),
     ...(restoreTest?.failure === undefined ? [] : [found("restore-test-failed", name)]),
     ...(restoreTest?.overdue ? [found("restore-test-overdue", name)] : []),

@@ -1,0 +1,35 @@
+/** The command `bascule backup check`. */
+import { object } from "@optique/core/constructs";
+import { message } from "@optique/core/message";
+import { BY_AGENT, EXIT_WRONG_KEY } from "../../agent/snapshots/backup_record.ts";
+import { KeyError } from "../../backup/patch.ts";
+import { defineCommand } from "../base/command.ts";
+import { CommandError, EXIT } from "../base/exit.ts";
+import { printLine } from "../base/output.ts";
+import { readKey } from "../check/backup_secrets.ts";
+import { placeOptions, settingsOf, withRepository } from "./place.ts";
+
+/** The command `backup check`. */
+export const checkCommand = defineCommand(
+  "check",
+  message`Check that this node can open the repository, and that the configured key fits it.`,
+  object({ volume: placeOptions.volume }),
+  async (given) => {
+    const loaded = Deno.env.has(BY_AGENT) && await new Response(Deno.stdin.readable).json();
+    const options = { ...given, ...(loaded && { loaded }) };
+    const { to, keyFile } = settingsOf(options);
+    const wrongKey = ({ message }: Error) =>
+      new CommandError(message, loaded ? EXIT_WRONG_KEY : EXIT.failed);
+    try {
+      if (keyFile !== undefined) readKey(keyFile);
+    } catch (error) {
+      throw wrongKey(error as Error);
+    }
+    await withRepository(options, "list", () => Promise.resolve()).catch((error) => {
+      throw error.cause instanceof KeyError ? wrongKey(error) : error;
+    });
+    const key = keyFile === undefined ? "No key is configured" : `The key in ${keyFile} fits`;
+    printLine(`volume ${given.volume}: the repository ${to} can be opened. ${key}`);
+    return EXIT.done;
+  },
+);
