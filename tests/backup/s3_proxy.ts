@@ -2,13 +2,21 @@
 import { Buffer } from "node:buffer";
 
 /** What can happen to a request. */
-export type Fault = "throttle" | "cut-upload" | "corrupt" | "cut-reply" | "silence" | "web-page";
+export type Fault =
+  | "throttle"
+  | "full"
+  | "cut-upload"
+  | "corrupt"
+  | "cut-reply"
+  | "silence"
+  | "web-page";
 type Selector = (method: string, path: string) => Fault | undefined;
 
 const reply = (status: string, body: string) =>
   `HTTP/1.1 ${status}\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
 const OWN_REPLIES: Partial<Record<Fault, string>> = {
   "throttle": reply("503 Slow Down", "<Error><Code>SlowDown</Code></Error>"),
+  "full": reply("507 Insufficient Storage", "<Error><Code>XMinioStorageFull</Code></Error>"),
   "web-page": reply("200 OK", "<html>Please log in</html>"),
   "silence": "",
 };

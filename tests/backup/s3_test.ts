@@ -102,6 +102,22 @@ const STEPS: Record<string, (bucket: string) => Promise<void>> = {
     assert.deepEqual(await idsOf(writer), [3]);
   },
 
+  async "a full bucket can be pruned without a lock, unless another command holds one"(bucket) {
+    await using proxy = startProxy(bucket, (method) => method === "PUT" ? "full" : undefined);
+    const openFull = (noLock: boolean) => open(at(`${proxy.bucket}/full`, { noLock }), "repair");
+    const bytes = randomBytes(8192);
+    {
+      await using writer = await open(at(`${bucket}/full`));
+      for (const each of [randomBytes(8192), bytes]) await save(writer, each);
+      await assert.rejects(openFull(true), BusyError);
+    }
+    await assert.rejects(openFull(false), /--no-lock/);
+    await using repository = await openFull(true);
+    await repository.delete([1]);
+    assert.deepEqual(await repository.verify(), { backups: 1, objects: 1, damaged: [] });
+    await expectBackup(repository, 2, bytes);
+  },
+
   async "a writer that was paused for longer than its lease changes nothing more"(bucket) {
     const lease = 2000;
     using paused = at(`${bucket}/paused`, { lease })();

@@ -1,5 +1,5 @@
 /** Keeps a repository in an S3 bucket, with the same names as in a directory. */
-import { BucketLocks, LOCKS } from "./bucket_locks.ts";
+import { BucketLocks, LOCKS, type LockSettings } from "./bucket_locks.ts";
 import { S3Client, type S3Limits } from "./s3_client.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
 import { FORMAT_FILE, type Storage } from "./storage.ts";
@@ -14,11 +14,11 @@ export class Bucket implements Storage {
   constructor(
     location: string,
     credentials: S3Credentials,
-    limits: Partial<S3Limits & { lease: number }>,
+    limits: Partial<S3Limits & LockSettings>,
   ) {
     this.location = location;
     this.#client = new S3Client(location, credentials, limits);
-    this.#locks = new BucketLocks(this.#client, limits.lease);
+    this.#locks = new BucketLocks(this.#client, limits);
   }
 
   [Symbol.dispose](): void {

@@ -21,10 +21,18 @@ const LEASE = 120_000;
 const TRUSTED = 3 / 4;
 const RENEWALS_PER_LEASE = 8;
 
+/** How a command uses locks. */
+export interface LockSettings {
+  readonly lease: number;
+  /** The locks of others are respected, but none is stored, because a full bucket would refuse it. */
+  readonly noLock: boolean;
+}
+
 /** The locks of one command. */
 export class BucketLocks {
   readonly #client: S3Client;
   readonly #lease: number;
+  readonly #storesLocks: boolean;
   /** Until when each exclusive lock can be relied on. */
   readonly #deadlines = new Map<string, number>();
   /** The same for all processes that can see each other in /proc. */
@@ -33,9 +41,10 @@ export class BucketLocks {
       Deno.readLinkSync("/proc/self/ns/pid") + Deno.uid(),
   )).slice(0, 16);
 
-  constructor(client: S3Client, lease = LEASE) {
+  constructor(client: S3Client, { lease = LEASE, noLock = false }: Partial<LockSettings>) {
     this.#client = client;
     this.#lease = lease;
+    this.#storesLocks = !noLock;
   }
 
   /** Throws if another command may have broken one of the exclusive locks. */
@@ -50,6 +59,7 @@ export class BucketLocks {
   /** Resolves to null if another command holds a lock that conflicts with this one. */
   async acquire(path: string, exclusive: boolean): Promise<AsyncDisposable | null> {
     const folder = `${LOCKS}${path}/`;
+    if (!this.#storesLocks) return await this.#isTaken(folder) ? null : new AsyncDisposableStack();
     const name = [
       exclusive ? "exclusive" : "shared",
       this.#machine,
@@ -58,7 +68,7 @@ export class BucketLocks {
     ];
     const key = folder + name.join("-");
     let renewal: Promise<unknown> | null = null;
-    await this.#store(key, exclusive);
+    await this.#store(key, exclusive).catch(explainIfFull);
     await using held = new AsyncDisposableStack();
     const timer = setInterval(() => {
       // A failure shows as an expired lock.
@@ -81,6 +91,12 @@ export class BucketLocks {
     if (exclusive) this.#deadlines.set(key, sentAt + TRUSTED * this.#lease);
   }
 
+  /** Without an object of its own, the command can only estimate the time, so it breaks no lock. */
+  async #isTaken(folder: string): Promise<boolean> {
+    const entries = (await Array.fromAsync(this.#client.list(folder))).flat();
+    return entries.some(({ modifiedAt }) => this.#client.now - modifiedAt <= this.#lease);
+  }
+
   async #hasRival(folder: string, own: string, exclusive: boolean): Promise<boolean> {
     const entries = (await Array.fromAsync(this.#client.list(folder))).flat();
     const now = entries.find(({ key }) => key === own)?.modifiedAt;
@@ -99,4 +115,12 @@ export class BucketLocks {
     }
     return false;
   }
+}
+
+/** Servers report a full bucket with various statuses, including the one for missing permissions. */
+function explainIfFull(error: Error): never {
+  if (/ with status (507|.*(quota|limit exceeded))/i.test(error.message)) {
+    error.message += '. If the bucket is full, see --no-lock in "bascule backup prune --help"';
+  }
+  throw error;
 }

@@ -68,6 +68,11 @@ export class S3Client implements Disposable {
     this.#connection[Symbol.dispose]();
   }
 
+  /** The time of the server, within a minute. */
+  get now(): number {
+    return Date.now() + this.#clockOffset;
+  }
+
   /** Resolves to null if the object does not exist. */
   get(key: string): Promise<Uint8Array | null> {
     return this.#request("GET", this.#urlOf(key));
@@ -137,12 +142,15 @@ export class S3Client implements Disposable {
         failure = new BackupError(`the connection to ${signed.url.host} failed: ${reply.message}`);
       } else {
         this.#hasAnswered = true;
+        // The date of a large download is old by the time that its end arrives.
+        if (reply.body.length < 65_536) this.#learnTime(reply);
         if (reply.status < 300) return reply.body;
         const details = rootOf(reply.body);
         const code = textOf(details, "Code");
         if (code === "NoSuchKey" && method !== "PUT") return null;
         failure = errorOf(`${method} ${signed.url.pathname}`, reply.status, details);
-        this.#learn(reply, details);
+        // A server that refuses the region of a signature reveals the right one.
+        this.#region = textOf(details, "Region") || this.#region;
         const isCorrected = region !== this.#region || clockOffset !== this.#clockOffset;
         if (!isCorrected && !isTransient(reply.status, code)) throw failure;
       }
@@ -163,15 +171,14 @@ export class S3Client implements Disposable {
       ...(this.#region && { region: this.#region }),
       service: "s3",
       cache: this.#signingKeys,
-      datetime: new Date(Date.now() + this.#clockOffset).toISOString().replace(/[-:]|\.\d+/g, ""),
+      datetime: new Date(this.now).toISOString().replace(/[-:]|\.\d+/g, ""),
     });
   }
 
-  /** A server refuses a signature with the wrong time or region, and reveals the right ones. */
-  #learn({ headers }: HttpReply, details: XmlElement | null): void {
+  /** A server refuses a signature with the wrong time. */
+  #learnTime({ headers }: HttpReply): void {
     const offset = Date.parse(headers.date ?? "") - Date.now();
     if (Math.abs(offset - this.#clockOffset) > CLOCK_TOLERANCE) this.#clockOffset = offset;
-    this.#region = textOf(details, "Region") || this.#region;
   }
 }
 

@@ -70,7 +70,15 @@ export const expiryCommands: readonly Command[] = [
   defineCommand(
     "prune",
     message`Make room in the repository: keep only the newest and the pinned backups, regardless of their history and of the configured retention.`,
-    object({ ...placeOptions, keep, ...approval }),
+    object({
+      ...placeOptions,
+      keep,
+      noLock: option("--no-lock", {
+        description:
+          message`Store no lock in an S3 bucket that is too full for one. No backup may start until the command has finished, so run "bascule backup cancel" first.`,
+      }),
+      ...approval,
+    }),
     (options) =>
       deleteByHand(
         options,

@@ -66,6 +66,7 @@ export type PlaceOptions = GlobalOptions & {
   readonly keyFile?: string | undefined;
   readonly credentialsFile?: string | undefined;
   readonly ifDue?: boolean;
+  readonly noLock?: boolean;
 };
 
 /** The volume's `backup` table. */
@@ -103,7 +104,7 @@ export async function withRepository(
   try {
     const key = keyFile === undefined ? undefined : readKey(keyFile);
     const transport = parseLocation(destination.to) === null
-      ? await transportToBucket(destination, credentialsFile)
+      ? await transportToBucket(destination, credentialsFile, options.noLock)
       : transportTo(destination, "backup", (path) => new BackupReceiver(path));
     await using repository = await Repository.open(transport, volume, access, key);
     await work(repository);
@@ -145,6 +146,7 @@ function failureOf(options: PlaceOptions, error: unknown): CommandError {
 async function transportToBucket(
   { to, rateMax = Infinity }: Destination,
   credentialsFile: string | undefined,
+  noLock = false,
 ): Promise<Transport> {
   const url = bucketUrl(to);
   if (url === null) {
@@ -157,7 +159,9 @@ async function transportToBucket(
   // Other commands and the agent do not pay for loading the HTTP client.
   const { Bucket } = await import("../../backup/storage/bucket.ts");
   return localTransport(
-    new BackupReceiver((volume) => new Bucket(`${url}/${volume}`, credentials, { rate: rateMax })),
+    new BackupReceiver((volume) =>
+      new Bucket(`${url}/${volume}`, credentials, { rate: rateMax, noLock })
+    ),
   );
 }
 
