@@ -10,6 +10,8 @@ import { afterRunning } from "../../os/process/running_time.ts";
 
 /** The most bytes that are written at once, so that progress shows on a slow line. */
 const STEP_BYTES = 128 << 10;
+/** Uploads wait this many times longer, as they appear silent while the socket's buffer drains. */
+const UPLOAD_PATIENCE = 6;
 
 /** A complete response. */
 export interface HttpReply {
@@ -46,7 +48,7 @@ export class HttpConnection implements Disposable {
   /** Rejects unless the whole response arrives. */
   async send(method: string, url: URL, headers: Headers, body: Uint8Array): Promise<HttpReply> {
     const { promise, resolve, reject } = Promise.withResolvers<HttpReply>();
-    const { patience } = this.#limits;
+    const patience = this.#limits.patience * (body.length > 0 ? UPLOAD_PATIENCE : 1);
     let [cancel, isSent, isOver] = [() => {}, false, false];
     const progressed = () => {
       cancel();
