@@ -162,12 +162,17 @@ function withIncluded(files: readonly SourceFile[]): SourceFile[] {
   return [...all];
 }
 
-/** The errors that `bascule check` will report, other than those that follow from the gaps. */
+/**
+ * The errors that `bascule check` will report, other than those that follow from the gaps, and its
+ * warnings about resources.
+ */
 function mistakesIn(text: string, gaps: readonly Gap[]): string[] {
   const isGap = (key: string, message: string) =>
     gaps.length > 0 && /^nodes$|\.(links|size|address)$/.test(key) &&
     /at least|empty|missing/.test(message);
   return parseConfig(text, "").problems
-    .filter(({ severity, key, message }) => severity === "error" && !isGap(key, message))
+    .filter(({ severity, key, message }) =>
+      severity === "error" ? !isGap(key, message) : key.includes(".resources[")
+    )
     .map(({ key, message }) => `${key}: ${message.replace(/ \(line \d+\)/g, "")}`);
 }

@@ -1,10 +1,8 @@
 /**
- * Reads resources of kind `container`, and warns about containers that are started by a `process`
- * or `command` resource.
+ * Reads resources of kind `container`.
  *
  * @module
  */
-import type { Problems } from "../syntax/problem.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
 import {
   absolutePath,
@@ -52,20 +50,3 @@ const engine: Reader<string> = (value, problems) => {
   const fix = `write "podman", "docker", or the path of a compatible program`;
   return fail(value, `${JSON.stringify(written)} is not a container engine; ${fix}`, problems);
 };
-
-/** Up to the end of that command, if a shell reads the line. */
-const RUN =
-  /(?<![\w.-])(docker|podman)(?: +-\S+(?: +[^-\s]\S*)??)*(?: +container)? +run ([^;&|\n]*)/g;
-
-/** An engine puts a container into a cgroup of its own choice. */
-export function warnOfEngine({ value, at }: Field<readonly string[]>, problems: Problems): void {
-  const loose = [...value.join(" ").replaceAll("\\\n", " ").matchAll(RUN)]
-    .find(([, , rest]) => !/--cgroup-parent|--cgroups[= ](split|disabled)/.test(rest!));
-  if (loose === undefined) return;
-  problems.warning(
-    at,
-    `${loose[1]} run starts a container outside the group's cgroup, so the container can ` +
-      'outlive the lease and run on two nodes at once; write "container:NAME" instead, after ' +
-      `creating the container on each node with "${loose[1]} create --name NAME IMAGE"`,
-  );
-}

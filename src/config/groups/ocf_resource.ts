@@ -17,6 +17,7 @@ import {
   text,
 } from "../syntax/schema.ts";
 import type { OcfResource } from "../types.ts";
+import { warnOfContainerAgent } from "./unguarded_containers.ts";
 
 const MOST_THOROUGH = 20;
 const ACTIONS = ["start", "stop", "monitor"] as const;
@@ -78,6 +79,7 @@ function ocfResource(
     return undefined;
   }
   warnOfAddress(type, agent.at, context);
+  warnOfContainerAgent(type, options.parameters, agent.at, problems);
   const name = options.name ?? { value: type, at: agent.at };
   if (!checkPlainName(name.value, name.at, problems)) return undefined;
   claims.claim(`resource name ${name.value}`, name.at, problems);

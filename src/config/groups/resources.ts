@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { warnOfEngine } from "./container_resource.ts";
+import { warnOfEngine } from "./unguarded_containers.ts";
 import { ipResource, readIp } from "./ip_resource.ts";
 import { readRoute, routeOfLine } from "./route_resource.ts";
 import { mountResource, readMount } from "./mounts.ts";
