@@ -28,6 +28,8 @@ export interface KeptAddress {
   readonly address: string;
   readonly prefix: number;
   readonly on: NetworkInterface;
+  /** The interface that identifies a link-local address. With a virtual MAC address, the parent of `on`. */
+  readonly zone?: string | undefined;
   readonly label?: string | undefined;
   /** The metric of the route to its network. */
   readonly metric?: number | undefined;
@@ -61,12 +63,13 @@ function isAgents({ validLifetime }: InterfaceAddress, lifetime: number): boolea
   return validLifetime <= Math.max(lifetime, RESTART_LIFETIME);
 }
 
-function placesOf(entries: readonly InterfaceAddress[]): Place[] {
+/** Outside its `zone`, the same link-local address is a different address. */
+function placesOf(entries: readonly InterfaceAddress[], zone?: string): Place[] {
   if (entries.length === 0) return [];
   const interfaces = new Map(listInterfaces().map((each) => [each.index, each]));
   return entries.flatMap((entry) => {
     const on = interfaces.get(entry.interfaceIndex);
-    return on === undefined ? [] : [{ entry, on }];
+    return on === undefined || zone !== undefined && on.name !== zone ? [] : [{ entry, on }];
   });
 }
 
@@ -87,7 +90,9 @@ export function putAddress(kept: KeptAddress, lifetime: number): Before {
   const isStrange = (entry: InterfaceAddress) => !isAgents(entry, lifetime);
   // What stands on the loopback harms nobody, and the machine may need it.
   if (on.loopback && here.some(isStrange)) return { present, adopted: [] };
-  const strange = placesOf(entries.filter(isStrange)).filter((place) => !place.on.loopback);
+  const strange = placesOf(entries.filter(isStrange), kept.zone).filter((place) =>
+    !place.on.loopback
+  );
   // Also when no agent is left to take it away, and its lifetime ends, it has to go alone.
   if (!here.some((entry) => entry.secondary && entry.prefix === prefix)) keepOthers(on, address);
   if (isBeforeOwn(kept, lifetime, here)) deleteAddress(on.index, address, prefix);
@@ -149,8 +154,11 @@ function keepOthers(on: NetworkInterface, address: string): void {
 }
 
 /** Interfaces that have it by somebody else's will. On the loopback it may stand, as for direct routing. */
-export function strangePlaces(address: string, lifetime: number): string[] {
-  const found = placesOf(listAddresses(address).filter((entry) => !isAgents(entry, lifetime)));
+export function strangePlaces(address: string, lifetime: number, zone?: string): string[] {
+  const found = placesOf(
+    listAddresses(address).filter((entry) => !isAgents(entry, lifetime)),
+    zone,
+  );
   return found.filter(({ on }) => !on.loopback).map(({ on }) => on.name);
 }
 
@@ -158,9 +166,14 @@ export function strangePlaces(address: string, lifetime: number): string[] {
  * Takes away what an earlier run left of an address, or what a boot has brought back though it is the cluster's;
  * gives the names of the interfaces. Throws an OsError.
  */
-export function sweepAddress(address: string, lifetime: number, record?: AddressRecord): string[] {
+export function sweepAddress(
+  address: string,
+  lifetime: number,
+  record?: AddressRecord,
+  zone?: string,
+): string[] {
   const isOurs = record?.has(address) ?? false;
-  const left = placesOf(listAddresses(address)).filter(({ entry, on }) =>
+  const left = placesOf(listAddresses(address), zone).filter(({ entry, on }) =>
     isAgents(entry, lifetime) || isOurs && !on.loopback
   );
   return left.filter(({ entry, on }) => remove(on, address, entry.prefix)).map(({ on }) => on.name);

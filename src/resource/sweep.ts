@@ -9,6 +9,7 @@ import { lifetimeOf, strangePlaces, sweepAddress } from "./service_address.ts";
 import { withinUnstalled } from "./systemd/stalls.ts";
 import { deleteRoute } from "../os/net/routes.ts";
 import { sweepVirtualMac } from "./virtual_mac.ts";
+import { zoneOf } from "../config/groups/link_local.ts";
 
 const LEFT = "which the previous agent process left";
 
@@ -28,7 +29,10 @@ export function allSwept(sweeps: readonly Swept[]): Swept {
 }
 
 /** What is to be known of a group whose leftovers are swept. */
-export type SweepContext = Pick<ResourceContext, "addressLifetime" | "addresses" | "log" | "group">;
+export type SweepContext = Pick<
+  ResourceContext,
+  "addressLifetime" | "addresses" | "log" | "group" | "node"
+>;
 
 /**
  * Removes the addresses of an earlier agent from this machine, and KILLs its supervised processes: those of the
@@ -65,10 +69,12 @@ export async function sweepLeftovers(
   return { removed, failed };
 }
 
-function sweepIp({ id, address }: IpResource, context: SweepContext): string[] {
+function sweepIp(resource: IpResource, context: SweepContext): string[] {
+  const { id, address } = resource;
+  const zone = zoneOf(resource, context.node);
   const lifetime = lifetimeOf(context.addressLifetime);
-  const removed = sweepAddress(address, lifetime, context.addresses);
-  for (const name of strangePlaces(address, lifetime)) {
+  const removed = sweepAddress(address, lifetime, context.addresses, zone);
+  for (const name of strangePlaces(address, lifetime, zone)) {
     context.log(
       "warning",
       `${id}: the operating system's network configuration has put ${address} on ${name}, ` +

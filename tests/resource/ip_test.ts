@@ -85,6 +85,7 @@ for (
     "a route overrides the node's own route, and never removes it",
     "a route is restored only under a lease, and fails without its interface",
     "addresses share a virtual MAC address until the last one stops",
+    "a link-local address is independent on each interface",
     "a sweep removes routes and virtual MAC addresses",
     "announcements follow their count and their interval",
     "an address that is lost in a pause of the agent has not failed",

@@ -80,6 +80,26 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await run("ip link show type macvlan"), "");
   },
 
+  async "a link-local address is independent on each interface"() {
+    // Breaks when a start or a sweep removes the address of a different network.
+    await run("ip link set down0 up");
+    await run("ip address add fe80::1/64 dev down1 nodad");
+    const on = (name: string) => `{ kind = "ip", address = "fe80::1/64", interface = "${name}" }`;
+    const holders = () =>
+      ["v0", "down0", "down1"].filter((name) =>
+        addressPresent("fe80::1", interfaceByName(name)!.index)
+      );
+    const context = { addressLifetime: 60, addresses: new Set<string>() };
+    const [first, second] = [await started(on("v0"), context), await started(on("down0"), context)];
+    assert.deepEqual(holders(), ["v0", "down0", "down1"]);
+    await first.stop(never(), false);
+    await sweepLeftovers([first.config], "/none", testContext(context));
+    assert.deepEqual(holders(), ["down0", "down1"]);
+    await sweepLeftovers([second.config], "/none", testContext(context));
+    assert.deepEqual(holders(), ["down1"]);
+    await second.stop(never(), false);
+  },
+
   async "a sweep removes routes and virtual MAC addresses"() {
     let holds = true;
     const context = { leaseHolds: () => holds };

@@ -11,10 +11,16 @@ const LAYOUTS = new WeakMap<Config, Layout>();
 export function layoutOf(config: Config): Layout {
   let layout = LAYOUTS.get(config);
   if (layout === undefined) {
-    const groups = config.groups.map(({ name, resources }) => [name, resources.map(digestOf)]);
+    const groups = config.groups.map(({ name, resources }) => [name, resources.flatMap(digestsOf)]);
     LAYOUTS.set(config, layout = Object.fromEntries(groups) as Layout);
   }
   return layout;
+}
+
+/** A file that has a link-local address only once knows it without its interface. */
+function digestsOf(resource: ResourceConfig): string[] {
+  if (resource.kind !== "ip" || !resource.id.includes("%")) return [digestOf(resource)];
+  return [resource, { ...resource, id: `ip:${resource.address}` }].map(digestOf);
 }
 
 /** Part of the protocol: other releases compare it with their own. */

@@ -32,6 +32,7 @@ import { DEFAULT_FAILURE_TIMEOUT, failback, failureTimeout } from "../values/fai
 import { withPrimaryGroups } from "./primary_groups.ts";
 import { checkMigration } from "./vm_resource.ts";
 import { endpoint } from "./endpoint.ts";
+import { withZonedIds } from "./link_local.ts";
 
 /** What groups are checked against. */
 export interface GroupContext {
@@ -70,7 +71,7 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
   const allowed = ties.filter((tie) => checkTie(tie, everywhere, context.problems));
   const tied = tieGroups(good, [...groups?.entries.keys() ?? []], allowed, context.problems);
   return withPrimaryGroups(
-    withInstances(tied, everywhere),
+    withInstances(withZonedIds(tied), everywhere),
     (volume) => context.volumes.declared.get(volume)!.shared!,
   );
 }

@@ -13,6 +13,7 @@ import type { IpResource } from "../types.ts";
 import { parsePrefix } from "../values/address.ts";
 import { interfaces } from "./interfaces.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
+import { claimAddress } from "./link_local.ts";
 
 /** The kernel's limit for a whole label. */
 export const LONGEST_LABEL = 15;
@@ -57,8 +58,9 @@ export function ipResource(
   address: Field<string>,
   base: Times,
   device: Pick<IpResource, "interface"> | undefined,
-  { claims, problems }: ResourceContext,
+  context: ResourceContext,
 ): IpResource | undefined {
+  const { claims, problems } = context;
   const read = parsePrefix(address.value, device !== undefined);
   if ("error" in read) {
     problems.error(address.at, read.error);
@@ -73,7 +75,7 @@ export function ipResource(
         "different address for the virtual IP",
     );
   }
-  claims.claim(`virtual IP address ${ip.text}`, address.at, problems);
+  claimAddress({ address: ip.text, ...device }, address.at, context);
   const id = `ip:${ip.text}/${prefix}`;
   return { kind: "ip", id, ...base, address: ip.text, prefix, family: ip.family, ...device };
 }

@@ -39,6 +39,7 @@ import { strangePlaces } from "../service_address.ts";
 import { showUnit, unitsIn, whyNoUnit } from "../systemd/systemctl.ts";
 import { mayBringAnything } from "../preflight.ts";
 import { missingPrograms } from "../process/program_needs.ts";
+import { zoneOf } from "../../config/groups/link_local.ts";
 
 /** How long a program may take to answer, in milliseconds. */
 const PATIENCE = 10_000;
@@ -156,7 +157,7 @@ function ofAddress(resource: IpResource, node: string): string[] {
       "Choose a different address",
     ];
   }
-  return strangePlaces(address, BY_NO_AGENT).map((name) =>
+  return strangePlaces(address, BY_NO_AGENT, zoneOf(resource, node)).map((name) =>
     `the operating system's network configuration has put ${address} on ${name}, so every ` +
     "boot adds it, even while the group runs on another node. Remove it from that " +
     "configuration"

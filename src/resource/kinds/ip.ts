@@ -21,6 +21,7 @@ import { linkShutdown } from "../../os/net/macvlan.ts";
 import { isVirtualMac, VirtualMac } from "../virtual_mac.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
+import { zoneOf } from "../../config/groups/link_local.ts";
 
 /**
  * One round of probes, in milliseconds; a takeover cannot wait for the seconds of RFC 5227. A kernel
@@ -108,7 +109,7 @@ export class IpKind implements ResourceKind {
 
   #keep(parent: NetworkInterface): void {
     const { id, address, prefix, mac, family } = this.#config;
-    const { group, guard } = this.#context;
+    const { group, guard, node } = this.#context;
     const label = labelOf(this.#config, parent);
     this.#keeper?.drop();
     this.#interface = parent;
@@ -116,7 +117,7 @@ export class IpKind implements ResourceKind {
     const on = link?.on ?? parent;
     if (link) guard?.addWithdrawal(id, linkShutdown(on.name));
     this.#keeper = new AddressKeeper(
-      { ...(link && WITH_MAC), ...this.#config, on, label, link },
+      { ...(link && WITH_MAC), ...this.#config, on, label, link, zone: zoneOf(this.#config, node) },
       lifetimeOf(this.#context.addressLifetime),
       this.#context.leaseHolds ?? (() => true),
       this.#context.log,
