@@ -3,6 +3,14 @@
 /** A test that runs on every candidate of the groups that list it. Durations are milliseconds. */
 export type CheckConfig = CommandCheck | InterfaceCheck | InstanceCheck;
 
+/** A check as the file specifies it. `checksOn` selects the command of one node. */
+export type DeclaredCheck =
+  | CheckConfig
+  | Omit<CommandCheck, "command"> & { readonly commands: CommandsByNode };
+
+/** A command line for each node. */
+export type CommandsByNode = Readonly<Record<string, readonly string[]>>;
+
 /** The settings that all kinds of checks have. */
 export interface CheckBase {
   readonly name: string;

@@ -5,7 +5,7 @@
  * @module
  */
 import type { BackupSettings, OffsiteSettings } from "./backup_types.ts";
-import type { CheckConfig, CheckUse } from "./check_types.ts";
+import type { CheckUse, DeclaredCheck } from "./check_types.ts";
 import type { NotifyConfig } from "./notify_types.ts";
 import type { PowerConfig } from "./power_types.ts";
 import type { ResourceConfig } from "./resource_types.ts";
@@ -46,7 +46,7 @@ export interface Config {
   /** A group with `everywhere = true` is replaced by its instances, see `ties/instances.ts`. */
   readonly groups: readonly GroupConfig[];
   /** Absent, never empty. */
-  readonly checks?: readonly CheckConfig[];
+  readonly checks?: readonly DeclaredCheck[];
   /** Absent: agents answer only on their unix sockets. */
   readonly status?: StatusConfig;
   /** Absent: no node has a UPS. */

@@ -107,3 +107,20 @@ Deno.test("groups that require each other's instances are refused", () => {
   assert.match(ring('"p"').join("\n"), /would wait for each other/);
   assert.deepEqual(ring('{ name = "p", weight = 0 }'), []);
 });
+
+Deno.test("a check can have a command for each node", () => {
+  const check = (table: string) => `${USES}[checks.c]\ncommand = { ${table} }\n`;
+  const both = check('a = ["/p", "secret-a"], b = ["/p", "secret-b"]');
+  for (const node of ["a", "b"]) {
+    const single = `${USES}[checks.c]\ncommand = ["/p", "secret-${node}"]`;
+    assert.deepEqual(checksOn(configOf(SAMPLE + both), node), configOf(SAMPLE + single).checks);
+  }
+  const problems = (table: string) => problemsOf(SAMPLE + check(table)).join();
+  assert.match(problems('a = ["/p"]'), /check c has no command on b/);
+  assert.match(problems('a = ["/p"], b = ["p"]'), /command\.b: .*not an absolute path/);
+  assert.match(problems('a = ["/p"], b = ["/p"], w = ["/p"]'), /witness/);
+  // Breaks when a push logs the arguments, which may contain a password.
+  for (const other of [USES + CHECK, both.replace("secret-b", "secret-c")]) {
+    assert.match(diff(other, both).live.join(), /^(?!.*secret)checks\.c\.command/);
+  }
+});

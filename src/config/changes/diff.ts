@@ -372,7 +372,7 @@ function writtenExport({ address, access, tcp, connections }: ExportConfig): unk
 
 /** Command lines of which only the program is told, and values that only their names are told of. */
 const COMMAND_LINES = ["command", "start", "stop", "status", "health"];
-const SECRETS = ["environment", "parameters"];
+const SECRETS = ["environment", "parameters", "commands"];
 
 /** What a text may say of a value: it goes to logs, to the other nodes, and to whoever looks at `status`. */
 function discreet(key: string, value: unknown): unknown {

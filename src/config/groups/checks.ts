@@ -1,5 +1,5 @@
 /** Reads `[checks.NAME]`, and the `checks` of a group. */
-import type { CheckConfig, CheckUse } from "../check_types.ts";
+import type { CheckUse, DeclaredCheck } from "../check_types.ts";
 import { interfaces } from "./interfaces.ts";
 import type { Problems } from "../syntax/problem.ts";
 import {
@@ -22,9 +22,10 @@ import { checkPlainName } from "../values/names.ts";
 import { argv, userName } from "../values/program.ts";
 import type { NodeSet } from "../sections/nodes.ts";
 import { instanceName, isInstance, writtenName } from "../ties/instances.ts";
+import { perNode } from "./per_node.ts";
 
 /** All declared checks by name. A check that has errors is undefined. */
-export type CheckSet = ReadonlyMap<string, CheckConfig | undefined>;
+export type CheckSet = ReadonlyMap<string, DeclaredCheck | undefined>;
 
 const DEFAULTS = { commandInterval: 2000, stateInterval: 250, timeout: 5000 } as const;
 /** The results share a map of at most 1024 entries in the heartbeat with the ping targets. */
@@ -48,7 +49,7 @@ export function readChecks(
   }));
 }
 
-function readCheck(name: string, reader: TableReader, nodes: NodeSet): CheckConfig | undefined {
+function readCheck(name: string, reader: TableReader, nodes: NodeSet): DeclaredCheck | undefined {
   const interval = reader.optional("interval", duration(100))?.value;
   const base = {
     name,
@@ -75,7 +76,7 @@ function readCheck(name: string, reader: TableReader, nodes: NodeSet): CheckConf
   }
   const command = reader.required(
     "command",
-    absoluteCommand,
+    perNode(absoluteCommand, nodes),
     '["/path/to/program"], or interface = "eth0"',
   );
   const timeout = reader.optional("timeout", duration(100))?.value ?? DEFAULTS.timeout;
@@ -83,7 +84,7 @@ function readCheck(name: string, reader: TableReader, nodes: NodeSet): CheckConf
   return command && {
     ...base,
     interval: interval ?? DEFAULTS.commandInterval,
-    command: command.value,
+    ...(command.value instanceof Array ? { command: command.value } : { commands: command.value }),
     timeout,
     ...(user && { user: user.value }),
   };
@@ -127,12 +128,14 @@ export function readGroupChecks(
     } else if (seen.has(name)) problems.error(at, `${name} is listed twice; remove one`);
     seen.add(name);
     const check = checks.get(name);
-    const byNode = check && "interface" in check && check.interface;
+    const [key, example, byNode] = check && "commands" in check
+      ? ["command", '["/path/to/program"]', check.commands]
+      : ["interface", '"eth0"', check && "interface" in check && check.interface];
     if (typeof byNode !== "object") continue;
     for (const node of candidates.filter((each) => !Object.hasOwn(byNode, each))) {
       problems.error(
         at,
-        `check ${name} has no interface on ${node}, which can run the group; add "${node}" = "eth0"`,
+        `check ${name} has no ${key} on ${node}, which can run the group; add "${node}" = ${example}`,
       );
     }
   }

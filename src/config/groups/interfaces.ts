@@ -3,20 +3,11 @@ import type { NodeSet } from "../sections/nodes.ts";
 import type { Problems } from "../syntax/problem.ts";
 import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
 import type { IpResource, ResourceConfig } from "../types.ts";
-import { checkDataNode } from "../sections/volumes.ts";
+import { perNode } from "./per_node.ts";
 
 /** `"eth0"`, or `{ node1 = "ens3", node2 = "eth0" }`. */
 export function interfaces(nodes: NodeSet): Reader<NonNullable<IpResource["interface"]>> {
-  return (value, problems) => {
-    if (value.kind !== "table") return interfaceName(value, problems);
-    const named = [...value.entries].flatMap(([node, entry]) => {
-      const name = interfaceName(entry.value, problems);
-      const isNode = checkDataNode(node, entry.at, "run a group", nodes, problems);
-      return isNode && name !== undefined ? [[node, name] as const] : [];
-    });
-    // In one order: another one in the file is no difference.
-    return named.length < value.entries.size ? undefined : Object.fromEntries(named.sort());
-  };
+  return perNode(interfaceName, nodes);
 }
 
 /** Where interfaces are named by node, each of the `candidates` needs its own. */

@@ -73,5 +73,9 @@ export function scoreOf(
 export function checksOn({ groups, checks = [] }: Config, node: string): CheckConfig[] {
   const own = groups.filter(({ candidates }) => candidates.includes(node));
   const used = new Set(own.flatMap(({ checks = [] }) => checks.map(({ name }) => name)));
-  return checks.filter(({ name }) => used.has(name));
+  return checks.filter(({ name }) => used.has(name)).map((check) => {
+    if (!("commands" in check)) return check;
+    const { commands, ...settings } = check;
+    return { ...settings, command: commands[node]! };
+  });
 }

@@ -102,7 +102,11 @@ export const colocation: Feature = {
 export const placement: Feature = {
   configure: (site) =>
     `[checks.ready]
-    command = ["/bin/sh", "-c", "test ! -e ${site.directory}/$BASCULE_NODE/broken-check"]
+    ${
+      ["alpha", "beta"].map((node) =>
+        `command.${node} = ["/bin/test", "!", "-e", "${site.directory}/${node}/broken-check"]`
+      ).join("\n")
+    }
     ${toml.visitedGroup(site, "job", "10.88.0.12", 8003)}
     prefer = ["beta"]
     failback = "now"
