@@ -6,7 +6,7 @@ import { parseConfig } from "../../src/config/parse.ts";
 import { devicesOf } from "../../src/config/types.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import type { Answers } from "../../src/import/result/answers.ts";
-import { cib, errorsOf, importedWith, NOWHERE, pair, topOf } from "./importing.ts";
+import { cib, errorsOf, imported, importedWith, NOWHERE, pair, topOf } from "./importing.ts";
 
 const SERVERS = {
   servers: [{ name: "a", addresses: ["192.0.2.1"] }, { name: "b", addresses: ["192.0.2.2"] }],
@@ -213,4 +213,23 @@ Deno.test("import: options supply or replace the fence of a node", () => {
   assert.throws(() => given("a=redfish,sesame"), /use the form SERVER=AGENT/);
   assert.throws(() => crm("", given("c=redfish")), /one of the data nodes a, b$/);
   assert.throws(() => crm("", { ...given("a=redfish"), survivor: true }), /cannot be combined/);
+});
+
+Deno.test("import: a group that writes to a network file system keeps its fence", () => {
+  // Breaks when only block devices count as shared storage.
+  const result = (mount: string) =>
+    imported(`node 1: a\nnode 2: b\nnode 3: c
+primitive pdu stonith:fence_apc params ip=203.0.113.5 pcmk_host_map="a:1;b:2;c:3"
+primitive books Filesystem params directory=/srv ${mount}\n`);
+  for (const mount of ["device=filer:/x fstype=nfs4", "device=//filer/x fstype=cifs"]) {
+    assert.match(result(mount), /^requires_fence = true/m);
+    assert.doesNotMatch(result(mount), /you can remove/);
+  }
+  for (const mount of ["device=filer:/x fstype=nfs options=ro", "device=none fstype=tmpfs"]) {
+    assert.doesNotMatch(result(mount), /^requires_fence/m);
+  }
+  assert.match(
+    imported("a Filesystem::filer:/x::/srv::nfs"),
+    /\/srv of group \w+ is a network file/,
+  );
 });

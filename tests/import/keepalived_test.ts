@@ -104,3 +104,12 @@ Deno.test("import: a check keeps its counts", () => {
   assert.match(text, /timeout = "2s", fall = 3, rise = 2 \}/);
   assert.deepEqual(errorsOf(text), []);
 });
+
+Deno.test("import: the need for a majority is reported", () => {
+  const files = ["a", "b", "c", "d"].map((id) => conf(id, ""));
+  assert.match(topOf(imported(...files)), /keepalived kept serving.* 3 of the 4 nodes/);
+  const witness = { name: "w", addresses: [] };
+  assert.match(topOf(importedWith({ witness }, ...files.slice(2))), /2 of the 3 nodes/);
+  assert.doesNotMatch(importedWith({ survivor: true }, ...files.slice(2)), /a majority/);
+  assert.match(topOf(imported("node a b c", "a 10.0.0.5")), /Heartbeat kept serving/);
+});

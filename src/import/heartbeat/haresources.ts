@@ -10,6 +10,7 @@ import {
   interfaceOf,
   isMountable,
   isUsualBroadcast,
+  noteNetworkMount,
   prefixLength,
   type Target,
   withNewDevices,
@@ -30,6 +31,7 @@ const DELAY = { start: 10, stop: 30, margin: 30 } as const;
 /** Translates the files and returns their trees. */
 export function importHaresources(files: readonly SourceFile[], draft: Draft): readonly Item[] {
   const members = draft.nodes.filter(({ isMember }) => isMember).map(({ name }) => name);
+  draft.withoutQuorum = "Heartbeat";
   const seen = new Set<string>();
   if (draft.cluster.failback === undefined) {
     draft.open.add(
@@ -88,6 +90,8 @@ export function addScript(target: Target, script: string, args: readonly string[
     if (args.length > count) source.differs(`${args.slice(count).join("::")} was left out`);
   };
   const [device = "", path = "", type, options] = args;
+  const mount = { device, path, type, options };
+  if (script === "Filesystem" && !isMountable(mount)) noteNetworkMount(target, mount);
   const isVolume = script === "drbddisk" || script === "drbdupper";
   if (!isVolume) checkStorageAgent(target, script);
   if (script === "IPaddr" || script === "IPaddr2") {
@@ -99,9 +103,9 @@ export function addScript(target: Target, script: string, args: readonly string[
   } else if (isVolume) {
     ignoreFrom(1);
     addVolumes(target, args[0] ?? "all");
-  } else if (script === "Filesystem" && isMountable({ device, path, type, options })) {
+  } else if (script === "Filesystem" && isMountable(mount)) {
     ignoreFrom(4);
-    addMount(target, { device, path, type, options });
+    addMount(target, mount);
   } else if (script === "Delay" && args.every((each) => /^\d{1,5}$/.test(each))) {
     const hint = "Delay is not monitored, because its status action takes 30 s.";
     group.resources.push({ toml: scriptTable(script, args, delaySettings(args)), hint });

@@ -31,6 +31,7 @@ const DEFAULT_PRIORITY = 100;
 /** Translates the file of one node or of each node, and returns the trees. */
 export function importKeepalived(files: readonly SourceFile[], draft: Draft): readonly Item[] {
   const sides = sidesOf(files, draft);
+  draft.withoutQuorum = "keepalived";
   readLinks(sides, draft);
   const instances = versionsOf(sides, "vrrp_instance");
   const groups = versionsOf(sides, "vrrp_sync_group");

@@ -11,6 +11,7 @@ import {
   interfaceOf,
   isMountable,
   isUsualBroadcast,
+  noteNetworkMount,
   type Target,
   withNewDevices,
 } from "../result/services.ts";
@@ -111,7 +112,10 @@ function addFilesystem(target: Target, parameters: Pairs): boolean {
   const [device = "", path = "", type, options] = ["device", "directory", "fstype", "options"]
     .map((name) => parameters.get(name)?.takeValue());
   const mount = { device, path, type, options };
-  if (!isMountable(mount)) return false;
+  if (!isMountable(mount)) {
+    noteNetworkMount(target, mount);
+    return false;
+  }
   const check = parameters.get("run_fsck");
   const fsck = new Map([["auto", "auto"], ["force", "always"], ["no", "never"]]).get(check?.value!);
   if (fsck !== undefined) check!.take(1);

@@ -110,6 +110,8 @@ export class GroupDraft {
   readonly volumes = new Set<VolumeDraft>();
   /** The devices that it mounts although it has no volume. */
   readonly sharedDisks: string[] = [];
+  /** The network file systems that it mounts for writing. */
+  readonly networkMounts: string[] = [];
   lastVolume: VolumeDraft | undefined;
 
   constructor(readonly name: string) {}
@@ -147,6 +149,8 @@ export class Draft {
   readonly resources = new Map<string, readonly VolumeDraft[]>();
   readonly fenceDevices: Device[] = [];
   readonly fenceLevels: Level[] = [];
+  /** The old software, if it kept serving without a majority of its nodes. */
+  withoutQuorum: string | undefined;
   /** Whether a password was copied into the result. */
   hasPassword = false;
 

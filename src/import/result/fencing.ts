@@ -111,7 +111,7 @@ function keyOf(method: readonly AgentDraft[]): string {
   );
 }
 
-/** Two nodes fence each other. With more voters, only a group on a shared disk needs the fence. */
+/** Two nodes fence each other. With more voters, only a group on shared storage needs the fence. */
 export function chooseFencing(draft: Draft): void {
   const { nodes, groups, cluster, open } = draft;
   const agents = nodes.flatMap(({ fence }) => fence.flat());
@@ -121,8 +121,22 @@ export function chooseFencing(draft: Draft): void {
     cluster.quorum = "fencing";
   }
   const requiresFence = isComplete && cluster.quorum === "majority";
-  for (const { name, sharedDisks, settings } of groups.filter((each) => !each.everywhere)) {
-    if (requiresFence && sharedDisks.length > 0) settings.set("requires_fence", "true");
+  for (
+    const { name, sharedDisks, networkMounts, settings } of groups.filter((each) =>
+      !each.everywhere
+    )
+  ) {
+    if (requiresFence && sharedDisks.length + networkMounts.length > 0) {
+      settings.set("requires_fence", "true");
+    }
+    for (const path of cluster.quorum === "fencing" ? [] : networkMounts) {
+      open.add(
+        `${path} of group ${name} is a network file system, to which the old node can still send ` +
+          "cached writes after a failover. " + (requiresFence
+            ? "The group has requires_fence = true for that reason"
+            : "To prevent that, give each data node a fence and set requires_fence = true"),
+      );
+    }
     for (const disk of sharedDisks) {
       open.add(
         `check that ${disk} of group ${name} is shared storage, because it is not replicated` +
@@ -143,11 +157,11 @@ export function chooseFencing(draft: Draft): void {
   for (const { name } of lacking) {
     open.add(`${name} cannot be fenced: add its fence (option --fence-agent ${name}=AGENT,…)`);
   }
-  if (requiresFence && groups.every(({ sharedDisks }) => sharedDisks.length === 0)) {
+  if (requiresFence && groups.every(({ settings }) => !settings.has("requires_fence"))) {
     open.add(
       "with three or more nodes, a failover fences no node unless the group has requires_fence = " +
-        "true. Set that on every group that uses a shared disk. If there is none, you can remove " +
-        "the fence entries",
+        "true. Set that on every group that uses a shared disk or a network file system. If " +
+        "there is none, you can remove the fence entries",
     );
   }
 }

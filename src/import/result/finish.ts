@@ -32,6 +32,7 @@ export function finish(draft: Draft): readonly Gap[] {
   checkGroups(draft);
   assignDevices(draft);
   chooseFencing(draft);
+  reportMajority(draft);
   finishSharedVolumes(draft);
   for (const [index, { replicas }] of draft.volumes.entries()) {
     for (const { node: { links: [link] }, addresses } of replicas) {
@@ -85,6 +86,18 @@ function adviceFor(gap: Gap): string {
         "Primary while DRBD is still running, round down to a multiple of 4096, and write the " +
         `result as "…B" (option --size ${gap.volume}=BYTES)`;
   }
+}
+
+/** For two nodes, the advice on the missing witness covers this difference. */
+function reportMajority({ nodes: { length }, withoutQuorum, open }: Draft): void {
+  if (withoutQuorum === undefined || length < LEAST_VOTERS) return;
+  const majority = Math.floor(length / 2) + 1;
+  open.add(
+    `plan for the quorum: ${withoutQuorum} kept serving on the last remaining node, but bascule ` +
+      `needs a majority of ${majority} of the ${length} nodes. With fewer, no group fails over, ` +
+      "and the active node removes its virtual IP addresses, unless it has the only up-to-date " +
+      "replicas of the group's volumes",
+  );
 }
 
 function checkNodes({ nodes, lines, open }: Draft): void {

@@ -123,6 +123,15 @@ export function isMountable({ device }: Mount): boolean {
   return devicePath(device).startsWith("/") && !device.startsWith("//");
 }
 
+/** Records a mount that keeps its resource agent, if the old node could still write to a server. */
+export function noteNetworkMount(
+  { group }: Target,
+  { path, type = "", options = "" }: Mount,
+): void {
+  const isLocal = /^(tmpfs|ramfs|overlay|proc|sysfs|devpts)$/.test(type);
+  if (!isLocal && !options.split(/[ ,]/).includes("ro")) group.networkMounts.push(path);
+}
+
 /** Adds a mount. A mount of the closest preceding volume needs no device. */
 export function addMount(target: Target, { device, path, type, options }: Mount): void {
   const { draft, group, source, settings = [] } = target;
@@ -192,9 +201,10 @@ function warnOfDevice(
 /** Reports a script or resource agent that is kept, but that is dangerous under bascule. */
 export function checkStorageAgent({ draft, group, source }: Target, type: string): void {
   if (
-    /^(LVM(-activate)?|ZFS|Raid1|mdraid|iscsi|ServeRAID|ICP|LinuxSCSI|VirtualDomain|Xen)$/.test(
-      type,
-    )
+    /^(LVM(-activate)?|ZFS|Raid1|mdraid|iscsi|rbd|sfex|sg_persist|mpathpersist|scsi2reservation|crypt|vdo-vol|ServeRAID|ICP|LinuxSCSI|VirtualDomain|Xen)$/
+      .test(
+        type,
+      )
   ) {
     if (group.volumes.size === 0) group.sharedDisks.push(`the ${type} storage`);
     else {
