@@ -81,6 +81,16 @@ export const THIS_MACHINE: Surroundings = {
     const sectors = Number(lookAt(`/sys/class/block/${basename(device)}/size`));
     return sectors > 0 ? sectors * SECTOR : undefined;
   },
+  scriptAt(path) {
+    try {
+      // Reading a FIFO or a device could block.
+      const { isFile, size } = Deno.statSync(path);
+      const text = isFile && size <= MAX_BYTES ? Deno.readTextFileSync(path) : undefined;
+      return text?.includes("\0") ? "" : text;
+    } catch {
+      return undefined;
+    }
+  },
 };
 
 function lookAt(path: string): string | undefined {

@@ -14,7 +14,7 @@ import { REASONS } from "./reasons.ts";
 import { addHooks } from "./notify.ts";
 import { addChecks } from "./tracking.ts";
 import type { Rank } from "./weights.ts";
-import { mirror, readLinks, type Side, sidesOf } from "./sides.ts";
+import { DEFINITIONS, mirror, readLinks, type Side, sidesOf } from "./sides.ts";
 import { addAddresses, addRoutes } from "./addresses.ts";
 
 /** One node's version of an instance or a sync group. */
@@ -60,7 +60,9 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
   };
   for (const { root } of sides) explainAll(root);
   // A copy of a script is used wherever the first node's version is used.
-  const scripts = versionsOf(sides, "vrrp_script").filter(([{ section }]) => section.used);
+  const scripts = DEFINITIONS.flatMap((kind) => versionsOf(sides, kind)).filter(([{ section }]) =>
+    section.used
+  );
   for (const [first, ...others] of [...instances, ...groups, ...scripts]) {
     for (const { section } of others) mirror(first.section, section.take(1));
   }
@@ -81,7 +83,7 @@ function versionsOf(sides: readonly Side[], kind: string): readonly Versions[] {
       if (section.args.length === 0 || !section.isSection) {
         section.refuse(`${kind} needs a name and a section in braces`);
       }
-      if (kind !== "vrrp_script") section.take(1);
+      if (!DEFINITIONS.includes(kind)) section.take(1);
       const id = section.all("virtual_router_id").at(-1)?.value;
       // VRRP knows only the router ID, but instances on different networks can have the same one.
       const name = `name ${section.value}`;

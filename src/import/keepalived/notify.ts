@@ -5,6 +5,7 @@ import { optionalText, type Settings, tomlArray, tomlTable, tomlText } from "../
 import { effective, type Item } from "../tree/item.ts";
 import { commandOf, userOf } from "./scripts.ts";
 import type { Side } from "./sides.ts";
+import { reviewScript } from "./script_review.ts";
 
 /** keepalived's states, and the corresponding events. */
 const EVENTS = { MASTER: "active", BACKUP: "passive", FAULT: "fault", STOP: "shutdown" } as const;
@@ -23,7 +24,7 @@ interface Version {
 export function addHooks(versions: readonly Version[], group: GroupDraft, draft: Draft): void {
   // keepalived starts "notify" after the script for the specific state.
   const scripts = [false, true].flatMap((isGeneric) =>
-    versions.flatMap((version) => scriptsOf(version, isGeneric))
+    versions.flatMap((version) => scriptsOf(version, isGeneric, draft))
   );
   for (const same of Map.groupBy(scripts, ({ settings }) => tomlTable(settings)).values()) {
     const nodes = same.map(({ node }) => node);
@@ -41,7 +42,7 @@ export function addHooks(versions: readonly Version[], group: GroupDraft, draft:
   });
 }
 
-function scriptsOf({ side, section }: Version, isGeneric: boolean) {
+function scriptsOf({ side, section }: Version, isGeneric: boolean, draft: Draft) {
   return Object.entries(EVENTS).flatMap(([state, event]) => {
     const item = effective(
       section.children,
@@ -49,6 +50,7 @@ function scriptsOf({ side, section }: Version, isGeneric: boolean) {
     );
     const command = item && commandOf(item);
     if (command === undefined) return [];
+    reviewScript(item!, "hook", draft);
     const settings: Settings = [
       ["on", tomlArray([event])],
       ["command", tomlArray(isGeneric ? withArguments(command, section, state) : command)],

@@ -41,7 +41,7 @@ export const REASONS = [
       "once in each announce_interval",
   ),
   notCarried(
-    "(vrrp_)?track_(process|file|bfd)|bfd_instance",
+    "(vrrp_)?track_(file|bfd)|bfd_instance",
     "this is not tracked; write a command for it in [checks], or make the service a resource",
   ),
   notCarried(

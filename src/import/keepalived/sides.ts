@@ -7,14 +7,17 @@ import { contentsOf, effective, type Item, type SourceFile } from "../tree/item.
 import { refuseValue } from "../tree/values.ts";
 import { configIds, readKeepalived } from "./lines.ts";
 
+/** The sections that define something that an instance can track. */
+export const DEFINITIONS = ["vrrp_script", "vrrp_track_process"];
+
 /** The configuration of one node. */
 export interface Side {
   readonly root: Item;
   readonly node: NodeDraft;
   /** The `script_user` statement. */
   readonly user: Item | undefined;
-  /** The `vrrp_script` sections by name. */
-  readonly scripts: ReadonlyMap<string, Item>;
+  /** The sections of {@link DEFINITIONS}, by keyword and name. */
+  readonly definitions: ReadonlyMap<string, Item>;
 }
 
 /** Parses the files, once for each node that reads them. */
@@ -51,11 +54,12 @@ export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Si
           "used that instead; in that case, set user on the checks and hooks",
       );
     }
-    const scripts = new Map(root.all("vrrp_script").map((script) => [script.value, script]));
-    for (const script of root.all("vrrp_script")) {
-      script.dismissAll("no imported instance tracks this script");
+    const definitions = new Map<string, Item>();
+    for (const section of root.all(...DEFINITIONS)) {
+      definitions.set(`${section.name} ${section.value}`, section);
+      section.dismissAll(`no imported instance tracks this ${section.name.split("_").at(-1)}`);
     }
-    return { root, node, user, scripts };
+    return { root, node, user, definitions };
   });
 }
 
@@ -128,6 +132,7 @@ export function mirror(model: Item, copy: Item): void {
   }
   for (const item of model.children) {
     if (texts.has(item.text) || item.used === undefined || PER_NODE.test(item.name)) continue;
+    if (COMMAND.test(item.name) && DEFINITIONS.includes(model.name)) continue;
     item.differs(`this now applies to all nodes, although ${copy.place.file} does not have it`);
   }
 }
@@ -135,3 +140,5 @@ export function mirror(model: Item, copy: Item): void {
 /** The settings that are expected to differ between nodes, and that are read for each node. */
 const PER_NODE =
   /^(state|priority|(no)?preempt(_delay)?|interface|\w+_src_ip|unicast_peer|notify\w*)$/;
+/** The settings from which each node's command for a check is made. */
+const COMMAND = /^(script|process|param_match|full_command|quorum(_max)?)$/;

@@ -1,6 +1,6 @@
-/** Translates the scripts and interfaces that keepalived tracks into named checks. */
+/** Translates the scripts, processes and interfaces that keepalived tracks into named checks. */
 
-import type { Draft, GroupDraft } from "../result/draft.ts";
+import type { Draft, GroupDraft, NodeDraft } from "../result/draft.ts";
 import {
   optionalText,
   type Settings,
@@ -15,9 +15,9 @@ import { commandOf, userOf } from "./scripts.ts";
 import type { Side } from "./sides.ts";
 import { effectOf, MAX_PRIORITY, ONLY_REPORTED, type Rank } from "./weights.ts";
 import { virtualMacOf } from "./addresses.ts";
+import { MAX_COUNT, processCommand, processTiming } from "./processes.ts";
+import { reviewScript } from "./script_review.ts";
 
-/** The limit of `fall` and `rise`. */
-const MAX_COUNT = 100;
 /** The shortest interval and timeout of a check, in milliseconds. */
 const SHORTEST = 100;
 
@@ -52,7 +52,13 @@ export function addChecks(
       }
       all.push(ignoresWeights ? { ...tracked, weight: 0 } : tracked);
     }
-    for (const tracked of trackedScripts(versions[0]!, draft)) {
+    for (const tracked of trackedCommands("track_process", versions, draft)) {
+      if (ignoresWeights && tracked.weight !== 0) {
+        tracked.source.differs("the weight applies to the whole group, not only to this instance");
+      }
+      all.push(tracked);
+    }
+    for (const tracked of trackedCommands("track_script", versions, draft)) {
       if (ignoresWeights && tracked.weight !== 0) {
         tracked.source.differs(
           `keepalived ignores a weighted script of an instance in a sync group. ${ONLY_REPORTED}`,
@@ -143,41 +149,91 @@ function interfaceCheck(
   ]);
 }
 
-function trackedScripts({ side, section }: Versions[number], draft: Draft): Tracked[] {
-  return contentsOf(section, "track_script").flatMap((source) => {
-    const script = side.scripts.get(source.name);
-    const setting = (name: string) => script && effective(script.take(1).children, name);
-    const [line, preset] = [setting("script"), setting("weight")];
-    const command = line && commandOf(line);
-    if (command === undefined) {
+/** How the sections that define a script or a process become checks. */
+const KINDS = {
+  track_script: { definition: "vrrp_script", command: scriptCommand, settings: scriptSettings },
+  track_process: {
+    definition: "vrrp_track_process",
+    command: processCommand,
+    settings: processTiming,
+  },
+} as const;
+
+function trackedCommands(list: keyof typeof KINDS, versions: Versions, draft: Draft): Tracked[] {
+  const kind = KINDS[list];
+  const { side, section } = versions[0]!;
+  return contentsOf(section, list).flatMap((source) => {
+    const definitionOn = ({ definitions }: Side) =>
+      definitions.get(`${kind.definition} ${source.name}`)?.take(1);
+    const definition = definitionOn(side);
+    const first = definition && kind.command(definition, draft);
+    if (definition === undefined || first === undefined) {
       source.lose(
-        script
-          ? "the check is missing from the group, because its script could not be imported"
-          : "no vrrp_script has this name",
+        definition
+          ? `the check is missing from the group, because its ${kind.definition} could not be imported`
+          : `no ${kind.definition} has this name`,
       );
       return [];
     }
+    const commands = new Map(versions.map(({ side }) => {
+      const own = definitionOn(side);
+      return [side.node, own && kind.command(own, draft)];
+    }));
+    const preset = effective(definition.children, "weight");
     const { weight = 0, invert = false } = {
       ...preset && weightOf(preset, 0),
       ...weightOf(source.take()),
     };
-    const interval = timeOf(setting("interval")) ?? 1000;
-    setting("init_fail")?.differs(
-      "the first result of a check counts immediately, regardless of rise",
-    );
     const check = draft.check(source.name, [
-      ["command", tomlArray(command)],
-      ...optionalText("user", userOf(setting("user"), 0) ?? userOf(side.user, 0)),
-      ["interval", tomlDuration(interval)],
-      // keepalived's default timeout is the interval.
-      ["timeout", tomlDuration(timeOf(setting("timeout")) ?? interval)],
-      // keepalived counts the results before it reverses them.
-      ...countOf("fall", setting(invert ? "rise" : "fall")),
-      ...countOf("rise", setting(invert ? "fall" : "rise")),
+      ["command", commandByNode(commands, first, source, draft)],
+      ...kind.settings(definition, invert, side),
       ...invert ? [["invert", "true"] as const] : [],
     ]);
     return [{ check, weight: invert ? -weight : weight, source }];
   });
+}
+
+/** One command in TOML, or a table if the commands of the nodes differ. */
+function commandByNode(
+  commands: ReadonlyMap<NodeDraft, readonly string[] | undefined>,
+  first: readonly string[],
+  source: Item,
+  { nodes }: Draft,
+): string {
+  const data = nodes.filter(({ witness }) => !witness);
+  const entries = data.map((node) => [node.name, tomlArray(commands.get(node) ?? first)] as const);
+  const isSame = entries.every(([, command]) => command === tomlArray(first));
+  for (const node of data) {
+    if (commands.get(node) !== undefined || isSame && !commands.has(node)) continue;
+    source.differs(
+      `${node.name} has no command of its own, so it runs that of ${source.place.file}`,
+    );
+  }
+  return isSame ? tomlArray(first) : tomlTable(entries);
+}
+
+function scriptCommand({ children }: Item, draft: Draft): readonly string[] | undefined {
+  const line = effective(children, "script");
+  const command = line && commandOf(line);
+  if (command !== undefined) reviewScript(line!, "check", draft);
+  return command;
+}
+
+function scriptSettings({ children }: Item, invert: boolean, side: Side): Settings {
+  const setting = (name: string) => effective(children, name);
+  const interval = timeOf(setting("interval")) ?? 1000;
+  setting("init_fail")?.differs(
+    "the first result of a check counts immediately, regardless of rise",
+  );
+  return [
+    ...optionalText("user", userOf(setting("user"), 0) ?? userOf(side.user, 0)),
+    ["interval", tomlDuration(interval)],
+    // keepalived's default timeout is the interval.
+    ["timeout", tomlDuration(timeOf(setting("timeout")) ?? interval)],
+    // keepalived counts the results before it reverses them.
+    ...countOf("fall", setting(invert ? "rise" : "fall")),
+    ...countOf("rise", setting(invert ? "fall" : "rise")),
+  ];
 }
 
 /** Translates `weight N [reverse]`, where N is the argument at this index. */

@@ -16,6 +16,8 @@ export interface Surroundings {
   addressesOf(host: string): readonly string[];
   /** The size of a block device in bytes, or undefined if this machine does not have it. */
   sizeOf(device: string): number | undefined;
+  /** The text of a script, an empty string for a binary, or undefined if it cannot be read. */
+  scriptAt?(path: string): string | undefined;
 }
 
 /** `[cluster]`, with durations in milliseconds. */

@@ -103,8 +103,8 @@ export const placement: Feature = {
   configure: (site) =>
     `[checks.ready]
     ${
-      ["alpha", "beta"].map((node) =>
-        `command.${node} = ["/bin/test", "!", "-e", "${site.directory}/${node}/broken-check"]`
+      site.servers.map(({ name, directory }) =>
+        `command.${name} = ["/bin/test", "!", "-e", "${directory}/broken-check"]`
       ).join("\n")
     }
     ${toml.visitedGroup(site, "job", "10.88.0.12", 8003)}
