@@ -14,6 +14,7 @@ export const FORMATS = [
   "crm",
   "pcs",
   "corosync",
+  "reactor",
   "authkeys",
 ] as const;
 
@@ -23,6 +24,10 @@ export type Format = typeof FORMATS[number];
 /** Patterns for one line without its indentation. The first format with a matching line wins. */
 const SIGNS: readonly (readonly [Format, RegExp])[] = [
   ["cib", /^(<\?xml[^>]*>\s*)?<(cib|configuration|resources)([\s>]|$)/],
+  [
+    "reactor",
+    /^(\[\[\s*(promoter|prometheus|umh|agentx|debugger|log)\s*\]\]|\[promoter\.|snippets\s*=)/,
+  ],
   ["pcs", /^(Cluster Name:|Corosync Nodes:|Resource: \S+ \(class=)/],
   ["crm", /^(crm )?(configure )?(primitive\s+\S+\s|property\s|rsc_defaults\s|node\s+(\d+:|\$id))/],
   ["corosync", /^(totem|nodelist)\s*\{/],
@@ -55,8 +60,8 @@ export function formatOf(file: SourceFile, hasHaCf: boolean): Format {
   const line = file.text.split("\n").findIndex(isCode) + 1;
   throw new ImportError(
     `${file.name}:${line}: the file format is not recognized; specify ha.cf, haresources, ` +
-      'drbd.conf, keepalived.conf, corosync.conf, or the output of "cibadmin --query", ' +
-      '"crm configure show" or "pcs config"',
+      "drbd.conf, keepalived.conf, corosync.conf, a file of drbd-reactor, or the output of " +
+      '"cibadmin --query", "crm configure show" or "pcs config"',
   );
 }
 

@@ -20,6 +20,8 @@ import { readCrm } from "./pacemaker/crm.ts";
 import { importPacemaker } from "./pacemaker/pacemaker.ts";
 import { readPcs } from "./pacemaker/pcs.ts";
 import { readXml } from "./pacemaker/xml.ts";
+import { reactorIncludes } from "./reactor/files.ts";
+import { importReactor } from "./reactor/reactor.ts";
 import { type Answers, applyAnswers, realNamesOf } from "./result/answers.ts";
 import { Draft, type Surroundings } from "./result/draft.ts";
 import { finish, type Gap } from "./result/finish.ts";
@@ -66,6 +68,7 @@ const READERS: Readonly<Record<Format, readonly [Reader, readonly string[]]>> = 
   crm: [reader(readCrm, importPacemaker), PACEMAKER],
   pcs: [reader(readPcs, importPacemaker), PACEMAKER],
   corosync: [reader(readCorosync, importCorosync), PACEMAKER],
+  reactor: [importReactor, ["drbd-reactor"]],
   authkeys: [importAuthkeys, ["heartbeat"]],
 };
 
@@ -82,6 +85,8 @@ export function includesOf(file: SourceFile, main = file): readonly string[] {
       return includePatterns(readHaCf(file));
     case "keepalived":
       return keepalivedIncludes(file);
+    case "reactor":
+      return reactorIncludes(file);
     default:
       return [];
   }

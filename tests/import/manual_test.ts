@@ -23,7 +23,7 @@ Deno.test("manual: the importer makes of the old files what the page shows", () 
       ? [{ names, lines: next.text.trimEnd().split("\n") }]
       : [];
   });
-  assert.equal(shown.length, 3, "Heartbeat and DRBD, keepalived, Pacemaker");
+  assert.equal(shown.length, 4, "Heartbeat and DRBD, keepalived, Pacemaker, drbd-reactor");
   for (const { names, lines } of shown) {
     const given = names.map((name) => {
       const file = files.get(name);

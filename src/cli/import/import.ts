@@ -22,6 +22,7 @@ export const importCommand = defineCommand(
     brief: message`Convert a Heartbeat, DRBD, keepalived or Pacemaker configuration.`,
     description:
       `The command reads ha.cf, haresources, drbd.conf, keepalived.conf (one from each node),
+      drbd-reactor.toml and its snippets,
       corosync.conf and the output of "cibadmin --query", "crm configure show" or "pcs config", and
       writes a bascule.toml. Specify all files in one command. On a terminal, it asks for the values
       that the files lack, unless you give them as options. The remaining manual steps, and every

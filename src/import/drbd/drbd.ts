@@ -161,6 +161,7 @@ class ResourceReader {
       settings: settingsOf(options),
     };
     draft.volumes.push(volume);
+    reportLinstor(volume, draft);
     addHandlers(options, volume, number, draft);
     const links = ["by-res", "by-resource"].map((folder) => `/dev/drbd/${folder}/${resource}`);
     const paths = [
@@ -186,6 +187,21 @@ class ResourceReader {
   }
 }
 
+/** The files that LINSTOR generates have this path in place of the disk of every other node. */
+const LINSTOR_PLACEHOLDER = "/dev/drbd/this/is/not/used";
+
+function reportLinstor({ name, resource, replicas }: VolumeDraft, { open }: Draft): void {
+  for (const { node } of replicas.filter(({ disk }) => disk === LINSTOR_PLACEHOLDER)) {
+    open.add(
+      `set the disk of volume ${name} on ${node.name}, because LINSTOR's file has only a ` +
+        `placeholder: run "drbdadm sh-ll-dev ${resource}" on ${node.name}`,
+    ).add(
+      "at the cutover, disable linstor-satellite on the data nodes, or it will start DRBD on the " +
+        "disks again. Do not delete the resources in LINSTOR, because that DELETES their disks",
+    );
+  }
+}
+
 function allowsTwoPrimaries(options: readonly Item[]): boolean {
   const option = effective(options, "allow-two-primaries");
   if (option === undefined || option.args.length > 0 && !truthOf(option.value)) return false;
@@ -193,7 +209,7 @@ function allowsTwoPrimaries(options: readonly Item[]): boolean {
   return true;
 }
 
-function settingsOf(options: readonly Item[]): ReadonlyMap<string, string> {
+function settingsOf(options: readonly Item[]): Map<string, string> {
   const settings = new Map<string, string>();
   const protocol = effective(options, "protocol");
   if (protocol !== undefined) {

@@ -88,6 +88,10 @@ export const REASONS = [
     "timeout|ping-int|ping-timeout|connect-int|ko-count",
     "a replica is considered lost after the volume's timeout, which is 2 × deadtime by default",
   ),
+  notNeeded(
+    "on-suspended-primary-outdated force-secondary|rr-conflict retry-connect",
+    "a suspended Primary is demoted and reconnects when it learns of a failover",
+  ),
   notCarried("disk-timeout", "a disk is considered failed after disk_timeout, by default 30 s"),
   notNeeded(
     "(after-sb-[012]pri|rr-conflict) disconnect",

@@ -39,7 +39,7 @@ export function addPrimitive(
   defaults: Pairs,
   draft: Draft,
 ): boolean {
-  const { element: source, agent: { kind, provider, type }, parameters, sources } = primitive;
+  const { element: source, agent: { kind, type }, parameters, sources } = primitive;
   if (isVolume(primitive)) {
     for (const op of sources.flatMap(operationsOf)) {
       dismissOperation(op, "the agent starts and monitors volumes without a resource agent");
@@ -51,12 +51,8 @@ export function addPrimitive(
   const timing = timingOf(primitive, defaults);
   const target = { draft, group, source, settings: timing.settings };
   const count = group.resources.length;
-  if (kind !== "heartbeat") checkStorageAgent(target, type);
-  const isStandard = kind === "ocf" && provider === "heartbeat";
-  if (isStandard && /^(IPaddr2?|IPv6addr)$/.test(type)) addVirtualIp(target, parameters);
-  else if (isStandard && addBuiltIn(target, primitive)) {
-    // The built-in kind replaces the resource agent.
-  } else if (kind === "ocf") addAgent(target, primitive, timing);
+  if (kind !== "heartbeat" && kind !== "ocf") checkStorageAgent(target, type);
+  if (kind === "ocf") addOcfAgent(target, primitive, timing);
   else if (kind === "bundle") addContainer(target);
   else if (kind === "heartbeat") {
     const args = [...parameters].filter(([name]) => /^\d+$/.test(name))
@@ -67,6 +63,27 @@ export function addPrimitive(
   } else if (kind === "systemd" || kind === "service") addService(target, "systemd", "unit", type);
   else source.lose(`resources of class ${kind} are not supported, so it is missing from its group`);
   return !timing.isMonitored && group.resources.length > count;
+}
+
+/**
+ * Adds a resource of class `ocf`. Returns its name if it keeps its resource agent. `timing` applies
+ * in that case, and the settings of the target apply to a built-in kind.
+ */
+export function addOcfAgent(
+  target: Target,
+  primitive: Primitive,
+  timing: Partial<Timing>,
+): string | undefined {
+  const { agent: { provider, type }, parameters } = primitive;
+  checkStorageAgent(target, type);
+  const isStandard = provider === "heartbeat";
+  if (isStandard && /^(IPaddr2?|IPv6addr)$/.test(type)) addVirtualIp(target, parameters);
+  else if (provider === "pacemaker" && type !== "Dummy") {
+    target.source.lose(`${type} works only with Pacemaker, so it is missing from its group`);
+  } else if (!isStandard || !addBuiltIn(target, primitive)) {
+    return addAgent(target, primitive, timing);
+  }
+  return undefined;
 }
 
 function addBuiltIn(target: Target, primitive: Primitive): boolean {
@@ -124,12 +141,13 @@ function addFilesystem(target: Target, parameters: Pairs): boolean {
   return true;
 }
 
-function addAgent(target: Target, primitive: Primitive, { level }: Timing): void {
-  const { draft, group, source, settings = [] } = target;
+function addAgent(
+  { draft, group }: Target,
+  primitive: Primitive,
+  { level, settings = [] }: Partial<Timing>,
+): string {
   const { id, agent: { provider, type }, parameters } = primitive;
-  if (provider === "pacemaker" && type !== "Dummy") {
-    return source.lose(`${type} works only with Pacemaker, so it is missing from its group`);
-  }
+  const instance = draft.freeName("resource", id);
   const written = [...parameters].map(([name, pair]) => {
     if (/^\*{6}$|^lrm:\/\/$/.test(pair.takeValue())) {
       pair.differs("the output hides this password, so enter it in the result");
@@ -141,12 +159,13 @@ function addAgent(target: Target, primitive: Primitive, { level }: Timing): void
     toml: tomlTable([
       ["kind", tomlText("ocf")],
       ["agent", tomlText(`${provider}:${type}`)],
-      ["name", tomlText(draft.freeName("resource", id))],
+      ["name", tomlText(instance)],
       ...written.length === 0 ? [] : [["parameters", tomlTable(written)] as const],
       ...level && takeInteger(level) > 0 ? [["check_level", level.value] as const] : [],
       ...settings,
     ]),
   });
+  return instance;
 }
 
 /** A bundle with one replica and no resource inside is a container. */

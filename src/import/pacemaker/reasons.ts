@@ -85,7 +85,8 @@ const OPERATIONS = [
   notNeeded("record-pending", BOOKKEEPING),
 ];
 
-const PARAMETERS = [
+/** For the parameters of the resource agents that a built-in kind replaces. */
+export const PARAMETERS = [
   notCarried(
     "arp-[\\w-]+",
     "announcements are controlled only by announce_count and announce_interval",

@@ -83,7 +83,7 @@ export interface VolumeDraft {
   shared: boolean;
   readonly replicas: readonly ReplicaDraft[];
   /** Further keys and their values in TOML. */
-  readonly settings: ReadonlyMap<string, string>;
+  readonly settings: Map<string, string>;
 }
 
 /** A resource in TOML, with a hint that is written above it. */

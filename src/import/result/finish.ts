@@ -125,8 +125,8 @@ function checkGroups(draft: Draft): void {
   const groups = draft.groups.filter(({ resources }) => resources.length > 0);
   if (groups.length === 0) {
     draft.open.add(
-      "define the groups: import haresources, keepalived.conf or the Pacemaker configuration, " +
-        "or add [groups.NAME]",
+      "define the groups: import haresources, keepalived.conf, drbd-reactor's files or the " +
+        "Pacemaker configuration, or add [groups.NAME]",
     );
     return;
   }
