@@ -6,6 +6,8 @@ const PARALLEL = 3;
 
 /** A volume or a file. Calls may overlap. */
 export interface Image {
+  /** The image is new and holds only zeroes, so a restore need not read it. */
+  readonly isBlank?: boolean;
   /** Reads exactly these bytes. */
   read(offset: number, length: number): Promise<Uint8Array>;
   /** Writes all of the data. */

@@ -44,6 +44,11 @@ export function sumOf(bytes: Uint8Array): string {
   return digest(bytes).toHex();
 }
 
+/** Like {@linkcode sumOf}, but in another thread. */
+export async function sumInBackground(bytes: Uint8Array): Promise<string> {
+  return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes as BufferSource)).toHex();
+}
+
 /** Returns the uncompressed bytes of a patch. */
 export function encodePatch(extents: readonly Extent[]): Uint8Array {
   const places = extents.flatMap(({ offset, data }) => [uint32(offset), uint32(data.length)]);
@@ -56,31 +61,43 @@ export function pack(patch: Uint8Array): Uint8Array {
 }
 
 /** Returns the extents of a compressed patch, or null if it is damaged. */
-export function unpack(sum: string, packed: Uint8Array, nameOf = sumOf): Extent[] | null {
+export function unpack(sum: string, packed: Uint8Array): Extent[] | null {
+  const patch = decompress(packed);
+  return patch !== null && sumOf(patch) === sum ? decodePatch(patch) : null;
+}
+
+/** Returns null if the bytes are damaged. With the right `expectedBytes`, nothing is copied. */
+export function decompress(packed: Uint8Array, expectedBytes = 1 << 18): Buffer | null {
+  const maxOutputLength = 2 * RANGE_BYTES;
+  const chunkSize = Math.min(expectedBytes + BLOCK_BYTES, maxOutputLength);
   try {
-    const patch = zstdDecompressSync(packed, {
-      maxOutputLength: 2 * RANGE_BYTES,
-      chunkSize: 1 << 18,
-    });
-    if (nameOf(patch) !== sum) return null;
-    const extents: Extent[] = [];
-    const start = 4 + 8 * patch.readUInt32BE(0);
-    let at = start;
-    for (let place = 4; place < start; place += 8) {
-      const [offset, length] = [patch.readUInt32BE(place), patch.readUInt32BE(place + 4)];
-      if (offset + length > RANGE_BYTES) return null;
-      extents.push({ offset, data: patch.subarray(at, at += length) });
-    }
-    return at === patch.length ? extents : null;
+    return zstdDecompressSync(packed, { maxOutputLength, chunkSize });
   } catch {
     return null;
   }
 }
 
-/** Returns a range of zeroes to which the extents were written in order. */
+/** Returns the extents of an uncompressed patch, or null if it is malformed. */
+export function decodePatch(patch: Buffer): Extent[] | null {
+  const start = patch.length < 4 ? Infinity : 4 + 8 * patch.readUInt32BE(0);
+  if (start > patch.length) return null;
+  const extents: Extent[] = [];
+  let at = start;
+  for (let place = 4; place < start; place += 8) {
+    const [offset, length] = [patch.readUInt32BE(place), patch.readUInt32BE(place + 4)];
+    if (offset + length > RANGE_BYTES) return null;
+    extents.push({ offset, data: patch.subarray(at, at += length) });
+  }
+  return at === patch.length ? extents : null;
+}
+
+/** Returns a range of zeroes to which the extents were written in order. It may modify them. */
 export function assemble(length: number, extents: readonly Extent[]): Uint8Array {
-  const range = new Uint8Array(length);
-  for (const { offset, data } of extents) range.set(data, offset);
+  const first = extents[0];
+  const range = first?.offset === 0 && first.data.length === length
+    ? first.data
+    : new Uint8Array(length);
+  for (const { offset, data } of extents) if (data !== range) range.set(data, offset);
   return range;
 }
 
@@ -127,7 +144,8 @@ function select(
 }
 
 function isEqual(one: Uint8Array, other: Uint8Array): boolean {
-  return Buffer.compare(one, other) === 0;
+  // Most blocks that differ do so at once, and a call into the runtime is comparatively slow.
+  return one[0] === other[0] && Buffer.compare(one, other) === 0;
 }
 
 function digest(bytes: Uint8Array): Uint8Array {

@@ -5,13 +5,14 @@ import type { Access, Listed, Verification } from "./folder.ts";
 import { Manifest, type Reference } from "./manifest.ts";
 import {
   BackupError,
+  decodePatch,
+  decompress,
   encodePatch,
   type Extent,
   KeyError,
   NoBackupError,
   pack,
-  sumOf,
-  unpack,
+  sumInBackground,
 } from "./patch.ts";
 import { mergePatches, sumsOfRange } from "./ranges.ts";
 import type { Features } from "./receiver.ts";
@@ -94,8 +95,8 @@ export class Repository extends Session {
   }
 
   /** The verified content of an object. */
-  async get(sum: string): Promise<Extent[]> {
-    const extents = this.#decode(sum, await this.call("GET", sum));
+  async get(sum: string, expectedBytes?: number): Promise<Extent[]> {
+    const extents = await this.#decode(sum, await this.call("GET", sum), expectedBytes);
     if (extents !== null) return extents;
     throw new BackupError(
       `object ${sum} is damaged. "bascule backup verify" lists the affected backups`,
@@ -116,7 +117,7 @@ export class Repository extends Session {
   /** Stores a patch, unless the repository has an intact copy of it. */
   async put(extents: readonly Extent[]): Promise<Reference> {
     const patch = encodePatch(extents);
-    const sum = this.#nameOf(patch);
+    const sum = await this.#nameOf(patch);
     const storing = this.#storing.get(sum) ?? this.#store(sum, patch);
     this.#storing.set(sum, storing);
     await storing.finally(() => this.#storing.delete(sum));
@@ -193,14 +194,15 @@ export class Repository extends Session {
     return bytes && this.#decode(sum, bytes);
   };
 
-  readonly #nameOf = (patch: Uint8Array): string => {
-    const sum = sumOf(patch);
+  async #nameOf(patch: Uint8Array): Promise<string> {
+    const sum = await sumInBackground(patch);
     return this.#key?.nameOf(sum) ?? sum;
-  };
+  }
 
-  #decode(sum: string, bytes: Uint8Array): Extent[] | null {
+  async #decode(sum: string, bytes: Uint8Array, expectedBytes?: number): Promise<Extent[] | null> {
     const packed = this.#key ? this.#key.unseal(sum, bytes) : bytes;
-    return packed && unpack(sum, packed, this.#nameOf);
+    const patch = packed && decompress(packed, expectedBytes);
+    return patch !== null && await this.#nameOf(patch) === sum ? decodePatch(patch) : null;
   }
 
   #requireFeature(feature: string): void {

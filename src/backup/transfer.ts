@@ -93,11 +93,14 @@ export function restore(
   progress: Progress,
 ): Promise<void> {
   return forEachRange(manifest.head.snapshot.size, progress, async (start, length) => {
-    const [patches, present] = [manifest.get(start), await image.read(start, length)];
-    const mayMatch = repository.comparesRemotely && differences(present).length > 0;
-    const sums = mayMatch ? await repository.sums(patches, length) : null;
-    if (sums !== null && unmatched(present, sums).length === 0) return;
-    const extents = await Promise.all(patches.map(({ sum }) => repository.get(sum)));
+    const patches = manifest.get(start);
+    if (image.isBlank && patches.length === 0) return;
+    const present = image.isBlank ? undefined : await image.read(start, length);
+    if (present && repository.comparesRemotely && differences(present).length > 0) {
+      const sums = await repository.sums(patches, length);
+      if (sums !== null && unmatched(present, sums).length === 0) return;
+    }
+    const extents = await Promise.all(patches.map(({ sum, bytes }) => repository.get(sum, bytes)));
     const changes = differences(assemble(length, extents.flat()), present);
     await Promise.all(changes.map(({ offset, data }) => image.write(start + offset, data)));
   });

@@ -93,7 +93,9 @@ export class BackupView implements Image, Disposable {
     const cache = this.#cache;
     let range = cache.get(start);
     if (range === undefined) {
-      const patches = this.#manifest.get(start).map(({ sum }) => this.#repository.get(sum));
+      const patches = this.#manifest.get(start).map(({ sum, bytes }) =>
+        this.#repository.get(sum, bytes)
+      );
       range = assemble(RANGE_BYTES, (await Promise.all(patches)).flat());
     }
     cache.delete(start);

@@ -137,8 +137,9 @@ async function restoreToFile(
   await refuseExisting(path);
   const partial = `${path}.bascule-partial`;
   using file = await Deno.open(partial, { write: true, create: true, mode: 0o600 });
+  const isBlank = (await file.stat()).size === 0;
   await file.truncate(manifest.head.snapshot.size);
-  await fill(repository, manifest, await openFile(partial));
+  await fill(repository, manifest, { ...await openFile(partial), isBlank });
   await Deno.rename(partial, path);
   using directory = await Deno.open(dirname(path));
   await directory.sync();

@@ -8,6 +8,9 @@ import { servedHere, storeOf, type Subject, tell } from "../snapshot/inventory.t
 
 /** The agent serves one request of each connection at a time, and accepts 16 connections. */
 const CONNECTIONS = 8;
+const LARGE_WRITE_BYTES = 1 << 20;
+/** Milliseconds between two flushes of a file. */
+const FLUSH_INTERVAL = 200;
 
 /** An open destination. */
 export type Target = Image & { flush(): Promise<void>; close(): Promise<void> };
@@ -15,12 +18,52 @@ export type Target = Image & { flush(): Promise<void>; close(): Promise<void> };
 /** Opens an existing file or device. */
 export async function openFile(path: string): Promise<Target> {
   const file = await Deno.open(path, { read: true, write: true });
-  return {
-    read: (offset, length) => Promise.try(() => readFrom(file, offset, length)),
-    write: (offset, data) => Promise.try(() => writeTo(file, offset, data)),
-    flush: () => file.sync(),
-    close: () => Promise.resolve(file.close()),
+  // Operations on one open file wait for each other.
+  const second = await Deno.open(path);
+  const stopFlushing = flushContinually(second);
+  // The calls share the file's position, so they take turns.
+  let last: Promise<unknown> = Promise.resolve();
+  const inTurn = <Result>(work: () => Result | Promise<Result>) => {
+    const result = last.then(work);
+    last = result;
+    return result;
   };
+  return {
+    read: (offset, length) => inTurn(() => readFrom(file, offset, length)),
+    write: (offset, data) => inTurn(() => writeInBackground(file, offset, data)),
+    flush: () => inTurn(() => stopFlushing().then(() => file.sync())),
+    async close() {
+      await Promise.allSettled([last, stopFlushing()]);
+      for (const each of [file, second]) each.close();
+    },
+  };
+}
+
+/**
+ * Keeps the disk busy during the restore, so that little remains for the final flush. The returned
+ * function stops this, and rejects if any flush has failed.
+ */
+function flushContinually(file: Deno.FsFile): () => Promise<void> {
+  let flushing: Promise<unknown> | null = null;
+  const timer = setInterval(() => {
+    flushing ??= file.syncData().then(() => flushing = null);
+    flushing.catch(() => {});
+  }, FLUSH_INTERVAL);
+  return async () => {
+    clearInterval(timer);
+    await flushing;
+  };
+}
+
+/** Lets the next range be decompressed meanwhile, unless that would cost more than the write. */
+async function writeInBackground(
+  file: Deno.FsFile,
+  offset: number,
+  data: Uint8Array,
+): Promise<void> {
+  if (data.length < LARGE_WRITE_BYTES) return writeTo(file, offset, data);
+  file.seekSync(offset, Deno.SeekMode.Start);
+  for (let at = 0; at < data.length;) at += await file.write(data.subarray(at));
 }
 
 /** Marks a volume for the restore of this backup. */
