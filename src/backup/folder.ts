@@ -6,8 +6,9 @@
  * that it reads, which protects those backups from deletion and obstructs nothing else.
  */
 import { encode, NOTHING } from "../wire/link_messages.ts";
+import { Catalog, isComplete } from "./catalog.ts";
 import { type BackupHead, Manifest } from "./manifest.ts";
-import { Objects, ObjectSet } from "./objects.ts";
+import { Objects } from "./objects.ts";
 import { BackupError, BusyError, NoBackupError } from "./patch.ts";
 import { DeniedError, FORMAT_FILE, type Storage } from "./storage/storage.ts";
 
@@ -21,6 +22,8 @@ export interface Listed {
   readonly id: number;
   readonly head: BackupHead | null;
   readonly pinned?: boolean;
+  /** When an append-only receiver accepted the backup, by its own clock. */
+  readonly receivedAt?: number;
 }
 
 /** The result of reading all objects. */
@@ -49,6 +52,8 @@ export class Folder implements AsyncDisposable {
   readonly #storage: Storage;
   readonly #held: AsyncDisposableStack;
   readonly #access: Access;
+  readonly #isAppendOnly: boolean;
+  #catalog: Catalog;
 
   private constructor(
     storage: Storage,
@@ -63,6 +68,8 @@ export class Folder implements AsyncDisposable {
     this.#storage = storage;
     this.#held = held;
     this.#access = access;
+    this.#isAppendOnly = isAppendOnly;
+    this.#catalog = new Catalog(storage);
   }
 
   /** Takes over the storage. On a read-only medium, `repair` gives a read-only session. */
@@ -109,9 +116,15 @@ export class Folder implements AsyncDisposable {
   /** All backups, the oldest first. */
   async list(): Promise<Listed[]> {
     const pins = await idsIn(this.#storage, "pins");
+    const received = await idsIn(this.#storage, "received");
     return await Array.fromAsync(
-      this.#manifests(await this.#ids()),
-      ([id, manifest]) => ({ id, head: manifest?.head ?? null, pinned: pins.includes(id) }),
+      await this.#currentCatalog().heads(await this.#ids()),
+      async ([id, head]) => ({
+        id,
+        head,
+        pinned: pins.includes(id),
+        ...(received.includes(id) && await this.#receivedAt(id)),
+      }),
     );
   }
 
@@ -150,6 +163,10 @@ export class Folder implements AsyncDisposable {
     }
     await this.#storage.sync("objects");
     const id = ((await this.#ids()).at(-1) ?? 0) + 1;
+    if (this.#isAppendOnly) {
+      await this.#storage.write(`received/${id}`, encode(`${new Date().toISOString()}\n`));
+      await this.#storage.sync("received");
+    }
     await this.#storage.write(`backups/${id}`, bytes);
     await this.#storage.sync("backups");
     await this.#storage.remove("unfinished");
@@ -166,26 +183,25 @@ export class Folder implements AsyncDisposable {
 
   /** Deletes backups, and then unneeded objects. Returns the ids that are in use or pinned. */
   async delete(ids: readonly number[]): Promise<number[]> {
-    const [storage, spared, needed] = [this.#storage, [] as number[], new ObjectSet()];
+    const [storage, spared] = [this.#storage, [] as number[]];
+    if (ids.length > 0) this.#catalog = new Catalog(storage);
     for (const id of ids) {
       await using held = await storage.lock(`backups/${id}`, true);
       if (held === null || await storage.read(`pins/${id}`) !== null) spared.push(id);
-      else await storage.remove(`backups/${id}`);
+      else for (const folder of ["backups", "received"]) await storage.remove(`${folder}/${id}`);
     }
     await storage.sync("backups");
     await storage.remove("unfinished");
-    for (const id of await this.#ids()) {
-      const manifest = Manifest.decode(await this.manifest(id));
-      // A copy of a damaged manifest may exist elsewhere, and it is unknown what it needs.
-      if (manifest === null) return spared;
-      for (const sum of manifest.objects()) needed.add(sum);
-    }
-    await this.objects.keepOnly(needed);
+    const remaining = await this.#ids();
+    const heads = await this.#catalog.heads(remaining);
+    // A copy of a damaged manifest may exist elsewhere, and it is unknown what it needs.
+    if (remaining.every((id) => heads.get(id))) await this.objects.keepOnly(this.#catalog.needed);
     return spared;
   }
 
   /** Reads every object. */
   async verify(): Promise<Verification> {
+    this.#catalog = new Catalog(this.#storage);
     const objects = await this.objects.verify();
     return { backups: (await this.#ids()).length, objects, damaged: await this.damaged() };
   }
@@ -195,23 +211,22 @@ export class Folder implements AsyncDisposable {
     // In this order, a backup that another command adds or deletes does not appear to be damaged.
     const ids = await this.#ids();
     this.objects.forgetListing();
-    const [present, damaged] = [await this.objects.present(), [] as number[]];
-    for await (const [id, manifest] of this.#manifests(ids)) {
-      if (!isComplete(manifest, present)) damaged.push(id);
-    }
-    return damaged;
+    return await this.#currentCatalog().damaged(ids, await this.objects.present());
   }
 
   #ids(): Promise<number[]> {
     return idsIn(this.#storage, "backups");
   }
 
-  /** Leaves out the backups that have been deleted in the meantime. */
-  async *#manifests(ids: readonly number[]): AsyncGenerator<[number, Manifest | null]> {
-    for (const id of ids) {
-      const bytes = await this.#storage.read(`backups/${id}`);
-      if (bytes !== null) yield [id, Manifest.decode(bytes)];
-    }
+  /** Without the lock of the folder, another command may delete a backup and reuse its id. */
+  #currentCatalog(): Catalog {
+    return this.mayWrite ? this.#catalog : new Catalog(this.#storage);
+  }
+
+  async #receivedAt(id: number): Promise<Pick<Listed, "receivedAt">> {
+    const bytes = await this.#storage.read(`received/${id}`) ?? NOTHING;
+    const receivedAt = Date.parse(new TextDecoder().decode(bytes).trim());
+    return Number.isNaN(receivedAt) ? {} : { receivedAt };
   }
 }
 
@@ -225,8 +240,4 @@ async function idsIn(storage: Storage, folder: string): Promise<number[]> {
   return (await Array.fromAsync(storage.list(folder))).flat()
     .map((path) => path.slice(folder.length + 1)).filter((name) => /^[1-9]\d*$/.test(name))
     .map(Number).sort((one, other) => one - other);
-}
-
-function isComplete(manifest: Manifest | null, present: ObjectSet): boolean {
-  return manifest?.objects().every((sum) => present.has(sum)) ?? false;
 }

@@ -166,6 +166,11 @@ export class ObjectSet {
     return this.#setOf(sum).has(numberOf(sum));
   }
 
+  /** Whether all names of the other set were added. */
+  isSupersetOf(other: ObjectSet): boolean {
+    return this.#sets.every((set, index) => set.isSupersetOf(other.#sets[index]!));
+  }
+
   #setOf(sum: string): Set<number> {
     return this.#sets[parseInt(sum.slice(0, 2), 16)]!;
   }

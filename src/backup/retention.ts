@@ -2,11 +2,16 @@
  * Decides which backups are kept. The rules count backups, and periods that have a backup, in the order
  * in which the backups were made. They never compare a time with the present, so neither a wrong clock
  * nor a long pause in the backups makes any backup expire.
+ *
+ * An intruder can add any number of backups with any date to an append-only receiver. Their time of
+ * arrival counts instead, and some days are kept by default, so that they displace one day at a time.
  */
 import type { Listed } from "./folder.ts";
 import type { BackupHead } from "./manifest.ts";
 
 const DAY = 86_400_000;
+/** The default of `keepDaily` in a repository with an append-only receiver. */
+const GUARDED_DAYS = 7;
 
 /** How many backups, days, weeks and months are kept. */
 export interface Retention {
@@ -47,12 +52,14 @@ export function judgeBackups(
   const isOther = ({ head }: Listed) => head !== null && !isOwn(head);
   for (const { reasons } of verdicts.filter(isOther)) reasons.push("other history");
   const newestFirst = verdicts.filter((each) => !isOther(each)).reverse();
+  const isGuarded = backups.some(({ receivedAt }) => receivedAt !== undefined);
+  const counts = { ...retention, keepDaily: retention.keepDaily ?? (isGuarded ? GUARDED_DAYS : 0) };
   for (const [setting, reason, periodOf] of RULES) {
     const [covered, attempted] = [new Set<number>(), new Set<number>()];
-    for (const { id, head, reasons } of newestFirst) {
-      if (covered.size >= (retention[setting] ?? 0)) break;
+    for (const { id, head, receivedAt, reasons } of newestFirst) {
+      if (covered.size >= (counts[setting] ?? 0)) break;
       if (head === null && setting !== "keep") continue;
-      const period = periodOf(head?.snapshot.at ?? 0, id);
+      const period = periodOf(receivedAt ?? head?.snapshot.at ?? 0, id);
       // A damaged backup may be salvaged, but it does not take the place of an intact one.
       const periods = head === null || damaged.includes(id) ? attempted : covered;
       if (!covered.has(period) && !periods.has(period)) reasons.push(reason);

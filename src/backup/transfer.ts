@@ -4,7 +4,7 @@
  *
  * - `patch.ts`, `manifest.ts` and `encryption.ts` define the stored format of backups.
  * - `repository.ts` sends requests through `session.ts` and `stream.ts` to `receiver.ts`.
- * - The receiver keeps a `folder.ts` with its `objects.ts` in a `storage/`.
+ * - The receiver keeps a `folder.ts` with its `objects.ts` and `catalog.ts` in a `storage/`.
  * - `retention.ts` decides which backups expire.
  * - `offsite/` maintains a plain image through the same kind of session.
  * - This file copies an image into a repository and back.

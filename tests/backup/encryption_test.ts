@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
+import { dirname } from "node:path";
 import { BackupKey } from "../../src/backup/encryption.ts";
 import { encodePatch, RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
@@ -9,6 +10,7 @@ import { localTransport } from "../../src/backup/session.ts";
 import { parseCredentials } from "../../src/backup/storage/s3_credentials.ts";
 import { damagedRanges } from "../../src/backup/transfer.ts";
 import { expireBackups } from "../../src/cli/backup/expiry.ts";
+import stored from "./encrypted_repository.json" with { type: "json" };
 import { changed, randomImage, sourceOf, test } from "./images.ts";
 import { expectBackup, idsOf, open, save } from "./repositories.ts";
 
@@ -127,4 +129,16 @@ Deno.test("credentials are read from the usual kinds of files", () => {
     assert.deepEqual([accessKeyId, secretAccessKey], ["A", "b+/=#"]);
   }
   assert.throws(() => parseCredentials(`[a]\n${pair}[b]\n${pair}`, "file"), /profile \[default\]/);
+});
+
+test("a stored repository of format 2 can be restored and continued", async (root) => {
+  for (const [path, content] of Object.entries(stored)) {
+    await Deno.mkdir(dirname(`${root}/${path}`), { recursive: true });
+    await Deno.writeFile(`${root}/${path}`, Uint8Array.fromBase64(content));
+  }
+  await using repository = await open(root, "write", new BackupKey(new Uint8Array(32).fill(1)));
+  const bytes = randomBytes(8192);
+  await save(repository, bytes);
+  await expectBackup(repository, 1, new Uint8Array(8192).fill(7));
+  await expectBackup(repository, 2, bytes);
 });

@@ -2,6 +2,10 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import type { Listed } from "../../src/backup/folder.ts";
 import { judgeBackups, type Retention } from "../../src/backup/retention.ts";
+import { Manifest } from "../../src/backup/manifest.ts";
+import { BackupReceiver } from "../../src/backup/receiver.ts";
+import { Repository } from "../../src/backup/repository.ts";
+import { localTransport } from "../../src/backup/session.ts";
 import { Directory } from "../../src/backup/storage/directory.ts";
 import { DeniedError } from "../../src/backup/storage/storage.ts";
 import { expireBackups } from "../../src/cli/backup/expiry.ts";
@@ -108,4 +112,50 @@ test("damage is found on a read-only medium, and is deleted with its last backup
   assert.ok(files().includes(`${before[0]}.damaged`));
   await expireBackups(repository, { keep: 1 });
   assert.equal(files().length, 1);
+});
+
+test("backups with forged dates do not displace the earlier days of an append-only server", async (root) => {
+  const bytes = randomBytes(8192);
+  {
+    const transport = localTransport(new BackupReceiver(root, true));
+    await using repository = await Repository.open(transport, "data", "write");
+    for (const id of [1, 2, 3]) {
+      await save(repository, bytes);
+      await Deno.writeTextFile(`${root}/data/received/${id}`, `2020-01-0${id}T12:00:00Z\n`);
+    }
+    const { head } = await repository.manifest(3);
+    for (const at of days("2090-01-01", 10)) {
+      await repository.commit(new Manifest({ ...head, snapshot: { ...head.snapshot, at } }));
+    }
+  }
+  await using server = await open(root, "repair");
+  await expireBackups(server, { keep: 2 });
+  const ids = await idsOf(server);
+  assert.deepEqual(ids.slice(0, 3), [1, 2, 3]);
+  // One more backup remains if midnight has passed.
+  assert.ok(ids.length <= 6, String(ids));
+  assert.equal([...Deno.readDirSync(`${root}/data/received`)].length, ids.length);
+  await expectBackup(server, 1, bytes);
+});
+
+test("a backup with its expiry reads an older manifest only twice", async (root) => {
+  {
+    await using repository = await open(root);
+    for (let count = 0; count < 3; count++) await save(repository, randomBytes(8192));
+  }
+  let reads = 0;
+  class Counting extends Directory {
+    override read(path: string) {
+      if (path === "backups/2") reads++;
+      return super.read(path);
+    }
+  }
+  await using repository = await open((volume) => new Counting(root, volume));
+  await save(repository, randomBytes(8192));
+  await expireBackups(repository, { keep: 3 });
+  assert.deepEqual([await idsOf(repository), await repository.damaged(), reads], [
+    [2, 3, 4],
+    [],
+    2,
+  ]);
 });

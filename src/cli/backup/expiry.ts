@@ -83,7 +83,10 @@ export const expiryCommands: readonly Command[] = [
       deleteByHand(
         options,
         async (repository) =>
-          judgeWithSets(await repository.list(), await repository.damaged(), options, () => true),
+          judgeWithSets(await repository.list(), await repository.damaged(), {
+            keep: options.keep,
+            keepDaily: 0,
+          }, () => true),
       ),
   ),
   defineCommand(
