@@ -93,6 +93,7 @@ e2eTest(
         /backup 2[^]*has not been pushed/.test(
           (await alpha.bascule("backup", "run", "data")).stdout,
         ));
+      await refused(alpha, "backup expire data --yes", /has not been pushed/);
       await Deno.stat(`${directory}/vault/data/backups/1`);
     }),
 );

@@ -7,6 +7,10 @@ import { integer } from "@optique/core/valueparser";
 import type { Repository } from "../../backup/repository.ts";
 import { expiredIds, type Retention, type Verdict } from "../../backup/retention.ts";
 import { judgeWithSets } from "../../backup/sets.ts";
+import { againstExpiry } from "../../status/expiry.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { askAgent } from "../base/ask_agent.ts";
+import { openConfig } from "../base/options.ts";
 import { groupOption } from "../snapshot/group.ts";
 import { selectBackups } from "./sets.ts";
 import { type Command, defineCommand } from "../base/command.ts";
@@ -54,7 +58,7 @@ export const expiryCommands: readonly Command[] = [
       })),
       ...approval,
     }),
-    (options) => {
+    async (options) => {
       const set = options.from === undefined ? settingsOf(options) : undefined;
       const {
         keep = set?.keep,
@@ -64,7 +68,8 @@ export const expiryCommands: readonly Command[] = [
       } = options;
       if (keep === undefined) throw new CommandError("--from requires --keep COUNT", EXIT.usage);
       const retention = { keep, keepDaily, keepWeekly, keepMonthly };
-      return deleteByHand(options, (repository) => judgeHistory(repository, retention));
+      if (set !== undefined && !options.dryRun) await refuseUntrustedRules(options);
+      return await deleteByHand(options, (repository) => judgeHistory(repository, retention));
     },
   ),
   defineCommand(
@@ -114,6 +119,14 @@ export async function expireBackups(
     repository,
     expiredIds(await judgeHistory(repository, retention, isCompleteSet)),
   );
+}
+
+/** Without a local agent, only the administrator's confirmation guards against a mistake. */
+async function refuseUntrustedRules(options: PlaceOptions): Promise<void> {
+  const { paths, hash } = openConfig(options);
+  const status = await askAgent(paths.runtime, "GET", "/v1/status").catch(() => null);
+  const why = status && againstExpiry(status as StatusDocument, hash);
+  if (why) throw new CommandError(`no backups were deleted, because ${why}`);
 }
 
 /** Only the backups in the history of the newest one can expire. */
