@@ -75,6 +75,10 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
     commandFamily("offsite", message`Keep a copy of a volume at another site.`, [
       ...(await import("./backup/offsite.ts")).offsiteCommands,
     ]),
+  "vm": async () =>
+    commandFamily("vm", message`Bring virtual machines under the control of the cluster.`, [
+      (await import("./vm/adopt.ts")).vmAdoptCommand,
+    ]),
   "import": async () => (await import("./import/import.ts")).importCommand,
   "simulate": async () => (await import("./simulate/simulate.ts")).simulateCommand,
   "demo": async () => (await import("./demo.ts")).demoCommand,

@@ -50,6 +50,8 @@ export interface VmResource extends ResourceBase {
   readonly name: string;
   /** The path of the domain's XML file. */
   readonly xml: string;
+  /** Where the TPM state and the UEFI variables are replicated. */
+  readonly state?: { readonly volume: string } | { readonly directory: string };
   /** Absent if the guest moves by a shutdown and a boot. */
   readonly migration?: MigrationSettings;
 }

@@ -152,6 +152,13 @@ const TABLE = {
   "resource-unstable": warning(
     "A resource was restarted after a failure at least 3 times in 24 hours on one node.",
   ),
+  "guest-data-at-risk": critical(
+    "A running virtual machine has other disks than its XML file specifies, or its TPM state or " +
+      "UEFI variables cannot be saved.",
+  ),
+  "guest-state-local": warning(
+    "A disk, the TPM state or the UEFI variables of a virtual machine are not replicated.",
+  ),
   "stray-copy": critical("A copy of a service runs outside the cluster and cannot be stopped."),
   "stray-search": brief("A group waits until the nodes have searched for stray copies."),
   "split-brain": critical("Both replicas of a volume were written independently."),

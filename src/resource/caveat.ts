@@ -6,4 +6,8 @@ export interface Caveat {
   readonly failure?: string;
   /** Why its last health check could not confirm that it runs. */
   readonly doubt?: string;
+  /** Why a restart or a failover would lose data that it is writing now. */
+  readonly risk?: string;
+  /** The parts of its state that the configuration leaves on this node. */
+  readonly unreplicated?: string;
 }

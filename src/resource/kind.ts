@@ -1,6 +1,7 @@
 /**
  * The interface that every kind of resource implements, and the context that a resource receives.
  */
+import type { Config, ResourceConfig } from "../config/types.ts";
 import type { Reach } from "./reach.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
@@ -144,6 +145,10 @@ export interface ResourceContext {
   readonly mounts?: readonly string[];
   /** The disks of this node's replicas, to which only the agent may write. */
   readonly backingDisks?: readonly string[];
+  /** The volumes and the directories with which the agent was started. */
+  readonly storage?: Pick<Config, "volumes" | "paths">;
+  /** The resources that the group starts before this one. */
+  readonly before?: readonly ResourceConfig[];
   /** What tells the cluster's addresses from the machine's own. */
   readonly addresses?: AddressRecord;
   /** Whether the group's lease holds at this moment; asked before an address is renewed. */

@@ -90,6 +90,8 @@ export interface Readiness {
   readonly reason: string | null;
   /** The failures that would each stop the group until an administrator acts. */
   readonly stoppedBy: readonly SingleFailure[];
+  /** The state of its virtual machines that would stay on the active node. */
+  readonly without?: string;
 }
 
 /** The health of the cluster as one node sees it. */

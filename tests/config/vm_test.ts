@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { VmResource } from "../../src/config/types.ts";
-import { checkDisks, flawsOf, readDefinition } from "../../src/resource/vm/definition.ts";
+import { checkDisks, flawsOf } from "../../src/resource/vm/flaws.ts";
+import { readDefinition } from "../../src/resource/vm/definition.ts";
 import { blocksOf } from "../docs/pages.ts";
 
 const BLOCKS = blocksOf("docs/guides/virtual-machines.md");
@@ -11,6 +12,8 @@ const [TOML, XML] = ["toml", "xml"].map((it) =>
   BLOCKS.find(({ language }) => language === it)!.text
 );
 
+const { signal } = new AbortController();
+const STATE = 'state = "volume:firmware"';
 const OTHER = '[groups.other]\nresources = ["systemd:other"]\n';
 
 const parsed = (from = "", to = "") => parseConfig(TOML!.replace(from, to), "bascule.toml");
@@ -18,12 +21,14 @@ const resourcesOf = ({ config }: ReturnType<typeof parsed>) =>
   config!.groups.find(({ name }) => name === "guest")!.resources;
 
 Deno.test("vm: the defaults", () => {
-  const { xml, migration, stopTimeout } = resourcesOf(parsed())[1] as VmResource;
+  const { xml, migration, stopTimeout } = resourcesOf(parsed())[2] as VmResource;
   assert.deepEqual([xml, stopTimeout], ["/etc/bascule/guest.xml", 120_000]);
   assert.deepEqual(migration, { uri: "qemu+ssh://{node}/system", timeout: 600_000, options: [] });
   assert.deepEqual(
-    resourcesOf(parsed('{ kind = "vm", name = "guest", migrate = true }', '"vm:guest"')),
-    resourcesOf(parsed("migrate = true", "migrate = false")),
+    resourcesOf(
+      parsed('{ kind = "vm", name = "guest", migrate = true, ' + `${STATE} }`, '"vm:guest"'),
+    ),
+    resourcesOf(parsed(`migrate = true, ${STATE}`, "migrate = false")),
   );
 });
 
@@ -36,6 +41,9 @@ Deno.test("vm: invalid settings are refused with the reason", () => {
     ["migrate = true", 'migrate = true, migrate_options = ["--postcopy"]', /not supported/],
     ["[groups.guest]", `${OTHER}together_with = ["guest"]\n[groups.guest]`, /migrates live/],
     ["[groups.guest]", `${OTHER}[groups.guest]\ntogether_with = ["other"]`, /migrates live/],
+    [STATE, 'state = "firmware"', /write "volume:NAME"/],
+    ['"volume:firmware",', "", /list "volume:firmware" before/],
+    ['"8MiB"', '"2MiB"', /smaller than 4 MiB/],
     ["shared = true", "", /add shared = true to \[volumes.data\]/],
     ['"volume:data",', '"volume:data", "ip:192.0.2.3/24",', /ip:\S+ cannot move with it/],
     ['prefer = ["node1", "node2"]', "everywhere = true", /vm:guest must not be active on several/],
@@ -56,22 +64,39 @@ Deno.test("vm: a push of other migration settings does not reboot the guest", ()
 
 Deno.test("vm: check --host reports a definition that would lose data or its identity", async () => {
   const xml = await Deno.makeTempFile();
-  const [volume, vm] = resourcesOf(parsed());
-  const check = (from: string | RegExp, to: string, before = [volume!]) => {
+  const [volume, , vm] = resourcesOf(parsed());
+  const check = (from: string | RegExp, to: string, before = [volume!], own = vm) => {
     Deno.writeTextFileSync(xml, XML!.replace(from, to));
     return readDefinition({ ...vm as VmResource, xml })
-      .then((domain) => flawsOf(domain, before, parsed().config!).join("\n"), String);
+      .then((domain) =>
+        flawsOf(domain, { vm: own as VmResource, before, storage: parsed().config! }, signal)
+      ).then((flaws) => flaws.join("\n"), String);
   };
   const link = "/run/bascule/data.dev";
-  const socket = "<source><host socket='/run/bascule/data.sock'/></source>";
+  const disk = (type: string, source: string, cache = "none") =>
+    check(/<disk.*<\/disk>/s, `<disk type='${type}'><driver cache='${cache}'/>${source}</disk>`);
+  const socket = (name: string) => `<source><host socket='/run/bascule/${name}.sock'/></source>`;
+  const withState = (to: string) =>
+    check("", "", [volume!], resourcesOf(parsed(`, ${STATE}`, to))[2]);
   try {
     assert.equal(await check("", ""), "");
     assert.match(await check(link, "/dev/vg0/data"), /vda is the backing disk of volume data/);
     assert.match(await check(link, "/var/guest.img"), /is not replicated/);
     assert.match(await check("", "", []), /List "volume:data" before/);
     assert.match(await check("cache='none'", ""), /Set cache='none'/);
-    assert.match(await check(/<source dev.*/, socket), /Set error_policy='stop'/);
-    assert.match(await check(/<uuid.*|<mac.*/g, ""), /no <uuid>.*\n.*no <mac>/);
+    assert.match(await disk("network", socket("data")), /Set error_policy='stop'/);
+    assert.match(await disk("network", socket("firmware")), /volume that state specifies/);
+    assert.equal(await disk("network", "<source protocol='rbd' name='a/b'/>", "writeback"), "");
+    assert.match(await disk("network", "<source protocol='rbd'/>", "unsafe"), /cache='none'/);
+    assert.match(await disk("dir", "<source dir='/var'/>"), /is not replicated/);
+    assert.match(await disk("nvme", "<source type='pci'/>"), /NVMe device .* not replicated/);
+    assert.match(await disk("vhostuser", "<source path='/s'/>"), /cannot be checked/);
+    assert.match(await disk("future", ""), /type "future" is unknown/);
+    assert.equal(await disk("file", "<source file='/var/swap'/><transient/>"), "");
+    assert.match(await withState(""), /without its TPM state and UEFI variables/);
+    assert.match(await withState(', state = "/var/local"'), /without its TPM state/);
+    assert.match(await check("'emulator'", "'passthrough'"), /TPM belongs to the host/);
+    assert.match(await check(/<uuid.*|<mac.*|<tpm.*/g, ""), /no <uuid>.*\n.*no <mac>/);
     assert.match(await check(">guest<", ">other<"), /describes the domain other, not guest/);
     assert.match(await check("</domain>", ""), /is not valid XML/);
   } finally {
@@ -81,13 +106,16 @@ Deno.test("vm: check --host reports a definition that would lose data or its ide
 
 Deno.test("vm: a backing disk is refused under any of its names", async () => {
   const directory = await Deno.makeTempDir();
-  const vm = { ...resourcesOf(parsed())[1] as VmResource, xml: `${directory}/xml` };
+  const vm = { ...resourcesOf(parsed())[2] as VmResource, xml: `${directory}/xml` };
   try {
     Deno.writeTextFileSync(`${directory}/disk`, "");
     Deno.symlinkSync("disk", `${directory}/alias`);
     Deno.writeTextFileSync(vm.xml, XML!.replace("/run/bascule/data.dev", `${directory}/alias`));
-    await checkDisks(vm, [`${directory}/other`]);
-    await assert.rejects(checkDisks(vm, [`${directory}/disk`]), /bypasses replication/);
+    await checkDisks(vm, { backingDisks: [`${directory}/other`] }, signal);
+    await assert.rejects(
+      checkDisks(vm, { backingDisks: [`${directory}/disk`] }, signal),
+      /bypasses replication/,
+    );
   } finally {
     await Deno.remove(directory, { recursive: true });
   }

@@ -50,6 +50,8 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DOWN group-in-transition:web", resource({ state: "starting" })],
   ["DOWN group-in-transition:web", resource({ state: "stopped" })],
   ["DOWN group-in-transition:web", group({ state: "stopping" })],
+  ["DEGRADED guest-data-at-risk:web:node1:process:s", resource({ risk: "disk vda is /overlay" })],
+  ["DEGRADED guest-state-local:web", resource({ unreplicated: "TPM state" })],
   ["DEGRADED resource-unknown:web", resource({ doubt: "systemd does not answer" })],
   ["OK", { crashes: 2, ...resource({ recentRestarts: 2 }) }],
   ["DEGRADED agent-unstable:node1", { crashes: 3 }],

@@ -1,6 +1,7 @@
 /** A virtual machine on an ordinary volume, with real agents, libvirt and QEMU. */
 import assert from "node:assert/strict";
-import { DEADTIME, withCluster } from "../e2e/cluster.ts";
+import { FULL } from "../size.ts";
+import { type Cluster, DEADTIME, withCluster } from "../e2e/cluster.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 import { GUEST_ADDRESS, Hosts, NEEDS } from "./hosts.ts";
 
@@ -28,6 +29,17 @@ e2eTest(
       await hosts.startLibvirt(alpha);
       await hosts.assertRuns(alpha, 1);
 
+      const isAtRisk = async () =>
+        JSON.stringify(await beta.status()).includes("guest-data-at-risk");
+      assert.equal(await isAtRisk(), false);
+      await hosts.shell(
+        alpha,
+        "virsh snapshot-create-as guest --disk-only --no-metadata --diskspec hda,file=/run/overlay",
+      );
+      await cluster.until("the overlay is reported", isAtRisk);
+      await hosts.shell(alpha, "virsh blockcommit guest hda --active --pivot");
+      await cluster.until("the remedy has worked", async () => !await isAtRisk());
+
       Deno.kill((await hosts.qemu(alpha))!, "SIGKILL");
       await hosts.assertRuns(alpha, 2);
 
@@ -46,3 +58,45 @@ e2eTest(
       hosts.assertRecords(alpha);
     }),
 );
+
+/** Puts QEMU into the run state that a KVM internal error sets. */
+async function breakGuest(pid: number): Promise<void> {
+  const calls = ["request_prepare()", "request(2)"]
+    .flatMap((call) => ["-ex", `call (void)qemu_system_vmstop_${call}`]);
+  await must([
+    "gdb",
+    "-batch",
+    "-readnever",
+    "-iex",
+    "set auto-solib-add off",
+    "-p",
+    `${pid}`,
+    ...calls,
+  ]);
+}
+
+async function hiddenFaults(cluster: Cluster): Promise<void> {
+  const { alpha, beta, network } = cluster;
+  cluster.reconfigure([`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"']);
+  const hosts = new Hosts(cluster);
+  await hosts.prepare('monitor_interval = "1s"');
+  await cluster.start();
+  await hosts.assertRuns(alpha, 1);
+  await breakGuest((await hosts.qemu(alpha))!);
+  await cluster.until("the guest boots again", () => hosts.reported("boot").length === 2);
+  assert.match(alpha.log, /paused \(internal error\)/);
+
+  const xml = `${network.directory}/guest.xml`;
+  const source = `<source pool='p' volume='${beta.disk.split("/").at(-1)}'/>`;
+  const disk = `<disk type='volume'>${source}<target dev='hdb'/></disk>`;
+  Deno.writeTextFileSync(xml, Deno.readTextFileSync(xml).replace("<devices>", `$&${disk}`));
+  const check = async () => JSON.stringify(await beta.bascule("check", "--host"));
+  assert.match(await check(), /hdb cannot be used, because it was not found/);
+  await hosts.shell(beta, `virsh pool-create-as p dir --target ${beta.directory}`);
+  assert.match(await check(), /hdb is the backing disk of volume data/);
+}
+
+if (FULL) {
+  const name = "an internal error of QEMU and a backing disk in a storage pool are detected";
+  e2eTest(name, [...NEEDS, "gdb"], () => withCluster({}, hiddenFaults));
+}

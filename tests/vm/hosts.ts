@@ -36,6 +36,8 @@ own=$(dirname "$0")/$1
 
 const QEMU_CONF = `user = "root"
 group = "root"
+swtpm_user = "root"
+swtpm_group = "root"
 security_driver = "none"
 dynamic_ownership = 0
 remember_owner = 0
@@ -111,7 +113,7 @@ export class Hosts {
   async #install(node: Node): Promise<void> {
     const { network } = this.#cluster;
     const own = network.address(node.name, 1);
-    for (const name of ["run", "lib", "log/libvirt", "cache", "etc/libvirt"]) {
+    for (const name of ["run", "lib/swtpm-localca", "log/libvirt", "cache", "etc/libvirt"]) {
       Deno.mkdirSync(`${node.directory}/root/${name}`, { recursive: true });
     }
     const files = {

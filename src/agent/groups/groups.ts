@@ -57,7 +57,7 @@ export class Groups {
   /** The cluster is in maintenance. */
   #held = false;
   #textHash: string | undefined;
-  readonly #runtimeDir: string;
+  readonly #paths: Config["paths"];
   /** Those that groups have had here. */
   readonly addresses: ServedAddresses;
 
@@ -77,7 +77,7 @@ export class Groups {
     );
     this.addresses = new ServedAddresses(config.paths.state, configured);
     this.#textHash = config.textHash;
-    this.#runtimeDir = config.paths.runtime;
+    this.#paths = config.paths;
     for (const group of config.groups) {
       if (group.candidates.includes(node)) this.#manage(group, died);
     }
@@ -280,11 +280,11 @@ export class Groups {
   #manage(config: GroupConfig, died: boolean): Managed {
     const { name: group } = config;
     const guard = guardOf(config, {
-      runtimeDir: this.#runtimeDir,
+      runtimeDir: this.#paths.runtime,
       deadtime: this.#deadtime,
       note: (said) => this.#ports.note({ ...said, group, node: this.#node }),
     });
-    const list = new RunningResources(this.#runtimeDir, group);
+    const list = new RunningResources(this.#paths.runtime, group);
     const configured = () => ({
       resources: (this.#managed.get(group)?.config ?? config).resources,
       textHash: this.#textHash,
@@ -294,7 +294,7 @@ export class Groups {
     const inheritance = ran && keepsVolumes(ran, config.resources) ? found : null;
     const first = inheritance === null ? config : { ...config, resources: ran! };
     const context = this.#contextOf(group);
-    const migration = new Migrations({ volumes: context.volumes, event: this.#ports.event });
+    const migration = new Migrations({ ...context, event: this.#ports.event }, this.#paths.state);
     const runner = new GroupRunner(first, { ...context, guard, migration }, {
       ...this.#callbacks(group),
       steady: (epoch, resources) =>
@@ -327,7 +327,8 @@ export class Groups {
     return {
       node,
       instance: this.#instance,
-      runtimeDir: this.#runtimeDir,
+      runtimeDir: this.#paths.runtime,
+      storage: { volumes: this.#volumes, paths: this.#paths },
       addressLifetime: Math.ceil(this.#deadtime / 1000),
       addresses: this.addresses,
       backingDisks: backingDisksOf(this.#volumes, node),

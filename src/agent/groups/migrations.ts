@@ -8,6 +8,8 @@ import { attachedVolumes } from "../../config/ties/shared.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 import { checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
 import { destroy } from "../../resource/vm/domain.ts";
+import { Archive, guestDirectory } from "../../resource/vm/firmware/archive.ts";
+import { hostFilesOf } from "../../resource/vm/firmware_paths.ts";
 import { transfer } from "../../resource/vm/transfer.ts";
 
 /** What migrations need of the agent. */
@@ -28,6 +30,7 @@ export interface MigratingGroup {
 /** The migrations of one group, to and from this node. */
 export class Migrations implements MigrationControl {
   readonly #ports: MigrationPorts;
+  readonly #stateDirectory: string;
   #order = new AbortController();
   #sending: Promise<void> = Promise.resolve();
   #isLeaving = false;
@@ -35,7 +38,8 @@ export class Migrations implements MigrationControl {
   /** The configuration under which a guest is expected. A push may change the group meanwhile. */
   #expected: GroupConfig | null = null;
 
-  constructor(ports: MigrationPorts) {
+  constructor(ports: MigrationPorts, stateDirectory: string) {
+    this.#stateDirectory = stateDirectory;
     this.#ports = ports;
   }
 
@@ -92,10 +96,13 @@ export class Migrations implements MigrationControl {
     this.#expected = config;
     // A search for stray copies that has already begun would destroy the guest.
     while (!runner.isIdle && !signal.aborted) await pause(LOOK_INTERVAL, signal);
-    await readDefinition(vm);
+    const paths = (await hostFilesOf(await readDefinition(vm), [])).map(({ path }) => path);
     await checkLibvirt(vm, signal);
     signal.throwIfAborted();
     await destroy(vm.name);
+    signal.throwIfAborted();
+    const archive = new Archive(guestDirectory(this.#stateDirectory, vm.name));
+    if (paths.length > 0) await archive.expectMigration(paths, signal);
     signal.throwIfAborted();
     await Promise.all(this.#volumesOf(config).map((volume) => volume.openReadOnly!(signal)));
   }

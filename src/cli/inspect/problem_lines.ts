@@ -77,9 +77,13 @@ function stepLines({ node, text, command }: Step, number: string): string[] {
 }
 
 /** Says why a group cannot fail over, and which failures would stop it. */
-export function forecastLines({ group, reason, stoppedBy }: Readiness): string[] {
-  if (stoppedBy.length === 0) return [];
+export function forecastLines({ group, reason, stoppedBy, without }: Readiness): string[] {
+  const losses = without === undefined
+    ? []
+    : wrapped(`${group} would fail over without ${without}`);
+  if (stoppedBy.length === 0) return losses;
   return [
+    ...losses,
     ...(reason === null ? [] : wrapped(`${group} cannot fail over: ${reason}`)),
     ...wrapped(`${group} would stop if one of these failed: ${stoppedBy.map(partName).join(", ")}`),
   ];

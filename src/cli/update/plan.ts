@@ -38,6 +38,8 @@ export function remainingNodes(status: StatusDocument, done: readonly string[]):
 export function obstacles(status: StatusDocument, excused: string | null): Problem[] {
   return reportedHealth(status).problems.filter(({ code, severity, subject, stops }) => {
     if (severity === "info" || code === "group-stopped") return false;
+    // It appears in the middle of an upgrade, and its fix requires the new version on all nodes.
+    if (code === "guest-state-local") return false;
     return stops !== undefined || subject.kind !== "node" || subject.name !== excused;
   });
 }

@@ -30,7 +30,7 @@ import { checkEverywhere, checkTie, withInstances } from "./everywhere.ts";
 import { type CheckSet, readGroupChecks } from "./checks.ts";
 import { DEFAULT_FAILURE_TIMEOUT, failback, failureTimeout } from "../values/failback.ts";
 import { withPrimaryGroups } from "./primary_groups.ts";
-import { checkMigration } from "./vm_resource.ts";
+import { checkMigration, checkStateVolumes } from "./vm_resource.ts";
 import { endpoint } from "./endpoint.ts";
 import { withZonedIds } from "./link_local.ts";
 
@@ -134,6 +134,7 @@ function readGroup(
     if (resources === undefined) return undefined;
     checkInterfaces(resources, candidates, problems);
     checkMigration(resources, context.quorum, problems);
+    checkStateVolumes(resources, context.volumes.volumes, problems);
     const group: GroupConfig = {
       name,
       prefer: prefer.map((field) => field.value),

@@ -14,7 +14,13 @@ import {
   type TableReader,
   text,
 } from "../syntax/schema.ts";
-import type { MigrationSettings, QuorumMode, ResourceConfig, VmResource } from "../types.ts";
+import type {
+  MigrationSettings,
+  QuorumMode,
+  ResourceConfig,
+  VmResource,
+  VolumeConfig,
+} from "../types.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
 
 const DEFAULT_URI = "qemu+ssh://{node}/system";
@@ -42,10 +48,65 @@ export function readVm(
   const name = reader.required("name", text, `"guest"`);
   const xml = reader.optional("xml", absolutePath);
   const migration = readMigration(reader, context.problems);
+  const state = reader.optional("state", statePlace(context))?.value;
   const base = times();
   const resource = name && vmResource(name, base, context);
   return resource &&
-    { ...resource, ...(xml && { xml: xml.value }), ...(migration && { migration }) };
+    {
+      ...resource,
+      ...(xml && { xml: xml.value }),
+      ...(migration && { migration }),
+      ...(state && { state }),
+    };
+}
+
+function statePlace({ before, claims }: ResourceContext): Reader<NonNullable<VmResource["state"]>> {
+  return (value, problems) => {
+    const given = value.kind === "string" ? value.value : "";
+    if (given.startsWith("/")) {
+      const directory = absolutePath(value, problems);
+      return directory === undefined ? undefined : { directory };
+    }
+    const volume = /^volume:(.+)$/.exec(given)?.[1];
+    if (volume === undefined) {
+      return fail(value, 'write "volume:NAME", or the absolute path of a directory', problems);
+    }
+    if (!before.includes(volume)) {
+      return fail(value, `list ${JSON.stringify(given)} before the virtual machine`, problems);
+    }
+    claims.claim(`volume ${volume} as the state of a guest`, value.at, problems);
+    return { volume };
+  };
+}
+
+/** Reports a volume that cannot hold the state of a guest. */
+export function checkStateVolumes(
+  { value: resources, at }: Field<readonly ResourceConfig[]>,
+  volumes: readonly VolumeConfig[],
+  problems: Problems,
+): void {
+  for (const vm of resources) {
+    if (vm.kind !== "vm" || vm.state === undefined || !("volume" in vm.state)) continue;
+    const name = vm.state.volume;
+    const volume = volumes.find((each) => each.name === name);
+    const refuse = (why: string) =>
+      problems.error(at, `volume ${name} cannot hold the state of ${vm.id}, because ${why}`);
+    if (resources.some((each) => each.kind === "mount" && each.volume === name)) {
+      refuse("it has a file system; set state to a directory on that file system");
+    }
+    if (volume?.export.tcp) refuse("it is exported over TCP; remove its export");
+    if (volume && volume.size < 4 << 20) refuse('it is smaller than 4 MiB; set size = "8MiB"');
+  }
+}
+
+/** Whether a resource can have this name. virsh would take a number for the id of another domain. */
+export function isDomainName(name: string): boolean {
+  return /^[A-Za-z0-9][\w.-]{0,63}$/.test(name) && !/^\d+$/.test(name);
+}
+
+/** The default of the key `xml`. */
+export function defaultXml(name: string): string {
+  return `/etc/bascule/${name}.xml`;
 }
 
 /** The libvirt domain of this name. */
@@ -54,8 +115,7 @@ export function vmResource(
   base: Times,
   { claims, problems }: ResourceContext,
 ): VmResource | undefined {
-  // virsh would take a number for the id of another domain.
-  if (!/^[A-Za-z0-9][\w.-]{0,63}$/.test(name) || /^\d+$/.test(name)) {
+  if (!isDomainName(name)) {
     problems.error(
       at,
       `${JSON.stringify(name)} is not a valid name for a virtual machine; write the <name> of ` +
@@ -65,7 +125,7 @@ export function vmResource(
     return undefined;
   }
   claims.claim(`virtual machine ${name}`, at, problems);
-  return { kind: "vm", id: `vm:${name}`, ...base, name, xml: `/etc/bascule/${name}.xml` };
+  return { kind: "vm", id: `vm:${name}`, ...base, name, xml: defaultXml(name) };
 }
 
 function readMigration(reader: TableReader, problems: Problems): MigrationSettings | undefined {

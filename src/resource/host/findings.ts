@@ -21,13 +21,8 @@ import {
   whyKindsDiffer,
   whyNoBlockDevice,
 } from "../mount/mount_needs.ts";
-import {
-  checkLibvirt,
-  flawsOf,
-  hasLocalFile,
-  readDefinition,
-  type Storage,
-} from "../vm/definition.ts";
+import { checkLibvirt, hasLocalFile, readDefinition, type Storage } from "../vm/definition.ts";
+import { flawsOf } from "../vm/flaws.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
@@ -141,7 +136,10 @@ async function ofVm(
   storage: Storage | undefined,
 ): Promise<string[]> {
   const flaws = storage && hasLocalFile(vm, before)
-    ? flawsOf(await readDefinition(vm), before, storage)
+    ? await within(
+      PATIENCE,
+      async (signal) => flawsOf(await readDefinition(vm), { vm, before, storage }, signal),
+    )
     : [];
   await within(PATIENCE, (signal) => checkLibvirt(vm, signal))
     .catch(({ message }) => flaws.push(message));

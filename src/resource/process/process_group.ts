@@ -18,18 +18,19 @@ export async function endAll<T>(
   left: () => readonly T[] | Promise<readonly T[]>,
   kill: (members: readonly T[]) => void,
   pidOf: (member: T) => number,
+  patience = KILL_PATIENCE,
 ): Promise<void> {
   let end = Infinity;
   for (let members = await left(); members.length > 0; members = await left()) {
     if (runningMs() > end) {
       throw new Error(
-        `pid ${members.map(pidOf).join(", ")} did not exit within ${KILL_PATIENCE / 1000} s ` +
+        `pid ${members.map(pidOf).join(", ")} did not exit within ${patience / 1000} s ` +
           "of SIGKILL, and is probably blocked in I/O to an unresponsive disk",
       );
     }
     kill(members);
     // The time counts from the first signal, because the search before it may have been slow.
-    end = Math.min(end, runningMs() + KILL_PATIENCE);
+    end = Math.min(end, runningMs() + patience);
     await pause(LOOK_INTERVAL);
   }
 }

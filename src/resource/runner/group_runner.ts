@@ -378,6 +378,7 @@ export class GroupRunner {
     return {
       ...this.#context,
       group: this.#config.name,
+      before: resources.slice(0, index),
       mounts: resources.flatMap((one) => one.kind === "mount" ? [one.path] : []),
       log: (level, text) => this.#context.log(level, text, id),
       epoch: () => this.#startEpoch,

@@ -9,6 +9,9 @@ import {
 } from "./runner_types.ts";
 import type { Rule } from "../../journal/rules.ts";
 
+/** The milliseconds for which a large guest may free its memory, however short its `stop_timeout` is. */
+const GUEST_EXIT_TIME = 120_000;
+
 /** Gathers the effects of a step. */
 export class Orders {
   readonly #slots: readonly Slot[];
@@ -32,9 +35,9 @@ export class Orders {
   /** Begins an operation. */
   run(now: number, resource: number, action: Action): void {
     const slot = this.#slots[resource]!;
-    const { startTimeout, stopTimeout, monitorTimeout } = slot.config;
-    const timeout = { start: startTimeout, monitor: monitorTimeout }[action as string] ??
-      stopTimeout;
+    const { kind, startTimeout: start, stopTimeout: stop, monitorTimeout: monitor } = slot.config;
+    const forcedStop = kind === "vm" ? Math.max(stop, GUEST_EXIT_TIME) : stop;
+    const timeout = { start, stop, forcedStop, monitor }[action];
     const id = this.#nextOperation++;
     const operation = { id, action, began: now, deadline: now + timeout, aborted: null };
     if (action === "monitor") {

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { XmlElement } from "@rgrove/parse-xml";
 import {
   identityOf,
   isRunning,
@@ -16,11 +17,14 @@ import {
 import { runCommand } from "../process/child.ts";
 import { endAll, pause, within } from "../process/process_group.ts";
 import type { Enclosure } from "../reach.ts";
+import { parseRoot, select } from "./xml.ts";
 
-/** Where libvirt's system daemon keeps the pid files of QEMU. */
-const PID_FILES = "/run/libvirt/qemu";
+/** Where libvirt's system daemon keeps the pid file and the status file of each running domain. */
+const RUN_DIRECTORY = "/run/libvirt/qemu";
 /** How long libvirt may take to remove a domain before QEMU is sent SIGKILL, in milliseconds. */
 const DESTROY_PATIENCE = 3_000;
+/** How long a killed QEMU may take to free its memory and devices, in milliseconds, as in libvirt. */
+const EXIT_PATIENCE = { base: 40_000, perHostDevice: 2_000 } as const;
 /** How long a guest may take to resume, in milliseconds. It allows for a restart of the daemon. */
 const RESUME_PATIENCE = 20_000;
 /** The time between two attempts of a command, in milliseconds. */
@@ -31,6 +35,7 @@ export async function virsh(
   args: readonly string[],
   signal: AbortSignal,
   enclosure?: Enclosure,
+  input?: string,
 ): Promise<string> {
   const lines = { stdout: [] as string[], stderr: [] as string[] };
   const title = `virsh ${args[0]}`;
@@ -40,9 +45,11 @@ export async function virsh(
     // The names of the states are translated in other locales.
     environment: { LC_ALL: "C" },
     directory: "/",
+    ...(input !== undefined && { input }),
+    longestLine: Infinity,
     // The guard finds the command by its mark. Its list of processes is limited, and is kept for QEMU.
     enclosure: enclosure && { ...enclosure, started() {} },
-    onLine: (line, from) => void lines[from].push(line.replace(/^error: /, "").trim()),
+    onLine: (line, from) => void lines[from].push(line.replace(/^error: /, "")),
   }, signal);
   if (code === 0) return lines.stdout.join("\n").trim();
   const errors = lines.stderr.filter((line) => line !== "").join(": ");
@@ -52,7 +59,7 @@ export async function virsh(
 /** The QEMU process of a domain, or undefined if it has none. */
 export function qemuOf(name: string): ProcessIdentity | undefined {
   try {
-    const pid = Number(Deno.readTextFileSync(`${PID_FILES}/${name}.pid`));
+    const pid = Number(Deno.readTextFileSync(`${RUN_DIRECTORY}/${name}.pid`));
     const identity = identityOf(pid);
     // A pid file outlives its process while the daemon is down, and the pid may have been reused.
     const isDomain = Deno.readTextFileSync(`/proc/${pid}/cmdline`).includes(`\0guest=${name},`);
@@ -60,6 +67,14 @@ export function qemuOf(name: string): ProcessIdentity | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** The present definition of a running domain. Unlike `virsh dumpxml`, this works without the daemon. */
+export async function runningDefinition(name: string): Promise<XmlElement> {
+  const path = `${RUN_DIRECTORY}/${name}.xml`;
+  const [domain] = select(await parseRoot(await Deno.readTextFile(path)), "domain");
+  if (domain === undefined) throw new Error(`${path} does not describe a domain`);
+  return domain;
 }
 
 /** The state of a domain with its reason, such as `running (booted)` or `paused (I/O error)`. */
@@ -94,7 +109,16 @@ export function ensureRunning(
 
 /** Powers a domain off, with or without the help of libvirt. Rejects if QEMU survives. */
 export async function destroy(name: string, qemu = qemuOf(name)): Promise<void> {
+  const devices = await runningDefinition(name).then(
+    (domain) => select(domain, "devices", "hostdev").length,
+    () => 0,
+  );
   await within(DESTROY_PATIENCE, (limit) => virsh(["destroy", name], limit)).catch(() => {});
   if (qemu === undefined) return;
-  await endAll(() => [qemu].filter(isRunning), () => killProcess(qemu, "SIGKILL"), () => qemu.pid);
+  await endAll(
+    () => [qemu].filter(isRunning),
+    () => killProcess(qemu, "SIGKILL"),
+    () => qemu.pid,
+    EXIT_PATIENCE.base + devices * EXIT_PATIENCE.perHostDevice,
+  );
 }

@@ -6,14 +6,27 @@
  */
 import type { VmResource } from "../../config/types.ts";
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import type { Caveat } from "../caveat.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { EndWatch } from "../process/end_watch.ts";
 import { question } from "../process/question.ts";
 import { Lacking } from "../process/lacking.ts";
 import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
-import { checkDisks, checkLibvirt, hasLocalFile } from "./definition.ts";
+import { type Audit, auditGuest } from "./audit.ts";
+import {
+  checkLibvirt,
+  definitionText,
+  hasLocalFile,
+  mountsOf,
+  readDefinition,
+} from "./definition.ts";
 import { destroy, ensureRunning, qemuOf, stateOf, virsh } from "./domain.ts";
+import { FirmwareKeeper } from "./firmware_keeper.ts";
+import { checkDisks } from "./flaws.ts";
+import { checkHostNeeds } from "./host_needs.ts";
+import { conditionOf, INTERNAL_ERROR, IO_ERROR, needsReset } from "./states.ts";
+import { parseRoot } from "./xml.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 
@@ -23,14 +36,10 @@ const SHUTDOWN_INTERVAL = 5_000;
 const RETRY_TIME = 300;
 /** QEMU begins to reconnect to an NBD export at the first retry, which therefore still fails. */
 const RETRIES = 3;
-/** How long I/O errors may persist, in milliseconds. QEMU waits up to 16 s between its connections. */
-const IO_PATIENCE = 30_000;
+/** How long resumes may fail, in milliseconds. QEMU waits up to 16 s between its connections. */
+const STALL_PATIENCE = 30_000;
 /** The time limit of the first resume, which skips the query of the state to keep the pause short. */
 const FIRST_RESUME = 5_000;
-const IO_ERROR = "paused (I/O error)";
-const BROKEN = /^crashed|^paused \((I\/O error|crashed|watchdog)\)/;
-/** A migration has ended without a result, because the agent or the libvirt daemon was restarted. */
-const STRANDED = /^paused \((migrating|unknown|api error)\)/;
 
 /** `"vm:NAME"`. */
 export class VmKind implements ResourceKind {
@@ -41,10 +50,17 @@ export class VmKind implements ResourceKind {
   readonly #ask: () => Promise<string>;
   /** The process of the group's guest. Any other paused domain has stale memory, and is never resumed. */
   #own: ProcessIdentity | undefined;
-  /** Since when every health check has found the guest paused by an I/O error. */
+  /** Since when every health check has found the guest paused, although it was resumed. */
   #stalledSince: number | null = null;
   /** libvirt continues to create a domain after `virsh` has been killed. */
   #isCreating = false;
+  /** QEMU has refused a resume, which libvirt's state does not show. */
+  #needsReset = false;
+  #isInherited = false;
+  readonly #firmware: FirmwareKeeper;
+  /** Updates `#audit`, and returns the reason if that fails. The files may be on a frozen volume. */
+  readonly #compare: () => Promise<string | undefined>;
+  #audit: Audit = {};
 
   constructor(config: VmResource, context: ResourceContext) {
     this.#config = config;
@@ -52,16 +68,25 @@ export class VmKind implements ResourceKind {
     this.#watch = new EndWatch(this, config, context);
     const tend = () => within(config.monitorTimeout, (limit) => this.#tend(limit)).catch(() => "");
     this.#ask = question(tend, "", config.monitorTimeout / 4);
+    this.#firmware = new FirmwareKeeper(config, context);
+    const compare = () => within(config.monitorTimeout, (limit) => this.#updateAudit(limit));
+    this.#compare = question(compare, undefined, config.monitorTimeout / 4);
   }
 
   inherit(): void {
+    this.#isInherited = true;
     this.#own = qemuOf(this.#config.name);
   }
 
   async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
-    if (hasLocalFile(this.#config, before)) await this.#checkDefinition();
+    const isLocal = hasLocalFile(this.#config, before);
+    if (isLocal) await checkDisks(this.#config, this.#context, signal);
     if (before.some((each) => each.kind !== "vm" && mayBringAnything(each))) return;
     await checkLibvirt(this.#config, signal);
+    if (!isLocal) return;
+    await checkHostNeeds(await readDefinition(this.#config), before);
+    if (mountsOf(before).length > 0) return;
+    await checkDisks(this.#config, { ...this.#context, needsPools: true }, signal);
   }
 
   async start(signal: AbortSignal): Promise<void> {
@@ -80,27 +105,32 @@ export class VmKind implements ResourceKind {
         throw error;
       }
     }
+    this.#firmware.begin();
     this.#watch.begin(this.#own!.pid);
   }
 
   async ready(signal: AbortSignal): Promise<void> {
     const isOnMount = this.#context.mounts?.some((path) => isWithin(this.#config.xml, path));
-    if (!isOnMount) await this.#checkDefinition();
     // A daemon that hangs must not delay the failover by a full start_timeout for each restart.
-    await within(
-      this.#config.startTimeout / 4,
-      (limit) => checkLibvirt(this.#config, AbortSignal.any([signal, limit])),
-    );
+    await within(this.#config.startTimeout / 4, async (limit) => {
+      const either = AbortSignal.any([signal, limit]);
+      if (!isOnMount) await checkDisks(this.#config, this.#context, either);
+      await checkLibvirt(this.#config, either);
+    });
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     const { name } = this.#config;
     this.#watch.end();
+    // A guest that an earlier run of the agent has left can be stopped without a start.
+    if (this.#guest !== undefined && this.#isInherited) this.#firmware.begin();
     if (!forced) await this.#context.migration?.cancel();
     const qemu = this.#qemu;
     if (qemu !== undefined && !forced) await this.#shutDown(qemu, signal);
     if (qemu !== undefined || this.#isCreating) await destroy(name, qemu);
-    this.#isCreating = false;
+    await this.#firmware.end(forced);
+    this.#isCreating = this.#needsReset = this.#isInherited = false;
+    this.#audit = {};
     this.#own = undefined;
     this.#stalledSince = null;
     return { clean: true };
@@ -109,8 +139,10 @@ export class VmKind implements ResourceKind {
   async monitor(): Promise<Health> {
     const { name } = this.#config;
     const isLeaving = () => this.#context.migration?.isLeaving === true;
-    const state = isLeaving() || this.#qemu === undefined ? "" : await this.#ask();
-    if (isLeaving()) return { state: "running" };
+    const [state, doubt] = isLeaving() || this.#qemu === undefined
+      ? [""]
+      : await Promise.all([this.#ask(), this.#compare()]);
+    if (isLeaving()) return { state: "running", caveat: this.#audit };
     const details = `For details, see /var/log/libvirt/qemu/${name}.log`;
     const qemu = this.#qemu;
     if (qemu === undefined) {
@@ -118,11 +150,14 @@ export class VmKind implements ResourceKind {
     }
     this.#watch.follow(qemu.pid);
     const now = runningMs();
-    this.#stalledSince = state === IO_ERROR ? this.#stalledSince ?? now : null;
-    const mayRecover = this.#stalledSince !== null && now - this.#stalledSince < IO_PATIENCE;
-    return BROKEN.test(state) && !mayRecover
-      ? { state: "failed", reason: `the guest is ${state}. ${details}` }
-      : { state: "running", ...caveatOf(state) };
+    const condition = conditionOf(state);
+    this.#stalledSince = condition === "stalled" ? this.#stalledSince ?? now : null;
+    if (condition === "broken" || now - (this.#stalledSince ?? now) >= STALL_PATIENCE) {
+      return { state: "failed", reason: `the guest is ${state}. ${details}` };
+    }
+    const { risk } = this.#firmware;
+    const caveat = { ...(doubt && { doubt }), ...(risk && { risk }), ...this.#audit };
+    return { state: "running", caveat: { ...caveat, ...caveatOf(state) } };
   }
 
   leftover(): Promise<Health> {
@@ -137,20 +172,34 @@ export class VmKind implements ResourceKind {
     return this.#guest ?? qemuOf(this.#config.name);
   }
 
-  async #checkDefinition(): Promise<void> {
-    await checkDisks(this.#config, this.#context.backingDisks ?? []);
+  async #updateAudit(signal: AbortSignal): Promise<string | undefined> {
+    const { before = [], storage, log } = this.#context;
+    try {
+      const audit = await auditGuest({ vm: this.#config, before, storage: storage! }, signal);
+      // After a restart, only the log tells where the guest's writes went.
+      const isNew = audit.risk !== undefined && audit.risk !== this.#audit.risk;
+      if (isNew) log("warning", `${this.#config.id}: ${audit.risk}`);
+      this.#audit = audit;
+      return undefined;
+    } catch (error) {
+      return `its disks cannot be checked: ${(error as Error).message}`;
+    }
   }
 
   async #create(signal: AbortSignal): Promise<ProcessIdentity> {
-    const { name, xml } = this.#config;
+    const { name } = this.#config;
     // At boot, the libvirt daemon may start later than the agent.
     await this.ready(signal).catch((error) => {
       throw signal.aborted ? error : new Lacking(error.message);
     });
-    await this.#checkDefinition();
+    await checkDisks(this.#config, { ...this.#context, needsPools: true }, signal);
     await this.stop(signal, false);
+    const text = await definitionText(this.#config);
+    await this.#firmware.restore(await parseRoot(text), signal);
     this.#isCreating = true;
-    await virsh(["create", xml, "--paused"], signal);
+    await virsh(["create", "/dev/stdin", "--paused"], signal, undefined, text).catch((error) => {
+      throw new Error(error.message.replace("/dev/stdin", this.#config.xml));
+    });
     const qemu = qemuOf(name);
     this.#isCreating = qemu === undefined;
     if (qemu !== undefined) return qemu;
@@ -164,25 +213,37 @@ export class VmKind implements ResourceKind {
 
   /** The enclosure refuses to run the command after the guard has fired. */
   async #resume(signal: AbortSignal): Promise<void> {
-    await virsh(["resume", this.#config.name], signal, this.#context.guard?.enclosure());
+    await virsh(["resume", this.#config.name], signal, this.#context.guard?.enclosure())
+      .catch((error) => {
+        this.#needsReset ||= needsReset(error);
+        throw error;
+      });
+  }
+
+  async #state(signal: AbortSignal): Promise<string> {
+    const state = await stateOf(this.#config.name, signal);
+    // In maintenance mode, an administrator may have reset the guest.
+    this.#needsReset &&= state.startsWith("paused");
+    return this.#needsReset ? INTERNAL_ERROR : state;
   }
 
   /** Returns the state of the domain, after resuming a guest that no administrator has paused. */
   async #tend(signal: AbortSignal): Promise<string> {
-    const { id, name } = this.#config;
+    const { id } = this.#config;
     const [guest, qemu] = [this.#guest, this.#qemu];
-    let state = await stateOf(name, signal);
+    let state = await this.#state(signal);
     if (guest === undefined) {
       // In maintenance mode, an administrator may have started it again.
       if (qemu !== undefined && isRunning(qemu) && state.startsWith("running")) this.#enclose(qemu);
       return state;
     }
-    for (let tries = 0; tries < RETRIES && (state === IO_ERROR || STRANDED.test(state)); tries++) {
+    for (let tries = 0; tries < RETRIES && conditionOf(state) === "stalled"; tries++) {
       if (this.#context.migration?.isLeaving || this.#guest !== guest) break;
       if (tries === 0) this.#context.log("info", `${id} is ${state} and is being resumed`);
-      await this.#resume(signal);
+      // A refusal is an answer of libvirt, and the next query shows its result.
+      await this.#resume(signal).catch(() => {});
       await pause(RETRY_TIME, signal);
-      state = await stateOf(name, signal);
+      state = await this.#state(signal);
     }
     return state;
   }
@@ -194,19 +255,33 @@ export class VmKind implements ResourceKind {
       if (signal.aborted) throw new Error("the guest has not shut down");
       if (runningMs() < pressAt) continue;
       pressAt = runningMs() + SHUTDOWN_INTERVAL;
-      const state = await stateOf(name, signal).catch(() => "");
+      const state = await this.#state(signal).catch(() => "");
       const isPaused = state.startsWith("paused");
-      if (BROKEN.test(state) || isPaused && qemu !== this.#own) return;
+      if (conditionOf(state) === "broken" || state === IO_ERROR || isPaused && qemu !== this.#own) {
+        return;
+      }
       if (isPaused) await this.#resume(signal).catch(() => {});
+      if (this.#needsReset) return;
+      if (state.startsWith("pmsuspended")) {
+        await virsh(["dompmwakeup", name], signal).catch(() => {});
+      }
       await virsh(["shutdown", name], signal).catch(() => {});
     }
   }
 }
 
 /** A guest in these states is left alone, but it is not known to serve. */
-function caveatOf(state: string): Pick<Health, "caveat"> {
-  if (state.startsWith("running")) return {};
-  if (state === "") return { caveat: { doubt: "libvirt does not answer" } };
-  const text = `the guest is ${state}`;
-  return { caveat: state === IO_ERROR ? { failure: text } : { doubt: text } };
+function caveatOf(state: string): Caveat {
+  if (state === "") return { doubt: "libvirt does not answer" };
+  switch (conditionOf(state)) {
+    case "serving":
+      return {};
+    case "held":
+      return { doubt: `the guest is ${state}` };
+    case "unknown":
+      return { doubt: `libvirt reports the unknown state "${state}"` };
+    case "stalled":
+    case "broken":
+      return { failure: `the guest is ${state}` };
+  }
 }

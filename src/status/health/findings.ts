@@ -57,6 +57,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     // The output of a hook may be secret, so it is not sent.
     ...(document.hooks ?? []).filter(({ failure }) => failure !== null)
       .map(({ name, event }) => found("hook-failed", name, event)),
+    ...groups.flatMap(unreplicatedFindings),
   ];
 }
 
@@ -155,6 +156,9 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
         ? [found("resource-failed", name, `${state} ${id}`)]
         : []
     ),
+    ...resources.flatMap(({ id, risk }) =>
+      risk === undefined ? [] : [found("guest-data-at-risk", name, `${id}: ${risk}`)]
+    ),
     ...resources.flatMap(({ id, doubt }) =>
       doubt === undefined ? [] : [found("resource-unknown", name, `${id}: ${doubt}`)]
     ),
@@ -174,6 +178,13 @@ function interruption({ name, state, resources }: GroupStatus): Finding[] {
   const now = busy?.state === "starting" || busy?.state === "stopping" ? `. Now ${step}` : "";
   const cause = failed.failure === undefined ? "" : ` (${failed.failure})`;
   return [found("group-interrupted", name, `${failed.id} has failed${cause}${now}`)];
+}
+
+function unreplicatedFindings({ name, resources }: GroupStatus): Finding[] {
+  const parts = resources.flatMap(({ id, unreplicated }) =>
+    unreplicated === undefined ? [] : [`the ${unreplicated} of ${id}`]
+  );
+  return parts.length === 0 ? [] : [found("guest-state-local", name, parts.join(", and "))];
 }
 
 function crashFindings({ crashes = 0, groups }: StatusDocument): Finding[] {

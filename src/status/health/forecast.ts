@@ -7,6 +7,7 @@
  */
 import { place } from "../../config/ties/placement.ts";
 import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
+import { leftBehind } from "./guest_problems.ts";
 import { primaryGroups, reachesNothing, type Survey, whyDisconnected } from "./survey.ts";
 import type { Readiness, SingleFailure } from "../health_types.ts";
 
@@ -32,7 +33,8 @@ export function forecastOf(survey: Survey): Readiness[] {
     const stoppedBy = failuresOf(survey, group).filter((failure) => !after(failure).serves(group));
     const ready = !stoppedBy.some(({ kind, node }) => kind === "node" && node === owner);
     const reason = ready ? null : after({ kind: "node", node: owner }).reason(group);
-    return { group: name, ready, reason, stoppedBy };
+    const without = leftBehind(survey, group)?.detail;
+    return { group: name, ready, reason, stoppedBy, ...(without && { without }) };
   });
 }
 

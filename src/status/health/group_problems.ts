@@ -10,6 +10,7 @@ import {
   stopManually,
   unknownResources,
 } from "./resource_problems.ts";
+import { guestProblems } from "./guest_problems.ts";
 import { startRepair } from "./causes.ts";
 
 /** The decisions after which a group starts without an administrator. */
@@ -46,6 +47,7 @@ export function groupProblems(survey: Survey, group: GroupStatus, isExplained: b
       })
     ),
     ...unknownResources(survey, group),
+    ...guestProblems(survey, group),
     ...strays(survey, group),
   ];
 }

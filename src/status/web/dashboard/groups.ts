@@ -99,6 +99,7 @@ function groupItem(
       { class: `readiness ${readiness.ready ? "good" : "warning"}` },
       readiness.ready ? spare : `Cannot fail over: ${readiness.reason}`,
     ),
+    readiness?.without !== undefined && quiet(`Would fail over without ${readiness.without}`),
     move && quiet(`Last ${move.kind} ${ago(move.at, now)}, from ${move.from} to ${move.to}`),
     ...(group.endpoint
       ? endpointPhrases(group.endpoint, 5, (at) => momentText(new Date(at), now))

@@ -1,0 +1,100 @@
+/**
+ * Preserves a guest's firmware state, which is its TPM state and its UEFI variables.
+ *
+ * libvirt keeps both in files on the host. They cannot be on a mount of a migrating guest, and libvirt
+ * deletes the TPM state on the source of a migration and on the target of a failed one. The agent
+ * therefore copies each change to its state directory and to the replicated store that `state`
+ * specifies, and restores the files before a boot. It overwrites no file without keeping a copy.
+ *
+ * @module
+ */
+import { basename } from "node:path";
+import { flushFile, ifMissing, putFile } from "./files.ts";
+import { bytesOf, type Memory, newestOf, readState, type State, versionOf } from "./record.ts";
+import { fileStore, type Store } from "./store.ts";
+
+/** The directory in which a node keeps the copies of a guest's files. */
+export function guestDirectory(stateDirectory: string, name: string): string {
+  return `${stateDirectory}/guests/${name}`;
+}
+
+/** The copies of one guest's firmware state. Its methods must not run concurrently. */
+export class Archive {
+  readonly #directory: string;
+  readonly #local: Store;
+  readonly #replicated: Store | undefined;
+
+  constructor(directory: string, replicated?: Store) {
+    this.#directory = directory;
+    this.#local = fileStore(`${directory}/firmware.json`);
+    this.#replicated = replicated;
+  }
+
+  /** Gives these files their newest content. Returns the paths for which any content is known. */
+  async restore(paths: readonly string[], signal: AbortSignal): Promise<string[]> {
+    const [files, memory] = [await readState(paths), await recordIn(this.#local, signal)];
+    const { state: replicated } = await recordIn(this.#replicated, signal);
+    const state = newestOf(files, memory, replicated);
+    await this.#addToHistory(files, memory.state, replicated);
+    // The paths come from the definition, so a record cannot name other files of the host.
+    const known = paths.filter((path) => state[path] !== undefined);
+    for (const path of known) {
+      const content = state[path]!;
+      if (content.sha256 !== files[path]?.sha256) await putFile(path, await bytesOf(content));
+    }
+    const agreed = this.#replicated && { agreed: versionOf(replicated) };
+    if (known.length === 0) return known;
+    await this.#remember({ ...memory, ...agreed, state, isOverwritten: false }, signal);
+    return known;
+  }
+
+  /** Copies the files of a guest that runs on this node, or has just stopped on it. */
+  async save(paths: readonly string[], signal: AbortSignal): Promise<void> {
+    const memory = await recordIn(this.#local, signal);
+    const state = { ...memory.state, ...await readState(paths) };
+    let next: Memory = { ...memory, state, isOverwritten: false };
+    // After a power cut, a file that is older than its copy would be taken for a newer one.
+    await Promise.all(paths.map(flushFile));
+    try {
+      if (this.#replicated === undefined) return;
+      const agreed = versionOf(state);
+      if (agreed === memory.agreed && !memory.isOverwritten) return;
+      await this.#replicated.write(JSON.stringify({ state }), signal);
+      next = { ...next, agreed };
+    } finally {
+      if (JSON.stringify(next) !== JSON.stringify(memory)) await this.#remember(next, signal);
+    }
+  }
+
+  /** Keeps the files, which a migration to this node is about to overwrite or delete. */
+  async expectMigration(paths: readonly string[], signal: AbortSignal): Promise<void> {
+    const [files, memory] = [await readState(paths), await recordIn(this.#local, signal)];
+    const state = newestOf(files, memory, {});
+    await this.#addToHistory(files, memory.state);
+    await this.#remember({ ...memory, state, isOverwritten: true }, signal);
+  }
+
+  #remember(memory: Memory, signal: AbortSignal): Promise<void> {
+    return this.#local.write(JSON.stringify(memory), signal);
+  }
+
+  async #addToHistory(...states: State[]): Promise<void> {
+    for (const [path, { sha256, gzip }] of states.flatMap((state) => Object.entries(state))) {
+      const copy = `${this.#directory}/history/${basename(path)}.${sha256.slice(0, 16)}.gz`;
+      if (!await Deno.stat(copy).catch(ifMissing)) await putFile(copy, Uint8Array.fromBase64(gzip));
+    }
+  }
+}
+
+async function recordIn(store: Store | undefined, signal: AbortSignal): Promise<Memory> {
+  const text = await store?.read(signal);
+  if (!text) return { state: {} };
+  try {
+    const record: Memory = JSON.parse(text);
+    const contents = Object.values(record.state);
+    if (contents.every(({ sha256, gzip }) => /^[\da-f]{64}$/.test(sha256) && gzip)) return record;
+  } catch {
+    // The message of the parser would quote the secret content.
+  }
+  throw new Error(`${store!.title} is damaged. Restore it from a backup, or move it away`);
+}

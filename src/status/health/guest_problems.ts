@@ -1,0 +1,52 @@
+/** The problems of virtual machines whose state would not survive a restart or a failover. */
+import type { Problem } from "../health_types.ts";
+import type { GroupStatus } from "../types.ts";
+import { manual, problem, remedy } from "./problem.ts";
+import type { Report, Survey } from "./survey.ts";
+
+/** The report of the state that a failover would leave behind, if the group has another node. */
+export function leftBehind(survey: Survey, { name, candidates }: GroupStatus): Report | undefined {
+  return candidates?.length === 1 ? undefined : survey.reports("guest-state-local", name)[0];
+}
+
+/** Returns the problems of a group's virtual machines. */
+export function guestProblems(survey: Survey, group: GroupStatus): Problem[] {
+  const local = leftBehind(survey, group);
+  return [
+    ...survey.reports("guest-data-at-risk", group.name).map(atRisk),
+    ...(local === undefined ? [] : [unreplicated(local)]),
+  ];
+}
+
+function atRisk({ name, node, detail }: Report): Problem {
+  const [id, cause = ""] = detail.split(": ");
+  const ofDisks = [
+    remedy(
+      "After an external libvirt snapshot, merge the overlay while the guest runs",
+      manual(node, 'Run "virsh blockcommit DOMAIN DISK --active --pivot"'),
+    ),
+    remedy(
+      "After another change with virsh, make it last",
+      manual(node, 'Make the same change in the XML file, and run "bascule config push --copy"'),
+    ),
+    remedy("If the XML file is right, apply it", manual(node, `Run "bascule restart ${name}"`)),
+  ];
+  return problem("guest-data-at-risk", "group", name, {
+    at: `${node}:${id}`,
+    summary: `Data of group ${name} is at risk on ${node}: ${detail}`,
+    consequence: "After a restart or a failover, the guest may not find what it has written",
+    remedies: cause.startsWith("disk ") ? ofDisks : [
+      remedy("Let the agent save the state", manual(node, "Repair the storage that has failed")),
+    ],
+  });
+}
+
+function unreplicated({ name, node, detail }: Report): Problem {
+  return problem("guest-state-local", "group", name, {
+    summary: `Only ${node} has ${detail}`,
+    consequence: "On another node, the guest may fail to boot or to unlock its disks",
+    remedies: [
+      remedy("Replicate the state", manual(node, 'Follow the advice of "bascule check --host"')),
+    ],
+  });
+}

@@ -1,0 +1,104 @@
+/** The copies of a guest's firmware state, with real files and a volume in memory. */
+import assert from "node:assert/strict";
+import { gunzipSync } from "node:zlib";
+import { Archive } from "../../src/resource/vm/firmware/archive.ts";
+import { volumeStore } from "../../src/resource/vm/firmware/store.ts";
+
+const { signal } = new AbortController();
+
+class Volume {
+  readonly bytes = new Uint8Array(4 << 20);
+  /** The number of sectors that are written before the power fails. */
+  sectors = Infinity;
+  readonly store = volumeStore("firmware", () =>
+    Promise.resolve({
+      read: (offset, length) => Promise.resolve(this.bytes.slice(offset, offset + length)),
+      write: (offset, bytes) => {
+        for (let at = 0; at < bytes.length; at += 512) {
+          if (this.sectors-- <= 0) return Promise.reject(new Error("power cut"));
+          this.bytes.set(bytes.subarray(at, at + 512), offset + at);
+        }
+        return Promise.resolve();
+      },
+      [Symbol.dispose]() {},
+    }));
+}
+
+/** The nodes take turns at one path. `file` is the content on each, and null means that it is missing. */
+function nodesOf(volume?: Volume) {
+  const directory = Deno.makeTempDirSync();
+  const path = `${directory}/tpm`;
+  const node = (name: string) => ({
+    file: null as string | null,
+    async run(action: "restore" | "save" | "expectMigration", written?: string) {
+      this.file = written ?? this.file;
+      Deno.writeTextFileSync(path, this.file ?? "");
+      if (this.file === null) Deno.removeSync(path);
+      await new Archive(`${directory}/${name}`, volume?.store)[action]([path], signal);
+      return this.file = await Deno.readTextFile(path).catch(() => null);
+    },
+    history: () =>
+      [...Deno.readDirSync(`${directory}/${name}/history`)].map((entry) =>
+        String(gunzipSync(Deno.readFileSync(`${directory}/${name}/history/${entry.name}`)))
+      ),
+  });
+  const remove = () => Deno.removeSync(directory, { recursive: true });
+  return { a: node("a"), b: node("b"), [Symbol.dispose]: remove };
+}
+
+Deno.test("firmware: an interrupted write leaves the old or the new record", async () => {
+  for (const old of ["", "old"]) {
+    for (let sectors = 0; sectors <= 24; sectors += 3) {
+      const [volume, next] = [new Volume(), "new".repeat(1300)];
+      if (old) await volume.store.write(old, signal);
+      volume.sectors = sectors;
+      const allowed = await volume.store.write(next, signal).then(() => [next], () => [old, next]);
+      assert.ok(allowed.includes(await volume.store.read(signal)));
+    }
+  }
+});
+
+Deno.test("firmware: a volume with other or damaged data is refused", async () => {
+  const { bytes, store } = new Volume();
+  bytes[65_600] = 1;
+  await assert.rejects(store.write("x", signal), /contains other data/);
+  bytes.fill(0);
+  await store.write("~", signal);
+  bytes[bytes.indexOf(0x7e)] = 0;
+  await assert.rejects(store.read(signal), /is damaged/);
+});
+
+Deno.test("firmware: a boot uses the newest state, and keeps the state that it replaces", async () => {
+  const volume = new Volume();
+  using nodes = nodesOf(volume);
+  const { a, b } = nodes;
+  assert.equal(await a.run("restore", "1"), "1");
+  await a.run("save");
+  assert.equal(await b.run("restore", "other"), "1");
+  assert.ok(b.history().includes("other"));
+  await b.run("save", "2");
+  assert.equal(await a.run("restore", "unsaved before the failover"), "2");
+
+  volume.sectors = 0;
+  await assert.rejects(a.run("save", "3"));
+  volume.sectors = Infinity;
+  a.file = null;
+  assert.equal(await a.run("restore"), "3");
+  await a.run("save");
+  assert.equal(await b.run("restore"), "3");
+});
+
+Deno.test("firmware: files that libvirt or a power cut has destroyed are restored", async () => {
+  for (const volume of [new Volume(), undefined]) {
+    using nodes = nodesOf(volume);
+    const { a } = nodes;
+    await a.run("save", "key");
+    for (a.file of [null, "", "\0\0\0"]) {
+      await a.run("save");
+      assert.equal(await a.run("restore"), "key");
+    }
+    await a.run("expectMigration");
+    await a.run("expectMigration", "blank after a failed migration");
+    assert.equal(await a.run("restore"), "key");
+  }
+});
