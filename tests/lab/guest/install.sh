@@ -11,7 +11,7 @@ packages=(
   nginx apache2 postgresql nfs-kernel-server rsync vsftpd bind9 bind9-host
   resource-agents heartbeat podman crun
   haproxy fence-agents ipmitool openipmi cryptsetup-bin ocfs2-tools
-  libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils
+  libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils ovmf swtpm swtpm-tools
 )
 [ "$codename" = bookworm ] || packages+=(systemd-cryptsetup)
 command -v debootstrap >/dev/null || { echo "this image needs: apt install debootstrap" >&2 && exit 1; }
