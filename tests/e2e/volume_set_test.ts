@@ -83,12 +83,9 @@ e2eTest(
         ));
       await underLoad(alpha, async () => {
         await bascule(beta, "snapshot create data both --group");
-        // On a slow machine, the schedule may hold the lock.
-        await cluster.until(
-          "the off-site copy is updated",
-          async () =>
-            (await beta.bascule("offsite", "run", "wal", "--if-due")).code === 0,
-        );
+        await Promise.all(VOLUMES.map((volume) =>
+          bascule(beta, `offsite run ${volume}`)
+        ));
         await bascule(beta, "backup run wal --group");
       });
       expectOneMoment(recordsIn("offsite"));

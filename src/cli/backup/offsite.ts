@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { setTimeout as pause } from "node:timers/promises";
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
@@ -18,6 +19,7 @@ import {
   OffsiteSender,
   type SentUpdate,
 } from "../../backup/offsite/update.ts";
+import { BusyError } from "../../backup/patch.ts";
 import { standsIn } from "../../wire/copy_origin.ts";
 import type { Destination, OffsiteSettings } from "../../config/backup_types.ts";
 import { scheduledSet } from "../../config/ties/volume_sets.ts";
@@ -35,6 +37,8 @@ import { historyOf } from "./history.ts";
 import { exitCodeOf, type PlaceOptions, progressOf, serve, transportTo } from "./place.ts";
 import { isRecent, supervised } from "./scheduled.ts";
 import { withNewSnapshots } from "./source.ts";
+
+const LOCK_WAIT_SECONDS = 3600;
 
 const volume = argument(volumeName, { description: message`The name of the volume.` });
 const directory = argument(path({ metavar: "DIR" }), {
@@ -118,7 +122,9 @@ async function run(options: RunOptions): Promise<void> {
   for (const volume of group) {
     const own = { ...options, volume, full: options.full && volume === options.volume };
     const sender = sessions.use(connect(settingsOf(own)));
-    await explained(volume, async () => void jobs.push(await claim(own, sender)), options.ifDue);
+    // A script may start the updates of all volumes at once, and they all need the same locks.
+    const claiming = group.length > 1 && !options.ifDue ? claimInTurn : claim;
+    await explained(volume, async () => void jobs.push(await claiming(own, sender)), options.ifDue);
   }
   if (options.ifDue && jobs.every(({ isCurrent }) => isCurrent)) {
     const time = timeOf(jobs[group.indexOf(options.volume)]!.base!);
@@ -146,6 +152,22 @@ async function run(options: RunOptions): Promise<void> {
     }
   });
   for (const job of jobs) await job.recordSuccess(job.base!);
+}
+
+async function claimInTurn(options: RunOptions, sender: OffsiteSender): ReturnType<typeof claim> {
+  for (let attempt = 0;; attempt++) {
+    try {
+      return await claim(options, sender);
+    } catch (error) {
+      if (!(error instanceof BusyError) || attempt === LOCK_WAIT_SECONDS) throw error;
+      // A finished copy is locked by the agent that uses it.
+      if ((await sender.state(options.volume))?.finished) throw error;
+      if (attempt === 0) {
+        printError(`volume ${options.volume}: waiting for another update to finish`);
+      }
+      await pause(1000);
+    }
+  }
 }
 
 /** Locks the copy of one volume, and plans its update. */
