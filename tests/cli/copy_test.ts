@@ -8,6 +8,7 @@ import { Journal } from "../../src/status/journal.ts";
 import { configOf } from "../config/sample.ts";
 import { DOCUMENT, RUNNING } from "../status/fixtures.ts";
 import { type Machines, withMachines } from "./machines.ts";
+import { Machines as UpdatedMachines } from "../../src/cli/update/machines.ts";
 
 const textFor = (home: string) => `
 cluster = { name = "web", key_file = "${home}/etc/key", keepalive = "1s", deadtime = "5s", quorum = "majority" }
@@ -190,3 +191,19 @@ withMachines("nothing is pushed that the owner could not start again", async (ma
     await journal.close();
   }
 });
+
+withMachines(
+  "a talkative shell and sudo without /usr/local/bin change no result",
+  async (machines) => {
+    // Breaks when a login message is taken for a new boot id, so that the reboot is skipped.
+    await machines.sh(`printf '%s\\n' '#!/bin/sh' 'shift; case $1 in' \\
+    'bascule) echo "sudo: bascule: command not found" >&2; exit 1;;' \\
+    '/usr/local/bin/bascule) shift; exec bascule "$@";; esac; exec "$@"' >bin/sudo
+    chmod +x bin/sudo`);
+    const ssh = { sshConfig: `${machines.dir}/ssh_config`, sudo: true };
+    assert.equal(
+      await new UpdatedMachines(configOf(textFor("/h")), "a", ssh).bootId("b"),
+      Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim(),
+    );
+  },
+);

@@ -55,7 +55,7 @@ export function withMachines(name: string, body: (machines: Machines) => Promise
         [["a", "a"], ["b", "b"], ["192.0.2.9", "w"]].map(([host, name]) =>
           `Host ${host}\nProxyCommand sh ${dir}/enter ${name} /usr/sbin/sshd -ieq -f ${dir}/sshd_config\n`
         ).join("") + "Host *\nProxyCommand false",
-      ".bashrc": "printf Welcome",
+      ".bashrc": "printf Welcome$$; trap 'printf Goodbye$$' EXIT",
     };
     for (const [name, text] of Object.entries(files)) {
       await Deno.writeTextFile(`${dir}/${name}`, `${text}\n`);

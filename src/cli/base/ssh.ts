@@ -12,6 +12,9 @@ export const SSH_FAILED = 255;
 /** Nothing is asked, and a machine that has died is not waited for. */
 const SETTINGS = ["BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=10"];
 
+const BEGIN = "bascule: the file begins";
+const END = "bascule: the file ends";
+
 /** Values of {@linkcode sshOptions}. */
 export interface SshOptions {
   readonly sshConfig: string | undefined;
@@ -54,4 +57,15 @@ export function startOn(
 /** Why ssh or its command has failed: banners and warnings come first. */
 export function lastWords(said: string): string {
   return said.trim().split(/[\r\n]+/).at(-1)!.replace(/\.$/, "") || "the connection was closed";
+}
+
+/** A command that prints a file between two marks, because a shell may print at login and logout. */
+export function printMarked(path: string): string[] {
+  return ["sh", "-c", `echo ${BEGIN} && cat "$0" && echo ${END}`, path];
+}
+
+/** The file in the output of {@linkcode printMarked}, or null if it is incomplete. */
+export function markedPart(stdout: Uint8Array): string | null {
+  const text = new TextDecoder().decode(stdout);
+  return new RegExp(`${BEGIN}\n(.*)${END}\n`, "s").exec(text)?.[1] ?? null;
 }

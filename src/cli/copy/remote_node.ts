@@ -8,9 +8,14 @@ import { lineOf, messagesIn, nextWithin, type Order, type Reply } from "./orders
 /** For a reply, and for the end of ssh, in milliseconds. */
 const PATIENCE = { reply: 60_000, end: 15_000 };
 const NO_SUCH_COMMAND = 127;
+/** Where the manual installs the executable. The `secure_path` of sudo on RHEL omits it. */
+const INSTALLED = "/usr/local/bin/bascule";
 
 /** ssh itself has failed. */
 class Unreached extends CommandError {}
+
+/** The login has worked, but sudo has not run the program. */
+class SudoFailed extends CommandError {}
 
 /** Its errors are {@link CommandError}s that do not name it. */
 export class RemoteNode {
@@ -19,8 +24,13 @@ export class RemoteNode {
   readonly #replies: AsyncGenerator<Reply, undefined>;
   readonly #said: Promise<string>;
 
-  private constructor(readonly name: string, readonly host: string, options: SshOptions) {
-    this.#child = startOn(host, ["bascule", "config", "receive"], options);
+  private constructor(
+    readonly name: string,
+    readonly host: string,
+    program: string,
+    options: SshOptions,
+  ) {
+    this.#child = startOn(host, [program, "config", "receive"], options);
     this.#orders = this.#child.stdin.getWriter();
     this.#replies = messagesIn<Reply>(this.#child.stdout);
     this.#said = new Response(this.#child.stderr).text();
@@ -30,13 +40,23 @@ export class RemoteNode {
   static async reach(node: NodeConfig, options: SshOptions, otherFix = ""): Promise<RemoteNode> {
     const addresses = addressesOf(node);
     const reasons: string[] = [];
-    for (const host of [node.name, ...addresses]) {
-      const remote = new RemoteNode(node.name, host, options);
+    const greet = async (host: string, program: string) => {
+      const remote = new RemoteNode(node.name, host, program, options);
       try {
         await remote.ask({ type: "greet", node: node.name, addresses });
         return remote;
       } catch (error) {
         await remote.close();
+        throw error;
+      }
+    };
+    for (const host of [node.name, ...addresses]) {
+      try {
+        return await greet(host, "bascule").catch((error) => {
+          if (!(error instanceof SudoFailed)) throw error;
+          return greet(host, INSTALLED);
+        });
+      } catch (error) {
         if (!(error instanceof Unreached)) throw error;
         reasons.push(`\n  ${host}: ${error.message}`);
       }
@@ -68,6 +88,8 @@ export class RemoteNode {
     const timer = setTimeout(() => this.#child.kill("SIGKILL"), PATIENCE.end);
     const { success } = await this.#child.status;
     clearTimeout(timer);
+    // This is not awaited, because a process that the login left behind may keep the stream open.
+    this.#replies.return(undefined).catch(() => {});
     return success;
   }
 
@@ -87,7 +109,8 @@ export class RemoteNode {
         'the installed bascule is too old to receive files. Upgrade it, or copy the files with "scp -p"',
       );
     }
-    const why = lastWords(await this.#said);
-    return code === SSH_FAILED ? new Unreached(why) : new CommandError(why);
+    const said = await this.#said;
+    if (code === SSH_FAILED) return new Unreached(lastWords(said));
+    return new (said.includes("sudo: ") ? SudoFailed : CommandError)(lastWords(said));
   }
 }

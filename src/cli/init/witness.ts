@@ -9,15 +9,19 @@ import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
 import { ownAddresses } from "../base/own_addresses.ts";
 import { shellLine } from "../../status/shell_line.ts";
-import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
+import {
+  lastWords,
+  markedPart,
+  printMarked,
+  SSH_FAILED,
+  type SshOptions,
+  startOn,
+} from "../base/ssh.ts";
 import { DEFAULT_PORT, nodeTable } from "./answers.ts";
 import { witnessSteps } from "./next_steps.ts";
 import { checkKey, checkRoom, nodeHere, reportLacks, writeFiles } from "./this_machine.ts";
 
 type Options = GlobalOptions & SshOptions & { readonly from: string | undefined };
-
-/** A login shell may greet before it. */
-const BEGIN = "bascule: the file begins";
 
 /** Exit code 0 when only the agent's start is left; otherwise throws a {@link CommandError}. */
 export async function becomeWitness(options: Options): Promise<number> {
@@ -79,15 +83,15 @@ async function fetchFiles(options: Options): Promise<void> {
 }
 
 async function readOn(host: string, path: string, options: SshOptions): Promise<string> {
-  const child = startOn(host, ["sh", "-c", `echo ${BEGIN} && cat "$0"`, path], options);
+  const child = startOn(host, printMarked(path), options);
   await child.stdin.close();
   const { code, stdout, stderr } = await child.output();
-  const decoder = new TextDecoder();
-  if (code === 0) return decoder.decode(stdout).replace(new RegExp(`^.*?${BEGIN}\n`, "s"), "");
+  const content = markedPart(stdout);
+  if (content !== null) return content;
   const fix = code === SSH_FAILED
     ? `Check that ${host} is up. To install your ssh key, run "${shellLine("ssh-copy-id", host)}"`
     : `Run "bascule init" on ${host} first, and log in as root or add --sudo`;
-  throw new CommandError(`${host}: ${lastWords(decoder.decode(stderr))}. ${fix}`);
+  throw new CommandError(`${host}: ${lastWords(new TextDecoder().decode(stderr))}. ${fix}`);
 }
 
 function witnessHere(config: Config, options: GlobalOptions): NodeConfig {

@@ -3,7 +3,14 @@ import type { Config } from "../../config/types.ts";
 import { forEachLine } from "../../resource/process/output/lines.ts";
 import { CommandError } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
-import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
+import {
+  lastWords,
+  markedPart,
+  printMarked,
+  SSH_FAILED,
+  type SshOptions,
+  startOn,
+} from "../base/ssh.ts";
 import { RemoteNode } from "../copy/remote_node.ts";
 
 /** The nodes of a cluster as machines. */
@@ -48,9 +55,8 @@ export class Machines {
   /** Identifies the current boot of a node; null while it is unreachable. */
   async bootId(node: string): Promise<string | null> {
     try {
-      const child = await this.#start(node, ["cat", "/proc/sys/kernel/random/boot_id"]);
-      const { success, stdout } = await child.output();
-      return success ? new TextDecoder().decode(stdout).trim() : null;
+      const child = await this.#start(node, printMarked("/proc/sys/kernel/random/boot_id"));
+      return markedPart((await child.output()).stdout)?.trim() ?? null;
     } catch (error) {
       if (error instanceof CommandError) return null;
       throw error;

@@ -133,7 +133,9 @@ export class Rollout {
 
   async #reboot(node: string, before: string | undefined): Promise<boolean> {
     const ports = this.#ports;
-    if (await ports.bootId(node) === before) {
+    // Version 0.2.0 recorded the output of the login shell together with the id.
+    const isOld = (id: string | null) => id !== null && before?.includes(id);
+    if (isOld(await ports.bootId(node))) {
       await this.#awaitIdle(node);
       ports.say(`${node}: rebooting.`);
       await ports.reboot(node);
@@ -141,7 +143,7 @@ export class Rollout {
     }
     await this.#until(`${node} has not rebooted`, async () => {
       const now = await ports.bootId(node);
-      return now !== null && now !== before;
+      return now !== null && !isOld(now);
     });
     return true;
   }
