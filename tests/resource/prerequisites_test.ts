@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { lackOf } from "../../src/resource/host/prerequisites.ts";
 import { configOf, edited } from "../config/sample.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
 
 function resourcesOf(...resources: string[]) {
   const { groups } = configOf(edited(
@@ -83,4 +84,22 @@ Deno.test("an upgrade that makes a resource agent promotable is noticed", () =>
     assert.match(await lack('"ocf:heartbeat:Thing"') ?? "", /is promotable/);
     install("portblock", "promote");
     assert.equal(await lack('"ocf:heartbeat:portblock"'), null);
+  }));
+
+Deno.test("a program that a resource agent misses on the passive node is reported", () =>
+  withAgents(async (install) => {
+    // Breaks when a package is installed only on the active node, or a program on the volume counts.
+    const reason = "ocf-exit-reason:Setup problem: couldn't find command: /srv/none";
+    install("Thing", "start", `echo "${reason}" >&2; exit 5`);
+    const passive = (...before: string[]) =>
+      lackOf(resourcesOf(...before, '"ocf:heartbeat:Thing"'), "a", { runsElsewhere: () => true });
+    assert.match(await passive() ?? "", /cannot find the executable \/srv\/none/);
+    assert.equal(await passive('"mount:/srv"'), null);
+  }));
+
+Deno.test("check reports a resource agent that needs Pacemaker", () =>
+  withAgents(async (install) => {
+    install("ethmonitor", "start");
+    const agent = resourcesOf('"ocf:heartbeat:ethmonitor"').find(({ kind }) => kind === "ocf")!;
+    assert.match((await findingsOf(agent)).join(), /needs a running Pacemaker/);
   }));

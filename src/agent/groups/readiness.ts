@@ -10,6 +10,7 @@ import { backingDisksOf, lackOf } from "../../resource/host/prerequisites.ts";
 import { unknownOwners } from "../volumes/export_access.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
+import { lackOfNbdModule } from "../volumes/nbd_module.ts";
 
 /** Between two looks, milliseconds: while all is there, and while somebody may be mending. */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
@@ -61,11 +62,16 @@ export class Readiness {
       const taken = await Promise.all(
         volumes.map(({ name }) => takenPort(this.#ports, this.#volumes, name)),
       );
-      const lack = unknown ?? taken.find(Boolean) ?? await lackOf(resources, this.#node, {
-        group: name,
-        backingDisks: backingDisksOf(this.#volumes, this.#node),
-        runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
-      });
+      const needsDevice = this.#volumes.some(({ name, device }) =>
+        device && resources.some((each) => "volume" in each && each.volume === name)
+      );
+      const noDevice = needsDevice ? await lackOfNbdModule() : null;
+      const lack = unknown ?? noDevice ?? taken.find(Boolean) ??
+        await lackOf(resources, this.#node, {
+          group: name,
+          backingDisks: backingDisksOf(this.#volumes, this.#node),
+          runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
+        });
       if (this.#closed) return;
       if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
     }

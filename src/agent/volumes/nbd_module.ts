@@ -7,6 +7,7 @@ const FIX =
   "Install the package with the nbd module for this kernel, or a kernel that includes it. " +
   "Alternatively, remove the volume's mount and device from the configuration file, and " +
   "connect another NBD client to its export";
+const UNSUPPORTED = `the kernel has no NBD support. ${FIX}`;
 /** How long loading it may take, in milliseconds. */
 const PATIENCE = 20_000;
 
@@ -37,23 +38,35 @@ export async function loadNbdModule(): Promise<void> {
 
 /** Why this machine could not have NBD devices, with the mend; null: it can. Loads nothing. */
 export function whyNoNbdModule(): string | null {
-  if (isLoaded()) return null;
   try {
-    // An ordinary user's PATH does not include modprobe on Debian.
-    const modprobe = findProgram("modprobe", `${Deno.env.get("PATH") ?? ""}:/usr/sbin:/sbin`);
-    const args = ["--dry-run", "--verbose", "nbd"];
-    const { success, stdout } = new Deno.Command(modprobe, { args, stderr: "null" }).outputSync();
-    // Hardening guides disable a module this way, and a dry run still succeeds.
-    const rule = /^install +(\S*\b(?:true|false))\b/m.exec(new TextDecoder().decode(stdout));
-    if (rule !== null) {
-      return `the nbd module is disabled by the line "install nbd ${rule[1]}" in ` +
-        "/etc/modprobe.d. Remove that line";
-    }
-    if (success) return null;
+    return isLoaded() ? null : resultOf(dryRun().outputSync());
   } catch {
     // Without modprobe(8) nothing could be loaded.
+    return UNSUPPORTED;
   }
-  return `the kernel has no NBD support. ${FIX}`;
+}
+
+/** Like {@linkcode whyNoNbdModule}, for the agent, whose heartbeats must not wait for a program. */
+export async function lackOfNbdModule(): Promise<string | null> {
+  try {
+    return isLoaded() ? null : resultOf(await dryRun().output());
+  } catch {
+    return UNSUPPORTED;
+  }
+}
+
+function dryRun(): Deno.Command {
+  // An ordinary user's PATH does not include modprobe on Debian.
+  const modprobe = findProgram("modprobe", `${Deno.env.get("PATH") ?? ""}:/usr/sbin:/sbin`);
+  return new Deno.Command(modprobe, { args: ["--dry-run", "--verbose", "nbd"], stderr: "null" });
+}
+
+function resultOf({ success, stdout }: Deno.CommandOutput): string | null {
+  // Hardening guides disable a module this way, and a dry run still succeeds.
+  const rule = /^install +(\S*\b(?:true|false))\b/m.exec(new TextDecoder().decode(stdout));
+  if (rule === null) return success ? null : UNSUPPORTED;
+  return `the nbd module is disabled by the line "install nbd ${rule[1]}" in ` +
+    "/etc/modprobe.d. Remove that line";
 }
 
 function isLoaded(): boolean {

@@ -26,7 +26,12 @@ import { flawsOf } from "../vm/flaws.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { ocfs2Findings } from "../mount/ocfs2_mount.ts";
 import { agentPath, OcfKind } from "../kinds/ocf.ts";
-import { readMetadata, requiredDefaults, whyPromotable } from "../kinds/ocf_metadata.ts";
+import {
+  needsPacemaker,
+  readMetadata,
+  requiredDefaults,
+  whyPromotable,
+} from "../kinds/ocf_metadata.ts";
 import { idleContext, refusalOf } from "./prerequisites.ts";
 import { within } from "../process/process_group.ts";
 import { findProgram } from "../process/program.ts";
@@ -242,6 +247,12 @@ async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): P
   const metadata = await within(PATIENCE, (signal) => readMetadata(resource, signal));
   const promotable = whyPromotable(resource, metadata);
   if (promotable !== null) return [promotable];
+  if (needsPacemaker(resource)) {
+    return [
+      "the resource agent needs a running Pacemaker, so it does not work with bascule. Replace it " +
+      "with a check or another kind of resource",
+    ];
+  }
   const known = metadata.parameters.map(({ name }) => name);
   const given = Object.keys({ ...requiredDefaults(metadata), ...resource.parameters });
   const findings = given.filter((name) => !known.includes(name))

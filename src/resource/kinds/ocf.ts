@@ -16,12 +16,15 @@ import {
 import { within } from "../process/process_group.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
 import { type Earlier, mayAppear } from "../preflight.ts";
-import { checkInstalled } from "../process/program_needs.ts";
+import { checkInstalled, checkPrograms } from "../process/program_needs.ts";
 
 export { agentPath };
 
 /** Begins the line of standard error in which an agent says why. */
 const REASON_PREFIX = "ocf-exit-reason:";
+
+/** The reason that `check_binary` of the agents' shell library gives. */
+const MISSING_PROGRAM = /couldn't find command: (\S+) \(exit code 5 /;
 
 /** What the exit codes mean; 0, 8, 190 and 191 are kinds of running. */
 const MEANING: Readonly<Record<number, string>> = {
@@ -73,6 +76,12 @@ export class OcfKind extends AskingScriptKind {
     await checkInstalled("resource agent", path);
     const why = await this.#whyRefused(signal);
     if (why !== null) throw new Error(why);
+    if (!this.context.runsElsewhere?.()) return;
+    // Unlike validate-all, a probe changes nothing. Only a missing program is conclusive, because
+    // agents use the same exit code for files on a volume that is mounted on the active node.
+    const { text } = await this.#agent("monitor", 0, signal);
+    const program = MISSING_PROGRAM.exec(text)?.[1];
+    if (program !== undefined) await checkPrograms([[program]], before);
   }
 
   protected command(action: string): readonly string[] {

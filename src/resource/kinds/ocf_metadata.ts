@@ -8,6 +8,13 @@ import { stampOfInfo } from "../../os/disk/file_stamp.ts";
 const DEFAULT_ROOT = "/usr/lib/ocf";
 /** Agents that can promote, and run an ordinary service unless they are told to replicate. */
 const SERVE_UNPROMOTED = ["pgsql", "mysql", "db2", "SAPInstance", "portblock"];
+/** The agents of Debian 12 and 13 whose purpose depends on the attributes or daemons of Pacemaker. */
+const NEED_PACEMAKER = [
+  /^pacemaker:(?!Dummy$|Stateful$)/,
+  /^linbit:drbd-attr$/,
+  /^heartbeat:(ClusterMon|NodeUtilization|SysInfo|pingd|storage-mon|rabbitmq-cluster)$/,
+  /^heartbeat:((eth|ovs)monitor|(lxd|machine)-info|azure-events.*|openstack-.*)$/,
+];
 /** The metadata by the path of the agent, with the state of the file from which it was read. */
 const cache = new Map<string, { readonly stamp: string; readonly xml: string }>();
 
@@ -86,6 +93,11 @@ export function whyPromotable(config: OcfResource, { actions }: AgentMetadata): 
     "where it is promoted. bascule runs a group on one node and never promotes a resource. Run " +
     "the plain service on a volume, or set unpromoted = true if it serves without being " +
     "promoted";
+}
+
+/** Whether an agent calls tools of Pacemaker that it cannot work without. */
+export function needsPacemaker({ provider, agent }: OcfResource): boolean {
+  return NEED_PACEMAKER.some((names) => names.test(`${provider}:${agent}`));
 }
 
 /** Agents fill in the defaults of the other parameters themselves, often better than their meta-data say. */
