@@ -25,6 +25,7 @@ import type { Links } from "./links/links.ts";
 import type { Volumes } from "./volumes/volumes.ts";
 import { splitResults } from "../config/ties/check_results.ts";
 import { isInstance, writtenName } from "../config/ties/instances.ts";
+import { lowBatteries } from "../cluster/power/supply.ts";
 
 /** From the worst to the best. */
 const CONNECTIONS: readonly ConnectionState[] = [
@@ -145,9 +146,10 @@ function announced(
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
   const phase = node === state.self.node ? state.phase : heartbeat?.phase;
   const power = powerOf(state, node);
+  const low = power && state.config.power ? lowBatteries(power, state.config.power) : {};
   const interfaceFaults = state.network.faults.get(node) ?? [];
   return {
-    ...(power && { power }),
+    ...(power && { power: { ...power, ...(Object.keys(low).length > 0 && { low }) } }),
     ...(interfaceFaults.length > 0 && { interfaceFaults }),
     ...(phase === "stopping" && { stopping: true }),
     ...(heartbeat?.findings && { findings: heartbeat.findings }),

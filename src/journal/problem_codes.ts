@@ -87,6 +87,9 @@ const TABLE = {
     "A UPS has lost its mains power. The problem is critical when nodes shut down because of it.",
   ),
   "ups-unreadable": warning("A node cannot read the state of its UPS from upsd."),
+  "ups-no-reserve": warning(
+    "The battery of a UPS is below a shutdown threshold although there is no outage.",
+  ),
   "ups-degraded": warning(
     "A UPS reports a fault such as a worn battery, or upsd refuses the configured login.",
   ),

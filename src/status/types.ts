@@ -179,7 +179,7 @@ export interface NodeStatus {
   /** The conditions that only that node can see. Absent for the reporting node and older agents. */
   readonly findings?: readonly Finding[];
   /** The power supply, as the node last reported it. Absent if the node has no UPS. */
-  readonly power?: StatedPower;
+  readonly power?: StatedPower & { readonly low?: Readonly<Record<string, string>> };
 }
 
 /** One heartbeat link of a node. */

@@ -4,12 +4,16 @@ import type { StatedPower, UpsReport } from "../../src/cluster/protocol/power.ts
 import { healthOf } from "../../src/status/health/health.ts";
 import { POWER_METRICS } from "../../src/status/metrics/power.ts";
 import { DOCUMENT } from "../status/fixtures.ts";
+import { lowBatteries } from "../../src/cluster/power/supply.ts";
+import type { PowerConfig } from "../../src/config/power_types.ts";
+
+const LIMITS = { shutdownCharge: 20, shutdownRuntime: 180_000 } as PowerConfig;
 
 function documentWith(supply: StatedPower["supply"], ups: Record<string, UpsReport>) {
   const nodes = DOCUMENT.nodes.map((node) => ({
     ...node,
     state: "online" as const,
-    power: { supply, ups },
+    power: { supply, ups, low: lowBatteries({ supply, ups }, LIMITS) },
   }));
   return { ...DOCUMENT, nodes };
 }
@@ -17,7 +21,13 @@ function documentWith(supply: StatedPower["supply"], ups: Record<string, UpsRepo
 Deno.test("a shared UPS causes one problem for each of its conditions", () => {
   const battery = { status: "OB", charge: 45, runtime: 720 };
   const cases: [StatedPower["supply"], UpsReport, RegExp][] = [
-    ["mains", { reading: { status: "OL CHRG LB" } }, /^$/],
+    ["mains", { reading: { status: "OL CHRG LB" } }, /^warning ups-no-reserve .*\(LB\).*$/],
+    ["mains", { reading: { status: "OL", runtime: 170 } }, /^warning ups-no-reserve .*170 s.*$/],
+    ["mains", { reading: { status: "OL", charge: 19 } }, /^warning ups-no-reserve .*19 %.*$/],
+    ["mains", { reading: { status: "OL DISCHRG LB" } }, /^warning .*do not shut down.*$/],
+    ["mains", { reading: { status: "OB CAL LB" } }, /^warning .*do not shut down.*$/],
+    ["mains", { reading: { status: "OL DISCHRG TRIM HB TEST", charge: 20, runtime: 180 } }, /^$/],
+    ["mains", { reading: { status: "ALARM OL OVER" } }, /^warning ups-degraded .*OVER.*ALARM.*$/],
     ["mains", { reading: { status: "OB CAL" } }, /^$/],
     [
       "battery",

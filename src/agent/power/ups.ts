@@ -144,7 +144,7 @@ function readingOf(variables: ReadonlyMap<string, string>): UpsReading {
   const status = (variables.get("ups.status") ?? "").split(/\s+/)
     .filter((flag) => /^[A-Z]+$/.test(flag));
   // A driver that is starting reports WAIT, which must not be mistaken for the return of the mains.
-  if (!status.some((flag) => ["OL", "OB", "OFF", "BYPASS", "CAL", "FSD"].includes(flag))) {
+  if (!status.some((flag) => ["OL", "OB", "OFF", "BYPASS", "BY", "CAL", "FSD"].includes(flag))) {
     throw new Error("ups.status reports neither mains power (OL) nor battery power (OB)");
   }
   const [charge, runtime] = ["battery.charge", "battery.runtime"].map((name) =>

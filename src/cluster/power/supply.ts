@@ -1,6 +1,6 @@
 /** Judges the supply of a node from the readings of its UPSes and the time. */
 import type { PowerConfig } from "../../config/power_types.ts";
-import type { Supply, UpsReading, UpsReport } from "../protocol/power.ts";
+import type { StatedPower, Supply, UpsReading, UpsReport } from "../protocol/power.ts";
 import { seconds } from "../protocol/wording.ts";
 
 /**
@@ -28,7 +28,10 @@ export function hasFlag(reading: UpsReading | undefined, flag: string): boolean 
   return reading?.status.split(" ").includes(flag) ?? false;
 }
 
-/** Whether the mains has failed. A calibration discharges the battery, but is not an outage. */
+/**
+ * Whether the mains has failed. A calibration discharges the battery, but is not an outage. TEST
+ * excuses nothing, because the driver for RFC 1628 derives it from the id of the last test.
+ */
 export function isOnBattery(reading: UpsReading | undefined): boolean {
   return hasFlag(reading, "OB") && !hasFlag(reading, "CAL");
 }
@@ -65,6 +68,16 @@ function whyExhausted(memory: UpsMemory, config: PowerConfig, now: number): stri
     return "announces a forced shutdown (FSD)";
   }
   if (reading === undefined || !isOnBattery(reading)) return null;
+  const low = whyLow(reading, config);
+  if (low !== null) return low;
+  return error !== undefined && now - readAt >= config.unreachableTimeout
+    ? `was last seen on battery and has been unreadable for ${seconds(config.unreachableTimeout)}` +
+      " (unreachable_timeout)"
+    : null;
+}
+
+/** Why the battery counts as empty as soon as the mains fails, or null. */
+export function whyLow(reading: UpsReading, config: PowerConfig): string | null {
   const { charge = Infinity, runtime = Infinity } = reading;
   if (hasFlag(reading, "LB")) return "reports a low battery (LB)";
   if (charge < config.shutdownCharge) {
@@ -74,8 +87,15 @@ function whyExhausted(memory: UpsMemory, config: PowerConfig, now: number): stri
     return `has ${runtime} s left, which is less than ${seconds(config.shutdownRuntime)} ` +
       "(shutdown_runtime)";
   }
-  return error !== undefined && now - readAt >= config.unreachableTimeout
-    ? `was last seen on battery and has been unreadable for ${seconds(config.unreachableTimeout)}` +
-      " (unreachable_timeout)"
-    : null;
+  return null;
+}
+
+/** The result of {@linkcode whyLow} for each UPS whose battery is low, by its id. */
+export function lowBatteries({ ups }: StatedPower, config: PowerConfig): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(ups).flatMap(([id, { reading }]) => {
+      const why = reading && whyLow(reading, config);
+      return why ? [[id, why]] : [];
+    }),
+  );
 }

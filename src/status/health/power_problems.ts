@@ -11,16 +11,38 @@ interface Sight extends UpsReport {
   readonly id: string;
   readonly node: string;
   readonly supply: Supply;
+  /** Why the battery is below a shutdown threshold. */
+  readonly low: string | undefined;
 }
+
+/** The flags that mean a fault. Those after ALARM are not standard, but some NUT drivers set them. */
+const FAULTS: Readonly<Record<string, string>> = {
+  OFF: "that its output is off",
+  BYPASS: "that its battery is bypassed",
+  OVER: "an overload",
+  ALARM: "an alarm",
+  BY: "that its battery is bypassed",
+  OVERHEAT: "overheating",
+  COMMFAULT: "an internal fault",
+  DEPLETED: "a depleted battery",
+  SD: "a pending shutdown",
+};
 
 /** Returns the problems of the UPSes of all reachable nodes. */
 export function powerProblems(survey: Survey): Problem[] {
   const sights = survey.online.flatMap(({ name: node, power }) =>
-    Object.entries(power?.ups ?? {}).map(([id, it]) => ({ ...it, id, node, supply: power!.supply }))
+    Object.entries(power?.ups ?? {}).map(([id, it]) => ({
+      ...it,
+      id,
+      node,
+      supply: power!.supply,
+      low: power!.low?.[id],
+    }))
   );
   return [...Map.groupBy(sights, ({ id }) => id).values()].flatMap((all) => [
     ...onBattery(survey, all),
     ...unreadable(survey, all.filter(({ error }) => error !== undefined)),
+    ...noReserve(survey, all),
     ...degraded(survey, all),
   ]);
 }
@@ -79,6 +101,27 @@ function unreadable({ document }: Survey, failed: readonly Sight[]): Problem[] {
   })];
 }
 
+function noReserve({ document }: Survey, all: readonly Sight[]): Problem[] {
+  const found = all.find(({ low, error }) => low !== undefined && error === undefined);
+  if (found === undefined || all.some(({ reading }) => isOnBattery(reading))) return [];
+  const { id, node, low, reading } = found;
+  // Some models report an outage as OL DISCHRG, and others report a self-test in that way.
+  const isDraining = hasFlag(reading, "DISCHRG") || hasFlag(reading, "CAL");
+  const fix = isDraining
+    ? "Check the mains, and end any battery test. If this model reports an outage as OL DISCHRG, " +
+      "set onlinedischarge in ups.conf"
+    : "Let the battery charge. If it is full, reduce the load, replace the battery, or lower the " +
+      "threshold";
+  return [problem("ups-no-reserve", "cluster", document.cluster, {
+    at: id,
+    summary: `UPS ${id} of ${nodesOf(all)} ${isDraining ? "is discharging and " : ""}${low}`,
+    consequence: isDraining
+      ? "The UPS reports no outage, so the nodes do not shut down and may lose their power"
+      : "Even a short outage or a self-test shuts down the nodes that have no other supply",
+    remedies: [remedy("Restore the reserve of the battery", manual(node, fix))],
+  })];
+}
+
 function degraded({ document }: Survey, all: readonly Sight[]): Problem[] {
   const [found] = all.flatMap((sight) => faultOf(sight).map((fault) => ({ ...sight, ...fault })));
   if (found === undefined) return [];
@@ -113,6 +156,10 @@ function faultOf({ id, node, reading, warning, supply }: Sight) {
   if (hasFlag(reading, "RB")) {
     return fault(`UPS ${id} reports a worn battery (RB)`, unprotected, "Replace the battery");
   }
-  const flag = ["OFF", "BYPASS", "OVER"].find((flag) => hasFlag(reading, flag));
-  return flag === undefined ? [] : fault(`UPS ${id} reports ${flag}`, unprotected, "Check the UPS");
+  const flags = Object.keys(FAULTS).filter((flag) => hasFlag(reading, flag));
+  return flags.length === 0 ? [] : fault(
+    `UPS ${id} reports ${listed(flags.map((flag) => `${FAULTS[flag]} (${flag})`))}`,
+    unprotected,
+    "Check the UPS, and the variable ups.alarm in the output of upsc",
+  );
 }
