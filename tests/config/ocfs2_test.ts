@@ -45,6 +45,7 @@ Deno.test("each unsafe or incomplete OCFS2 setting is one error", () => {
   const cases: [Edit, RegExp][] = [
     [[TABLE, ""], /add the table \[ocfs2\] with nodes = \{ a = 1, b = 2 \}/],
     [[', type = "ocfs2"', ""], /would destroy an ordinary file system/],
+    [setting("port = 65535"), /65534/],
     [['"ocfs2"', '"gfs2"'], /only supported cluster file system/],
     [['"ocfs2"', '"ocfs2", fsck = "always"'], /cannot be checked/],
     [['"ocfs2"', '"ocfs2", options = "noatime,nocluster"'], /option nocluster/],

@@ -134,7 +134,8 @@ function readSettings(
   return readTable(written, problems, (reader) => {
     const numbers = reader.required("nodes", table, proposalFor(users))?.value;
     const addresses = reader.optional("addresses", table)?.value;
-    const port = reader.optional("port", integer(1, 65_535));
+    // The kernel refuses the highest port.
+    const port = reader.optional("port", integer(1, 65_534));
     const deadAfter = reader.optional("dead_after", duration());
     // I/O waits for a silent attachment or replica, and o2cb resets a node whose I/O waits for too long.
     const least = MARGIN +
