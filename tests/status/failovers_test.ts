@@ -122,6 +122,9 @@ Deno.test("a failback is a switchover, and the totals count both kinds", () => {
     world.movesTo("a");
     const { recent: [back, away], totals } = world.record("w");
     assert.equal(back!.cause, "a is its preferred node");
+    // Breaks when the sum over the nodes counts a move twice, or not at all.
+    const arrivals = (node: string) => world.record(node).totals.map((it) => it.arrivals ?? 0);
+    assert.deepEqual(arrivals("b"), [1, 0]);
     assert.deepEqual(totals, [
       { group: "web", kind: "failover", count: 1, downMs: away!.downMs },
       { group: "web", kind: "switchover", count: 1, downMs: back!.downMs },

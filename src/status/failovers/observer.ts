@@ -55,7 +55,7 @@ export class FailoverObserver {
       if (trace !== undefined && to?.node !== trace.from.node) {
         followOutage(state, group, trace, blind);
         const move = to && moveOf(state, name, trace, to, wallTime);
-        if (move) moves.push(this.#add(move));
+        if (move) moves.push(this.#add(move, state.self.node));
       }
       if (to !== null) {
         const heardAt = state.membership.peers.get(to.node)?.lastHeard ?? state.now;
@@ -84,9 +84,15 @@ export class FailoverObserver {
     return this.#totals.get(`${kind} ${group}`) ?? { group, kind, count: 0, downMs: 0 };
   }
 
-  #add(move: Move): Move {
-    const { group, kind, count, downMs } = this.#total(move.group, move.kind);
-    const total = { group, kind, count: count + 1, downMs: downMs + (move.downMs ?? 0) };
+  #add(move: Move, self: string): Move {
+    const before = this.#total(move.group, move.kind);
+    const { group, kind, count, downMs, arrivals = 0 } = before;
+    const total = {
+      ...before,
+      count: count + 1,
+      downMs: downMs + (move.downMs ?? 0),
+      ...(move.to === self && { arrivals: arrivals + 1 }),
+    };
     this.#totals.set(`${kind} ${group}`, total);
     this.#recent = [move, ...this.#recent].slice(0, RECENT);
     return move;

@@ -26,6 +26,8 @@ export interface MoveTotal {
   readonly group: string;
   readonly kind: MoveKind;
   readonly count: number;
+  /** How many of them ended on the reporting node. Absent if none did. */
+  readonly arrivals?: number;
   /** The sum of the known downtimes. */
   readonly downMs: number;
 }

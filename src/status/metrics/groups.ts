@@ -93,6 +93,11 @@ export const GROUP_METRICS: Metrics = {
     "Number of moves of the group that followed a failure.",
     ({ count }) => count,
   ),
+  failover_arrivals_total: counter(
+    totals("failover"),
+    "Number of failovers of the group to this node.",
+    ({ arrivals = 0 }) => arrivals,
+  ),
   failover_downtime_seconds_total: counter(
     totals("failover"),
     "Time for which the group was down during failovers.",
