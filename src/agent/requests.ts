@@ -25,6 +25,7 @@ import { checksOn } from "../config/ties/check_results.ts";
 import { lackOfCheck } from "../resource/host/check_needs.ts";
 import { canonical } from "../config/syntax/canonical.ts";
 import { withSharedVolumes } from "./groups/shared_commands.ts";
+import { sendTest } from "./notify/test_message.ts";
 
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
@@ -73,6 +74,10 @@ export class Requests {
     const unfinished = command.type === "start" && againstStart(state, volumes, command.group);
     if (unfinished) return unfinished;
     if (command.type === "fence") return this.#parts.fences.fenceByHand(command.node);
+    if (command.type === "notifyTest") {
+      // A new channel is tested before it is pushed.
+      return sendTest(file().found ?? state.config, command.channel, state.self.node);
+    }
     if (command.type === "clearCrashes") {
       note("info", "command", `Command received: clear the crashes of ${state.self.node}`);
       this.#parts.crashes.clear();

@@ -41,4 +41,6 @@ export interface WebhookChannel extends CommonChannel {
   readonly tokenFile?: string;
   /** A file with additional trusted certificates. */
   readonly caFile?: string;
+  /** The URL of an HTTP proxy. Its user information may be secret. */
+  readonly proxy?: string;
 }

@@ -65,6 +65,7 @@ export type AgentCommand =
   | RestartCommand
   | FenceCommand
   | { readonly type: "clearCrashes" }
+  | { readonly type: "notifyTest"; readonly channel: string }
   | SnapshotCommand;
 
 /** What the agent gives. */
@@ -303,30 +304,31 @@ async function answerCommand({ request, provider, commandTimeout }: Asked): Prom
   }
 }
 
+const TYPES = oneOf(
+  "standby",
+  "move",
+  "unmove",
+  "cleanup",
+  "clearCrashes",
+  "stop",
+  "start",
+  "maintenance",
+  "push",
+  "shutdown",
+  "fence",
+  "confirmOff",
+  "forceQuorum",
+  "promote",
+  "volume",
+  "snapshot",
+  "restart",
+  "notifyTest",
+);
 const MOVE = { type: oneOf("move"), group: name, to: optional(name), cold: optional(flag) };
 
 /** Checks what an operator asks for. Throws {@linkcode ShapeError}. */
 export function checkCommand(value: unknown): AgentCommand {
-  const types = oneOf(
-    "standby",
-    "move",
-    "unmove",
-    "cleanup",
-    "clearCrashes",
-    "stop",
-    "start",
-    "maintenance",
-    "push",
-    "shutdown",
-    "fence",
-    "confirmOff",
-    "forceQuorum",
-    "promote",
-    "volume",
-    "snapshot",
-    "restart",
-  );
-  const { type } = object({ type: types }, "drop")(value, "command");
+  const { type } = object({ type: TYPES }, "drop")(value, "command");
   switch (type) {
     case "standby":
       return object({ type: oneOf("standby"), node: name, on: flag }, "refuse")(value, "command");
@@ -345,6 +347,8 @@ export function checkCommand(value: unknown): AgentCommand {
         volume: name,
         what: oneOf(...VOLUME_OPERATIONS),
       }, "refuse")(value, "command");
+    case "notifyTest":
+      return object({ type: oneOf(type), channel: name }, "refuse")(value, "command");
     case "snapshot":
       return snapshotCommand(value, "command");
     case "restart":

@@ -11,6 +11,16 @@ import type { Post } from "../../status/notify/webhooks.ts";
 const LARGEST_FILE = 1 << 20;
 /** The number of characters of an error response that are reported. */
 const QUOTED = 200;
+/** Explanations for the errors of the TLS library. */
+const TLS_ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    /CaUsedAsEndEntity/,
+    "The server's certificate is marked as a certificate authority. Create it again with " +
+    '"openssl req -x509 -addext basicConstraints=CA:FALSE" and a subjectAltName, and put it into ca_file',
+  ],
+  [/UnknownIssuer/, "Put the certificate of the server's authority into ca_file"],
+  [/not ?valid ?for ?name/i, "The certificate must list the host of the URL as a subjectAltName"],
+];
 
 /** The destination of a webhook, with the content of its files. */
 export interface Target {
@@ -18,6 +28,7 @@ export interface Target {
   readonly url: URL;
   readonly authorization: string | null;
   readonly certificates: string | null;
+  readonly proxy: { readonly url: string; readonly basicAuth?: Deno.BasicAuth } | null;
   /** The texts that must not appear in a message. */
   readonly secrets: readonly string[];
 }
@@ -37,8 +48,9 @@ export async function targetOf(channel: WebhookChannel): Promise<Target> {
     throw new Error(`${caFile} contains no certificate in PEM format`);
   }
   const url = new URL(written);
-  const [user, password] = [decoded(url.username), decoded(url.password)];
-  const basic = user || password ? new TextEncoder().encode(`${user}:${password}`).toBase64() : "";
+  const { password, basic } = loginOf(url);
+  const proxy = channel.proxy === undefined ? null : new URL(channel.proxy);
+  const login = proxy && loginOf(proxy);
   url.username = url.password = "";
   const parts = [...url.pathname.split("/"), ...url.search.slice(1).split(/[&=]/)]
     .filter((part) => part.length >= 6).flatMap((part) => [part, decoded(part)]);
@@ -46,9 +58,18 @@ export async function targetOf(channel: WebhookChannel): Promise<Target> {
     url,
     authorization: token !== null ? `Bearer ${token}` : basic ? `Basic ${basic}` : null,
     certificates,
+    proxy: proxy && { url: proxy.origin, ...(login?.basic && { basicAuth: login }) },
     secrets: [token ?? "", basic, password, url.pathname.slice(1), ...parts]
+      .concat(login === null ? [] : [login.basic, login.password])
       .filter((secret) => secret !== "").sort((a, b) => b.length - a.length),
   };
+}
+
+/** The user information of a URL. `basic` is its form in a header, and empty if there is none. */
+function loginOf(url: URL) {
+  const [username, password] = [decoded(url.username), decoded(url.password)];
+  const encoded = new TextEncoder().encode(`${username}:${password}`).toBase64();
+  return { username, password, basic: username || password ? encoded : "" };
 }
 
 /** Sends the request that `compose` returns. Resolves to null, or to the reason for the failure. */
@@ -68,12 +89,17 @@ export async function post(
   }
   if (reason === null || target === undefined) return reason;
   const told = target.secrets.reduce((text, secret) => text.replaceAll(secret, "…"), reason);
-  return `${target.url.origin}: ${harmless(told).slice(0, QUOTED).trim()}`;
+  const route = target.url.origin + (target.proxy ? ` through the proxy ${target.proxy.url}` : "");
+  const advice = TLS_ADVICE.filter(([error]) => error.test(reason)).map(([, text]) => text);
+  return [`${route}: ${harmless(told).slice(0, QUOTED).trim()}`, ...advice].join(". ");
 }
 
 async function send(request: Post, target: Target, signal: AbortSignal): Promise<string | null> {
-  const { authorization, certificates } = target;
-  using client = Deno.createHttpClient({ caCerts: certificates === null ? [] : [certificates] });
+  const { authorization, certificates, proxy } = target;
+  using client = Deno.createHttpClient({
+    caCerts: certificates === null ? [] : [certificates],
+    ...(proxy && { proxy }),
+  });
   const response = await fetch(request.url, {
     method: "POST",
     headers: {

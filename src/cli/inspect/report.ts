@@ -118,7 +118,7 @@ function withoutSecrets(key: string, value: unknown): unknown {
   if (isCommand && Array.isArray(value)) {
     return value.map((word, index) => index === 0 && key !== "args" ? word : "…");
   }
-  if (key === "url" && typeof value === "string") return discreetUrl(value);
+  if (["url", "proxy"].includes(key) && typeof value === "string") return discreetUrl(value);
   if (key === "options" && typeof value === "string") {
     return value.replace(/\b(\w*(?:pass|cred|secret)\w*)=[^,]*/gi, "$1=…");
   }

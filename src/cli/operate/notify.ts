@@ -8,21 +8,26 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { type Channel, channelsOf, deliver } from "../../agent/notify/channels.ts";
+import { type Channel, channelsOf } from "../../agent/notify/channels.ts";
 import { harmless } from "../../status/logging.ts";
-import { testNotice } from "../../status/notify/notices.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
-import { printLine } from "../base/output.ts";
+import { printError, printLine } from "../base/output.ts";
+import { sendTest } from "../../agent/notify/test_message.ts";
+import { AgentRefused, request } from "../../status/client.ts";
+import type { Config } from "../../config/types.ts";
+import type { ConfigStatus } from "../../status/types.ts";
 
 /** The command `notify test`. */
 export const notifyTestCommand = defineCommand(
   "test",
   {
     brief: message`Send a test message on every notification channel.`,
-    description: `The command reads the configuration file and sends the messages from the local
-      node, so it needs no running agent. Run it on every node, because any node may have to send a
+    description: `The local agent sends the messages, so they take the same route as real
+      notifications. It uses the configuration file, even if that has not been pushed. If no agent is
+      running, the command sends them itself and ignores the proxy variables of the shell.
+      Run it on every node, because any node may have to send a
       notification. The exit code is 1 if a channel fails.`,
   },
   object({
@@ -54,22 +59,52 @@ export async function runNotifyTest(
       EXIT.usage,
     );
   }
-  const results = await Promise.all(chosen.map((each) => test(each, config.cluster.name, node)));
+  const send = await senderFor(config, node);
+  const results = await Promise.all(chosen.map((each) => test(each, node, send)));
   return results.every((works) => works) ? EXIT.done : EXIT.failed;
 }
 
-async function test(channel: Channel, cluster: string, node: string): Promise<boolean> {
+/** Tests the channel with this name. Resolves to null, or to the reason for the failure. */
+type Send = (channel: string) => Promise<string | null>;
+
+/** Prefers the agent, whose environment and permissions differ from those of a shell. */
+async function senderFor(config: Config, node: string): Promise<Send> {
+  const { runtime } = config.paths;
+  let isExplained = false;
+  const sendHere = (channel: string, why: string) => {
+    if (!isExplained) {
+      printError(`Note: this command sends the test itself, because the agent on ${node} ${why}.`);
+    }
+    isExplained = true;
+    for (const name of Object.keys(Deno.env.toObject())) {
+      if (/^(https?|all|no)_proxy$/i.test(name)) Deno.env.delete(name);
+    }
+    return sendTest(config, channel, node);
+  };
+  const known = await request(runtime, "GET", "/v1/config").catch(() => null) as
+    | ConfigStatus
+    | null;
+  if (known === null) return (channel) => sendHere(channel, "cannot be reached");
+  if ((known.file ?? known.running) !== config.hash) {
+    return (channel) => sendHere(channel, "reads a different configuration file");
+  }
+  return (channel) =>
+    request(runtime, "POST", "/v1/command", { type: "notifyTest", channel }).then(
+      () => null,
+      (error) =>
+        error instanceof AgentRefused && error.status === 400
+          ? sendHere(channel, "has an older version")
+          : error.message,
+    );
+}
+
+async function test(channel: Channel, node: string, send: Send): Promise<boolean> {
   const { name, kind, nodes } = channel;
   if (nodes?.includes(node) === false) {
     printLine(`${name} (${kind}): skipped, because only ${nodes.join(", ")} may use this channel`);
     return true;
   }
-  const notice = testNotice(name, { cluster, node, verdict: "OK", wall: Date.now() });
-  const reason = await deliver(
-    channel,
-    { ...notice, id: crypto.randomUUID(), delayedMs: null, active: null },
-    { cluster, node, events: [], signal: new AbortController().signal },
-  );
+  const reason = await send(name);
   const success = kind === "mail" ? `accepted by ${channel.sendmail} on` : "sent from";
   const result = reason === null ? `${success} ${node}` : `FAILED on ${node}: ${harmless(reason)}`;
   printLine(`${name} (${kind}): ${result}`);

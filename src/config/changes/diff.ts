@@ -378,7 +378,7 @@ const SECRETS = ["environment", "parameters", "commands"];
 function discreet(key: string, value: unknown): unknown {
   // Those of a mount may hold a password.
   if (key === "options") return "…";
-  if (["url", "endpoint"].includes(key) && typeof value === "string") return discreetUrl(value);
+  if (/^(url|endpoint|proxy)$/.test(key) && typeof value === "string") return discreetUrl(value);
   if (Array.isArray(value) && value.length > 1) {
     if (COMMAND_LINES.includes(key)) return [value[0], "…"];
     if (key === "args") return ["…"];

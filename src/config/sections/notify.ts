@@ -121,6 +121,7 @@ function readWebhook(
   const urlFile = reader.optional("url_file", absolutePath)?.value;
   const tokenFile = reader.optional("token_file", absolutePath)?.value;
   const caFile = reader.optional("ca_file", absolutePath)?.value;
+  const proxy = reader.optional("proxy", proxyUrl)?.value;
   if (reader.has("url") === reader.has("url_file")) {
     problems.error(
       table.at,
@@ -135,8 +136,21 @@ function readWebhook(
     ...(urlFile && { urlFile }),
     ...(tokenFile && { tokenFile }),
     ...(caFile && { caFile }),
+    ...(proxy && { proxy }),
   };
 }
+
+const proxyUrl: Reader<string> = (value, problems) => {
+  const written = text(value, problems);
+  if (written === undefined) return undefined;
+  return whyNoUrl("webhook", written) === null && new URL(written).pathname === "/"
+    ? written
+    : fail(
+      value,
+      'this is not the URL of a proxy; write for example "http://proxy.example.org:3128"',
+      problems,
+    );
+};
 
 const interval: Reader<number> = (value, problems) =>
   value.kind === "string" && value.value === "never" ? Infinity : duration(1000)(value, problems);
