@@ -57,6 +57,7 @@ export const notifications: Feature = {
     return `[notify.channels.receiver]\nkind = "webhook"\nurl = "http://${OBSERVER}:${addr.port}/"`;
   },
   actions: {
+    "notify-test": { begin: ({ bascule }) => bascule("notify test") },
     "webhook-failure": {
       holds: () => ["webhook"],
       begin: ({ site }) => flag(`${site.directory}/broken-webhook`),
@@ -78,7 +79,8 @@ export const power: Feature = {
       const upsd = new MockUpsd(OBSERVER);
       site.repeat(500, () => {
         const status = textOf(`${directory}/broken-mains`) ? "OB DISCHRG" : "OL";
-        upsd.variables = { "ups.status": status, "battery.charge": "90" };
+        const charge = status === "OL" && textOf(`${directory}/broken-battery`) ? "10" : "90";
+        upsd.variables = { "ups.status": status, "battery.charge": charge };
       });
       return `ups.${name} = "rack@${OBSERVER}:${upsd.port}"`;
     });
@@ -89,6 +91,10 @@ export const power: Feature = {
       ${entries.join("\n")}`;
   },
   actions: {
+    "low-battery": {
+      holds: ({ server }) => [`mains of ${server.name}`],
+      begin: ({ server }) => flag(`${server.directory}/broken-battery`),
+    },
     "on-battery": {
       holds: ({ server }) => [`mains of ${server.name}`],
       begin: ({ server }) => flag(`${server.directory}/broken-mains`),
