@@ -146,6 +146,11 @@ Deno.test("each condition is exactly one problem", () => {
   for (const [expected, change] of [...LOCAL, ...SHARED]) assert.equal(ids(change), expected);
 });
 
+Deno.test("the forecast names the state that a guest would leave behind", () => {
+  const [forecast] = healthOf({ ...WELL, ...resource({ unreplicated: "TPM state" }) }).failover;
+  assert.deepEqual([forecast!.ready, forecast!.without], [true, "the TPM state of process:s"]);
+});
+
 Deno.test("a witness reports what only another node can see, under the same id", () => {
   const replicas = ["node1", "node2"].map((node) => ({
     node,

@@ -1,5 +1,8 @@
 /** How the agent reads libvirt's states and XML, and what it changes in a definition. */
 import assert from "node:assert/strict";
+import { times } from "../../src/config/groups/resource_context.ts";
+import { Orders } from "../../src/resource/runner/runner_orders.ts";
+import { slotOf } from "../../src/resource/runner/runner_types.ts";
 import { originOf, withLastingTpm, withOrigin } from "../../src/resource/vm/definition.ts";
 import { diskDifferences } from "../../src/resource/vm/disks.ts";
 import { emulatedTpm, stateFilesOf } from "../../src/resource/vm/firmware_paths.ts";
@@ -70,4 +73,16 @@ Deno.test("vm: a missing bridge or CD image is found before a start", async () =
   await assert.rejects(check(cd("")), /needs \/missing.iso/);
   const card = "<interface type='bridge'><source bridge='missing0'/></interface>";
   await assert.rejects(check(card), /bridge missing0 does not exist/);
+});
+
+Deno.test("vm: a short stop_timeout does not limit the exit of a killed QEMU", () => {
+  const slot = slotOf({
+    ...times(true),
+    stopTimeout: 2000,
+    kind: "vm",
+    id: "vm:g",
+    suspends: false,
+  });
+  new Orders([slot]).run(0, 0, "forcedStop");
+  assert.ok(slot.operation!.deadline > 43_000);
 });

@@ -89,8 +89,14 @@ async function hiddenFaults(cluster: Cluster): Promise<void> {
   const xml = `${network.directory}/guest.xml`;
   const source = `<source pool='p' volume='${beta.disk.split("/").at(-1)}'/>`;
   const disk = `<disk type='volume'>${source}<target dev='hdb'/></disk>`;
-  Deno.writeTextFileSync(xml, Deno.readTextFileSync(xml).replace("<devices>", `$&${disk}`));
+  const original = Deno.readTextFileSync(xml);
+  const edit = (from: string, to: string) =>
+    Deno.writeTextFileSync(xml, original.replace(from, to));
   const check = async () => JSON.stringify(await beta.bascule("check", "--host"));
+  edit("<devices>", "$&<interface type='network'><source network='n'/></interface>");
+  await hosts.shell(beta, "echo '<network><name>n</name></network>' | virsh net-define /dev/stdin");
+  assert.match(await check(), /virsh net-start n/);
+  edit("<devices>", `$&${disk}`);
   assert.match(await check(), /hdb cannot be used, because it was not found/);
   await hosts.shell(beta, `virsh pool-create-as p dir --target ${beta.directory}`);
   assert.match(await check(), /hdb is the backing disk of volume data/);

@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
 import { Archive } from "../../src/resource/vm/firmware/archive.ts";
-import { volumeStore } from "../../src/resource/vm/firmware/store.ts";
+import { fileStore, volumeStore } from "../../src/resource/vm/firmware/store.ts";
+import type { VmResource } from "../../src/config/types.ts";
+import { idleContext } from "../../src/resource/host/prerequisites.ts";
+import { withOrigin } from "../../src/resource/vm/definition.ts";
+import { FirmwareKeeper } from "../../src/resource/vm/firmware_keeper.ts";
+import { parseRoot } from "../../src/resource/vm/xml.ts";
 
 const { signal } = new AbortController();
 
@@ -43,7 +48,7 @@ function nodesOf(volume?: Volume) {
       ),
   });
   const remove = () => Deno.removeSync(directory, { recursive: true });
-  return { a: node("a"), b: node("b"), [Symbol.dispose]: remove };
+  return { directory, path, a: node("a"), b: node("b"), [Symbol.dispose]: remove };
 }
 
 Deno.test("firmware: an interrupted write leaves the old or the new record", async () => {
@@ -101,4 +106,25 @@ Deno.test("firmware: files that libvirt or a power cut has destroyed are restore
     await a.run("expectMigration", "blank after a failed migration");
     assert.equal(await a.run("restore"), "key");
   }
+});
+
+Deno.test("firmware: an adopted guest boots elsewhere only with its replicated state", async () => {
+  using nodes = nodesOf();
+  const { directory, path } = nodes;
+  const text = `<domain><name>g</name><os><nvram>${path}</nvram></os></domain>`;
+  const domain = await parseRoot(await withOrigin(text, "a"));
+  const storage = { volumes: [], paths: { state: directory, runtime: directory } };
+  const vm = { name: "g", state: { directory } } as VmResource;
+  const keeper = new FirmwareKeeper(vm, { ...idleContext("b"), storage });
+  await assert.rejects(keeper.restore(domain, signal), /only a, .* has its UEFI variables/);
+
+  Deno.writeTextFileSync(path, "variables");
+  await new Archive(`${directory}/a`, fileStore(`${directory}/g.firmware.json`)).save(
+    [path],
+    signal,
+  );
+  Deno.removeSync(path);
+  await fileStore(`${directory}/guests/g/firmware.json`).write("damaged", signal);
+  await keeper.restore(domain, signal);
+  assert.equal(Deno.readTextFileSync(path), "variables");
 });

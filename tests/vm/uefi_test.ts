@@ -85,6 +85,7 @@ async function survive(cluster: Cluster): Promise<void> {
     [`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"'],
   );
   await adopt(counters);
+  assert.doesNotMatch(JSON.stringify(await beta.bascule("check", "--host")), /vm:guest: /);
   await cluster.start();
   await counters.assertBoots();
 

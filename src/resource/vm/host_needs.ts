@@ -2,8 +2,9 @@
 import type { XmlElement } from "@rgrove/parse-xml";
 import { type Earlier, mayAppear } from "../preflight.ts";
 import { locateProgram } from "../process/program.ts";
+import { virsh } from "./domain.ts";
 import { emulatedTpm } from "./firmware_paths.ts";
-import { select } from "./xml.ts";
+import { attributesOf, select } from "./xml.ts";
 
 /** The search path of a system service, which the libvirt daemon is. */
 const DAEMON_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -21,6 +22,24 @@ export async function checkHostNeeds(domain: XmlElement, before: Earlier): Promi
       throw new Error(`the guest's TPM needs ${program}. Install swtpm and swtpm-tools`);
     });
   }
+}
+
+/** Rejects if libvirt lacks a network, a secret or the UEFI firmware that the domain refers to. */
+export async function checkLibvirtNeeds(domain: XmlElement, signal: AbortSignal): Promise<void> {
+  for (const card of select(domain, "devices", "interface")) {
+    const { network } = attributesOf(card, "source");
+    if (card.attributes.type !== "network" || network === undefined) continue;
+    if (/^Active: +yes/m.test(await virsh(["net-info", "--network", network], signal))) continue;
+    throw new Error(`the guest's network is not active. Run "virsh net-start ${network}"`);
+  }
+  const { secret } = attributesOf(domain, "devices", "tpm", "backend", "encryption");
+  if (secret !== undefined) await virsh(["secret-dumpxml", "--secret", secret], signal);
+  if (attributesOf(domain, "os").firmware !== "efi") return;
+  const { arch, machine } = attributesOf(domain, "os", "type");
+  const options = Object.entries({ virttype: domain.attributes.type, arch, machine })
+    .flatMap(([name, value]) => value === undefined ? [] : [`--${name}=${value}`]);
+  if ((await virsh(["domcapabilities", ...options], signal)).includes("<value>efi<")) return;
+  throw new Error("libvirt has no UEFI firmware for the guest. Install it, for example ovmf");
 }
 
 function neededPaths(domain: XmlElement): Map<string, string> {

@@ -24,7 +24,7 @@ import {
 import { destroy, ensureRunning, qemuOf, stateOf, virsh } from "./domain.ts";
 import { FirmwareKeeper } from "./firmware_keeper.ts";
 import { checkDisks } from "./flaws.ts";
-import { checkHostNeeds } from "./host_needs.ts";
+import { checkHostNeeds, checkLibvirtNeeds } from "./host_needs.ts";
 import { conditionOf, INTERNAL_ERROR, IO_ERROR, needsReset } from "./states.ts";
 import { parseRoot } from "./xml.ts";
 import { runningMs } from "../../os/process/running_time.ts";
@@ -84,7 +84,9 @@ export class VmKind implements ResourceKind {
     if (before.some((each) => each.kind !== "vm" && mayBringAnything(each))) return;
     await checkLibvirt(this.#config, signal);
     if (!isLocal) return;
-    await checkHostNeeds(await readDefinition(this.#config), before);
+    const domain = await readDefinition(this.#config);
+    await checkHostNeeds(domain, before);
+    await checkLibvirtNeeds(domain, signal);
     if (mountsOf(before).length > 0) return;
     await checkDisks(this.#config, { ...this.#context, needsPools: true }, signal);
   }

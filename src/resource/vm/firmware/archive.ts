@@ -32,7 +32,7 @@ export class Archive {
 
   /** Gives these files their newest content. Returns the paths for which any content is known. */
   async restore(paths: readonly string[], signal: AbortSignal): Promise<string[]> {
-    const [files, memory] = [await readState(paths), await recordIn(this.#local, signal)];
+    const [files, memory] = [await readState(paths), await this.#recall(signal)];
     const { state: replicated } = await recordIn(this.#replicated, signal);
     const state = newestOf(files, memory, replicated);
     await this.#addToHistory(files, memory.state, replicated);
@@ -50,7 +50,7 @@ export class Archive {
 
   /** Copies the files of a guest that runs on this node, or has just stopped on it. */
   async save(paths: readonly string[], signal: AbortSignal): Promise<void> {
-    const memory = await recordIn(this.#local, signal);
+    const memory = await this.#recall(signal);
     const state = { ...memory.state, ...await readState(paths) };
     let next: Memory = { ...memory, state, isOverwritten: false };
     // After a power cut, a file that is older than its copy would be taken for a newer one.
@@ -68,10 +68,16 @@ export class Archive {
 
   /** Keeps the files, which a migration to this node is about to overwrite or delete. */
   async expectMigration(paths: readonly string[], signal: AbortSignal): Promise<void> {
-    const [files, memory] = [await readState(paths), await recordIn(this.#local, signal)];
+    const [files, memory] = [await readState(paths), await this.#recall(signal)];
     const state = newestOf(files, memory, {});
     await this.#addToHistory(files, memory.state);
     await this.#remember({ ...memory, state, isOverwritten: true }, signal);
+  }
+
+  /** A damaged local record must not prevent a failover while the replicated one is intact. */
+  #recall(signal: AbortSignal): Promise<Memory> {
+    const record = recordIn(this.#local, signal);
+    return this.#replicated ? record.catch(() => ({ state: {} })) : record;
   }
 
   #remember(memory: Memory, signal: AbortSignal): Promise<void> {
