@@ -74,7 +74,7 @@ Deno.test("the status shows a verify, its last result, a failed disk and a disco
   const found = { at: 0, differing: 2, repaired: false, unread: 32 };
   assert.match(
     progressLines({ ...VOLUME, peers: open, verified: found })[0]!,
-    /2 blocks differed\. .* "bascule volume verify data --repair" on the Primary; 32 blocks /,
+    /2 blocks differed\. .* "bascule volume verify data --repair" .* other node; 32 blocks /,
   );
   assert.match(
     progressLines({ ...VOLUME, verified: { ...found, differing: 0 } })[0]!,
