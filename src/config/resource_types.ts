@@ -15,6 +15,7 @@ export type ResourceConfig =
   | HeartbeatResource
   | OcfResource
   | ContainerResource
+  | ComposeResource
   | VmResource;
 
 /** Common to all kinds. Durations in milliseconds. */
@@ -42,6 +43,16 @@ export interface ContainerResource extends ResourceBase {
   readonly name: string;
   /** A name or a path; default: podman where that is installed, else docker. */
   readonly engine?: string;
+}
+
+/** `"compose:NAME"`: a Compose project. */
+export interface ComposeResource extends ResourceBase, Pick<ContainerResource, "engine"> {
+  readonly kind: "compose";
+  readonly name: string;
+  /** The Compose files, in the order in which they are merged. */
+  readonly files: readonly string[];
+  /** The Compose program and its options. By default it is chosen to suit the engine. */
+  readonly command?: readonly string[];
 }
 
 /** `"vm:NAME"`: a libvirt domain. */

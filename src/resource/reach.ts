@@ -26,6 +26,10 @@ export interface Reach {
   enclosure(): Enclosure | undefined;
   /** A unit runs for the resource of this id, or is about to. */
   addUnit(resource: string, unit: UnitPlace): void;
+  /** A container is about to run in the cgroup of this name. Returns false if the plan is full. */
+  addCgroup(resource: string, name: string): boolean;
+  /** Withdraws the units and cgroups of a resource, or only those whose names contain `part`. */
+  release(resource: string, part?: string): void;
   /** An address is up for it. */
   addAddress(resource: string, kept: KeptAddress): void;
   /** The guard sends this rtnetlink message when the lease expires. */

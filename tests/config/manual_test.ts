@@ -80,6 +80,7 @@ const RESOURCES: Readonly<Record<string, Value>> = {
   heartbeat: { script: '"Filesystem"' },
   ocf: { agent: '"heartbeat:Dummy"' },
   container: { name: '"site"' },
+  compose: { name: '"shop"' },
   vm: { name: '"guest"', migrate: "true" },
 };
 

@@ -4,12 +4,12 @@ import { bad } from "./sample.ts";
 
 bad("resource of an unknown kind", [['"ip:192.0.2.3/24"', '"volum:data"']], [
   '33:3: groups.web.resources[2]: "volum" is not a resource kind; the kinds are volume, mount, ' +
-  'ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm; did you mean "volume"?',
+  'ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; did you mean "volume"?',
 ]);
 
 bad("resource that is an address only", [['"ip:192.0.2.3/24"', '"192.0.2.3/24"']], [
   '33:3: groups.web.resources[2]: "192.0.2.3/24" is not a resource kind; the kinds are volume, ' +
-  "mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm; write " +
+  "mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; write " +
   '"ip:192.0.2.3/24"',
 ]);
 
@@ -18,7 +18,7 @@ bad("resource that is a number", [['"ip:192.0.2.3/24"', "3"]], [
 ]);
 
 bad("table without a kind", [['"ip:192.0.2.3/24"', '{ address = "192.0.2.3/24" }']], [
-  '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm',
+  '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose',
 ]);
 
 bad("process and command in the one-line form", [[

@@ -39,6 +39,8 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/cluster/shutdown_test.ts": 8,
   "tests/cluster/voter_change_test.ts": 15,
   "tests/cluster/voter_histories_test.ts": 7,
+  "tests/compose/failover_test.ts": 3,
+  "tests/compose/scenarios_test.ts": 12,
   "tests/dashboard/page_test.ts": 25,
   "tests/dataplane/conformance_test.ts": 5,
   "tests/dataplane/crash_test.ts": 5,

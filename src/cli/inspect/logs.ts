@@ -169,7 +169,7 @@ function keptElsewhere(resource: ResourceConfig): string[] {
   if (resource.kind === "vm") {
     return [`${what} libvirt, in /var/log/libvirt/qemu/${resource.name}.log`];
   }
-  return resource.kind === "container"
+  return resource.kind === "container" || resource.kind === "compose"
     ? [`${what} the container engine. Use "podman logs" or "docker logs"`]
     : [];
 }

@@ -43,7 +43,8 @@ export function containerResource(
   return { kind: "container", id: `container:${name}`, ...base, name };
 }
 
-const engine: Reader<string> = (value, problems) => {
+/** The name or the path of a container engine. */
+export const engine: Reader<string> = (value, problems) => {
   const written = text(value, problems);
   if (written === undefined || written === "podman" || written === "docker") return written;
   if (written.startsWith("/")) return absolutePath(value, problems);

@@ -31,6 +31,7 @@ import { type CheckSet, readGroupChecks } from "./checks.ts";
 import { DEFAULT_FAILURE_TIMEOUT, failback, failureTimeout } from "../values/failback.ts";
 import { withPrimaryGroups } from "./primary_groups.ts";
 import { checkMigration, checkStateVolumes } from "./vm_resource.ts";
+import { checkComposeFiles } from "./compose_resource.ts";
 import { endpoint } from "./endpoint.ts";
 import { withZonedIds } from "./link_local.ts";
 
@@ -135,6 +136,7 @@ function readGroup(
     checkInterfaces(resources, candidates, problems);
     checkMigration(resources, context.quorum, problems);
     checkStateVolumes(resources, context.volumes.volumes, problems);
+    checkComposeFiles(resources, problems);
     const group: GroupConfig = {
       name,
       prefer: prefer.map((field) => field.value),

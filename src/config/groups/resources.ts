@@ -43,6 +43,7 @@ const KINDS: readonly Kind[] = [
   "container",
   "route",
   "vm",
+  "compose",
 ];
 
 /** An unmount writes what memory holds of the files, which are gigabytes at times. */
@@ -258,7 +259,7 @@ function readId(kind: Kind, reader: TableReader, context: ResourceContext): stri
 /** Units and agents have limits of their own, which these leave room for. */
 function serviceTimes(kind: ServiceKind): Times {
   if (kind === "vm") return { ...times(true), startTimeout: 120_000, stopTimeout: 120_000 };
-  if (kind !== "systemd" && kind !== "ocf") return times(true);
+  if (kind !== "systemd" && kind !== "ocf" && kind !== "compose") return times(true);
   const most = { startTimeout: 300_000, stopTimeout: 120_000 };
   return { ...times(true), ...most, ...(kind === "ocf" && { monitorTimeout: 120_000 }) };
 }

@@ -6,6 +6,7 @@
  * @module
  */
 import { containerResource, readContainer } from "./container_resource.ts";
+import { composeResource, readCompose } from "./compose_resource.ts";
 import { isPlainName } from "../values/names.ts";
 import { lineToOcf, readOcf, warnOfAddress } from "./ocf_resource.ts";
 import type { Place } from "../syntax/problem.ts";
@@ -83,6 +84,10 @@ export const SERVICES = {
   container: {
     line: (words, at, times, context) => containerResource({ value: words, at }, times, context),
     table: readContainer,
+  },
+  compose: {
+    line: (words, at, times, context) => composeResource({ value: words, at }, times, context),
+    table: readCompose,
   },
   vm: {
     line: (words, at, times, context) => vmResource({ value: words, at }, times, context),

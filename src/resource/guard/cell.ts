@@ -147,6 +147,7 @@ export class Cell {
     if (this.entries(kind).includes(text)) return;
     if (this.#retag(ENTRY.struck + text, ENTRY[kind])) return;
     const bytes = new TextEncoder().encode(`${ENTRY[kind]}${text}\0`);
+    if (this.#reuse(bytes)) return;
     const size = this.get("planSize");
     if (size + bytes.length > this.#plan.length / (kind === "process" ? 2 : 1)) return;
     this.#plan.set(bytes, size);
@@ -167,6 +168,16 @@ export class Cell {
   /** Takes an entry out of the guard's reach. */
   strike(kind: keyof typeof ENTRY, text: string): void {
     this.#retag(ENTRY[kind] + text, ENTRY.struck);
+  }
+
+  /** Strikes out the claims of a resource that contain `part`, and their entries. */
+  release(resource: string, part: string): void {
+    for (const text of this.entries("claim")) {
+      const [owner, entry] = JSON.parse(text) as [string, string];
+      if (owner !== resource || !entry.includes(part)) continue;
+      this.#retag(entry, ENTRY.struck);
+      this.strike("claim", text);
+    }
   }
 
   /** Strikes out what none of these resources has claimed: it may run for somebody else now. */
@@ -199,6 +210,23 @@ export class Cell {
     unmap(this.#address, BYTES);
     closeDisk(this.#fd);
     this.#address = null;
+  }
+
+  /**
+   * Overwrites a struck entry of the same length, because each new container has a new id. The
+   * guard may be reading, so no boundary moves, and the tag is written last.
+   */
+  #reuse(bytes: Uint8Array): boolean {
+    for (let at = 0, size = this.get("planSize"); at < size;) {
+      const next = this.#plan.indexOf(0, at) + 1;
+      if (next - at === bytes.length && this.#plan[at] === ENTRY.struck.charCodeAt(0)) {
+        this.#plan.set(bytes.subarray(1), at + 1);
+        Atomics.store(this.#plan, at, bytes[0]!);
+        return true;
+      }
+      at = next || size;
+    }
+    return false;
   }
 
   /** One byte changes, so the guard may be reading. False: there is no such entry. */

@@ -30,8 +30,8 @@ import {
   sweepGuarded,
 } from "./left_cells.ts";
 import type { Enclosure, Reach, UnitPlace } from "../reach.ts";
-import { type GuardNote, noRoomFor, reportOf } from "./report.ts";
-import { claimUnit, refugeDirectory, standIn } from "./unit_cgroups.ts";
+import { type GuardNote, noRoomFor, reportOf, takeFreezes } from "./report.ts";
+import { claimCgroup, claimUnit, refugeDirectory, standIn } from "./unit_cgroups.ts";
 import type { Life } from "./life.ts";
 
 /** A sole group outlives a silent agent by so many deadtimes, and so many milliseconds at least. */
@@ -187,6 +187,17 @@ export class GroupGuard implements Reach {
     const cell = this.#life?.cell;
     if (cell !== undefined && unit.LoadState === "loaded") claimUnit(cell, resource, unit);
     if (cell?.isFull) this.#options.note(noRoomFor(this.#options.group, unit.Id));
+  }
+
+  /** A container is about to run in the cgroup of this name. Returns false if the plan is full. */
+  addCgroup(resource: string, name: string): boolean {
+    if (this.#life !== null) claimCgroup(this.#life.cell, resource, name);
+    return !this.#life?.cell.isFull;
+  }
+
+  /** Withdraws the units and cgroups of a resource, or only those whose names contain `part`. */
+  release(resource: string, part = ""): void {
+    this.#life?.cell.release(resource, part);
   }
 
   /** A script of the group adds this address, or has added it. */
@@ -371,25 +382,7 @@ export class GroupGuard implements Reach {
     // The guard may have read the former time until a moment ago.
     if (until < before || (before <= boottimeMs() && until > now)) process?.wake();
     if (process === null) standIn(cell, until <= now);
-    this.#tellFreezes(life);
-  }
-
-  #tellFreezes(life: Life): void {
-    const { cell } = life;
-    const { group } = this.#options;
-    const freezes = cell.get("freezes");
-    if (freezes > life.freezes && cell.entries("mark").length + cell.entries("unit").length > 0) {
-      life.frozen = true;
-      this.#note(
-        "warning",
-        "guard-froze",
-        `The guard froze the programs of ${group} because its lease expired`,
-      );
-    }
-    life.freezes = freezes;
-    if (!life.frozen || cell.get("frozenAt") !== 0) return;
-    life.frozen = false;
-    this.#note("info", "guard-thawed", `The programs of ${group} have resumed`);
+    for (const note of takeFreezes(this.#options.group, life)) this.#options.note(note);
   }
 
   #note(level: GuardNote["level"], rule: GuardNote["rule"], text: string): void {

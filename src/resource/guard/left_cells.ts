@@ -60,7 +60,9 @@ export async function sweepGuarded<T>(
   await Promise.all(guards);
   // In maintenance the lease has no end, and no guard stays for it.
   await Promise.all(cells.map(guard));
-  uninstallDropIns(cells.flatMap((cell) => cell.entries("unit")));
+  // A container's scope stays blocked until its engine has confirmed the stop.
+  const units = cells.flatMap((cell) => cell.entries("unit"));
+  uninstallDropIns(units.filter((unit) => !unit.endsWith(".scope")));
   return swept;
 }
 

@@ -1,6 +1,7 @@
 /** Describes for the event log what a guard did. */
 
 import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Life } from "./life.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { CAUSE, type Cell } from "./cell.ts";
 
@@ -35,4 +36,23 @@ export function noRoomFor(group: string, unit: string): GuardNote {
   const text = `${group} has too many units for its guard, so ${unit} and later resources may ` +
     "keep running without a lease. Split the group";
   return { level: "warning", rule: "guard-limited", text, known: {} };
+}
+
+/** Reports whether the guard has frozen or thawed the group since the last call. */
+export function takeFreezes(group: string, life: Life): GuardNote[] {
+  const { cell } = life;
+  const notes: GuardNote[] = [];
+  const freezes = cell.get("freezes");
+  if (freezes > life.freezes && cell.entries("mark").length + cell.entries("unit").length > 0) {
+    life.frozen = true;
+    const text = `The guard froze the programs of ${group} because its lease expired`;
+    notes.push({ level: "warning", rule: "guard-froze", text, known: {} });
+  }
+  life.freezes = freezes;
+  if (life.frozen && cell.get("frozenAt") === 0) {
+    life.frozen = false;
+    const text = `The programs of ${group} have resumed`;
+    notes.push({ level: "info", rule: "guard-thawed", text, known: {} });
+  }
+  return notes;
 }

@@ -24,7 +24,11 @@ export function claimUnit(cell: Cell, resource: string, unit: UnitPlace): void {
   cell.claim(resource, "unit", unit.Id);
   cell.claim(resource, "startBlock", startBlockPath(unit.Id));
   const name = unitCgroupName(unit);
-  if (name === null) return;
+  if (name !== null) claimCgroup(cell, resource, name);
+}
+
+/** The same for a cgroup that another program manages. It need not exist yet. */
+export function claimCgroup(cell: Cell, resource: string, name: string): void {
   const directory = cgroupDirectory(name);
   if (directory?.endsWith(name)) cell.add("hierarchy", directory.slice(0, -name.length));
   cell.claim(resource, "unitCgroupName", name);

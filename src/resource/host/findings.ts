@@ -10,6 +10,7 @@ import type {
   VmResource,
 } from "../../config/types.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
+import { composeFindings } from "../compose/needs.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
 import { inspect, whyUnfit } from "../kinds/container_engine.ts";
@@ -74,6 +75,8 @@ async function furtherFindings(
     switch (resource.kind) {
       case "systemd":
         return await ofUnit(resource);
+      case "compose":
+        return await within(6 * PATIENCE, (signal) => composeFindings(resource, before, signal));
       case "lsb":
         return ofInitScript(resource);
       case "heartbeat":

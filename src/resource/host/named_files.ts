@@ -83,6 +83,8 @@ function scriptsOf(resource: ResourceConfig): string[] {
       );
     case "command":
       return [resource.start, resource.stop, resource.status].flatMap((each) => scriptsIn(each));
+    case "compose":
+      return [...resource.files];
     case "lsb":
       return [resource.script];
     case "vm":

@@ -11,10 +11,12 @@ import {
 import { runCommand } from "../process/child.ts";
 import {
   type ContainerState,
+  DOWN,
   findEngine,
   healthCheckTime,
   inspect,
   localPid,
+  sparingHelpers,
   whyUnfit,
 } from "./container_engine.ts";
 import { EndWatch } from "../process/end_watch.ts";
@@ -23,28 +25,14 @@ import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.
 import { Lacking } from "../process/lacking.ts";
 import { pause, within } from "../process/process_group.ts";
 import { isAbsence } from "../process/program.ts";
-import { hasSystemd } from "../systemd/systemctl.ts";
+import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./container_scopes.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 
-/** States in which nothing of it runs. */
-const DOWN: readonly string[] = [
-  "created",
-  "configured",
-  "initialized",
-  "exited",
-  "stopped",
-  "dead",
-];
 /** How often it is looked at on its way up or down, in milliseconds. */
 const ASK_INTERVAL = 250;
 /** Shares of a stop's time: until the engine KILLs the container, and until a forced stop does without the engine. */
 const SHARES = { container: 0.8, engine: 0.5 } as const;
-/**
- * Podman's conmon has to outlive the guard, to tell of the container's end. So it bears no mark of the group, and
- * podman is not told that it runs in a unit, where it would leave conmon in the group's cgroup.
- */
-const APART = { INVOCATION_ID: "" };
 
 /** `"container:NAME"`: one that each node has. The cluster starts and stops it, and never makes or removes it. */
 export class ContainerKind implements ResourceKind {
@@ -57,6 +45,7 @@ export class ContainerKind implements ResourceKind {
   #seen: ProcessIdentity | undefined;
   /** The last start did not get as far as to tell the engine. */
   #refused = false;
+  #places: readonly Placed[] = [];
 
   constructor(config: ContainerResource, context: ResourceContext) {
     this.#config = config;
@@ -102,12 +91,13 @@ export class ContainerKind implements ResourceKind {
     let state = await this.#fit(signal);
     this.#refused = false;
     await guard?.admit(signal);
-    this.#announce(state);
+    guardContainers(this.#context, this.#config.id, this.#places);
     if (this.#healthOf(state).state === "running") {
       log("info", `${this.#config.id} is already running and is not started again`);
     } else {
       if (!isDown(state)) await this.stop(signal, true);
       this.#first = undefined;
+      await prepareScopes(this.#context, this.#config.id, this.#places, signal);
       const why = await this.#tell(["start"], signal);
       if (why !== null) throw new Error(why);
       state = await this.#fit(signal);
@@ -126,6 +116,7 @@ export class ContainerKind implements ResourceKind {
     const isOver = this.#refused && isDown(await this.#look(signal).catch(() => null));
     if (!isOver) await (forced ? this.#kill(signal) : this.#stop(signal));
     this.#first = undefined;
+    releaseScopes(this.#places);
     return { clean: true };
   }
 
@@ -141,7 +132,9 @@ export class ContainerKind implements ResourceKind {
 
   async leftover(signal: AbortSignal): Promise<Health> {
     try {
-      return this.#healthOf(await this.#look(signal));
+      const state = await this.#look(signal);
+      if (isDown(state)) releaseScopes(this.#places);
+      return this.#healthOf(state);
     } catch (error) {
       if (isAbsence(error)) return { state: "stopped" };
       throw error;
@@ -151,6 +144,7 @@ export class ContainerKind implements ResourceKind {
   async #look(signal: AbortSignal): Promise<ContainerState | null> {
     const state = await inspect(this.#config, signal);
     if (state === null) return null;
+    this.#places = placesOf(state);
     this.#first = identityOf(localPid(state)) ?? this.#first;
     this.#seen = this.#first ?? this.#seen;
     // Podman hears of an end by its conmon alone: without that one it says "running" for good.
@@ -183,17 +177,6 @@ export class ContainerKind implements ResourceKind {
       reason: `container ${name} is ${how}. For details, run ` +
         `"${findEngine(this.#config)} logs ${name}"`,
     };
-  }
-
-  /** Before the start, in which the agent may die: the scopes that the two engines ask of systemd. */
-  #announce({ id }: ContainerState): void {
-    if (!hasSystemd()) return;
-    for (
-      const [prefix, Slice] of [["libpod", "machine.slice"], ["docker", "system.slice"]] as const
-    ) {
-      const scope = { Id: `${prefix}-${id}.scope`, Slice, LoadState: "loaded", ControlGroup: "" };
-      this.#context.guard?.addUnit(this.#config.id, scope);
-    }
   }
 
   /** In whatever cgroup it is, the guard finds it by its first process. */
@@ -243,14 +226,18 @@ export class ContainerKind implements ResourceKind {
     const { code, text } = await runCommand({
       command,
       title: command.join(" "),
-      environment: APART,
       directory: "/",
-      enclosure: words[0] === "start" ? this.#context.guard?.enclosure() : undefined,
+      ...sparingHelpers(words[0] === "start" ? this.#context.guard?.enclosure() : undefined),
       // Engines answer with the name.
       onLine: (line) => line === name || say(line),
     }, signal);
     return code === 0 ? null : text;
   }
+}
+
+/** A compatible program may stand for either engine. */
+function placesOf({ id }: ContainerState): Placed[] {
+  return (["libpod", "docker"] as const).map((runtime) => ({ id, runtime, cgroupParent: "" }));
 }
 
 function isDown(state: ContainerState | null): boolean {

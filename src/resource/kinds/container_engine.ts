@@ -1,9 +1,18 @@
 /** Controls Podman or Docker through the commands that both support. */
 
 import type { ContainerResource } from "../../config/types.ts";
-import { type CommandResult, runCommand } from "../process/child.ts";
+import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { findProgram } from "../process/program.ts";
 
+/** States in which no process of a container runs. */
+export const DOWN: readonly string[] = [
+  "created",
+  "configured",
+  "initialized",
+  "exited",
+  "stopped",
+  "dead",
+];
 /** Looked for in this order. */
 const ENGINES = ["podman", "docker"];
 const FORMAT = "{{.ID}} {{.State.Status}} {{.State.Pid}} {{.State.ExitCode}} " +
@@ -11,7 +20,12 @@ const FORMAT = "{{.ID}} {{.State.Status}} {{.State.Pid}} {{.State.ExitCode}} " +
 /** Before version 4, Podman has another name for the field. */
 const OLD_FORMAT = FORMAT.replace(".State.Health", ".State.Healthcheck");
 /** The values that both engines use for a health check that does not specify them. */
-const HEALTH_DEFAULTS = { Interval: 30e9, Timeout: 30e9, Retries: 3, StartPeriod: 0 } as const;
+export const HEALTH_DEFAULTS = {
+  Interval: 30e9,
+  Timeout: 30e9,
+  Retries: 3,
+  StartPeriod: 0,
+} as const;
 const ANSWER = /^([0-9a-f]{12,}) (\w+) (\d+) (-?\d+) restart=(\S*) health=(\w*)$/;
 
 /** What an engine knows of a container. */
@@ -29,7 +43,7 @@ export interface ContainerState {
 }
 
 /** The path of the engine's command. Throws when there is none. */
-export function findEngine({ engine }: ContainerResource): string {
+export function findEngine({ engine }: Pick<ContainerResource, "engine">): string {
   const names = engine === undefined ? ENGINES : [engine];
   let cause: unknown;
   for (const name of names) {
@@ -43,6 +57,20 @@ export function findEngine({ engine }: ContainerResource): string {
     names.join(" or ")
   }. Install it, or set engine to its path`;
   throw new Error(text, { cause });
+}
+
+/**
+ * Keeps Podman's helpers from the guard: conmon must report the container's exit, and the DNS server
+ * serves other containers too. They would inherit the group's mark, and with INVOCATION_ID also its
+ * cgroup.
+ */
+export function sparingHelpers(
+  enclosure: ChildOptions["enclosure"],
+): Pick<ChildOptions, "environment" | "enclosure"> {
+  return {
+    environment: { INVOCATION_ID: "" },
+    enclosure: enclosure && { ...enclosure, environment: {} },
+  };
 }
 
 /** Null: the engine has no such container. Rejects when it does not say. */
@@ -115,7 +143,7 @@ export function whyUnfit(config: ContainerResource, state: ContainerState | null
  * Its first process on this machine; 0: none. An engine may run on another one, or in another namespace, and
  * then the number is a stranger's. A container's id is in its cgroup, or in the arguments of its parent.
  */
-export function localPid({ id, pid }: ContainerState): number {
+export function localPid({ id, pid }: Pick<ContainerState, "id" | "pid">): number {
   try {
     const read = (path: string) => Deno.readTextFileSync(`/proc/${path}`);
     if (read(`${pid}/cgroup`).includes(id)) return pid;

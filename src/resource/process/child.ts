@@ -54,6 +54,8 @@ export interface ChildOptions {
   readonly outlets?: OutletPlace | undefined;
   /** For output that is data: the length at which a line is cut. The default suits the log. */
   readonly longestLine?: number;
+  /** For output that is data: the command is not over until all of its output has been read. */
+  readonly awaitsOutput?: boolean;
   readonly onLine: (line: string, from: Output) => void;
 }
 
@@ -171,11 +173,15 @@ export class Child {
     await this.outputEnded();
   }
 
+  /** Resolves when all of its output has been read. */
+  async drained(): Promise<void> {
+    await Promise.all(this.#voices.map((voice) => voice.drained()));
+  }
+
   /** Waits a little for the last lines; what it left running may hold the pipes for ever. */
   async outputEnded(): Promise<void> {
     const patience = new AbortController();
-    const drained = Promise.all(this.#voices.map((voice) => voice.drained()));
-    await Promise.race([drained, pause(OUTPUT_PATIENCE, patience.signal)]);
+    await Promise.race([this.drained(), pause(OUTPUT_PATIENCE, patience.signal)]);
     patience.abort();
   }
 }
@@ -305,7 +311,8 @@ export async function runCommand(
   signal.addEventListener("abort", abort, { once: true });
   if (signal.aborted) abort();
   try {
-    const ended = await Promise.race([child.exited, aborted.promise]);
+    const over = options.awaitsOutput ? child.drained().then(() => child.exited) : child.exited;
+    const ended = await Promise.race([over, aborted.promise]);
     if (ended === "aborted") {
       await child.kill();
       const seconds = ((runningMs() - began) / 1000).toFixed(1);

@@ -27,21 +27,21 @@ export class EndWatch {
   }
 
   /** It has started. 0: it has no main process. */
-  begin(pid: number): void {
+  begin(...pids: number[]): void {
     this.end();
     if (this.#config.monitorInterval === 0) return;
     this.#life = new AbortController();
     this.#doubts = 0;
-    this.follow(pid);
+    this.follow(...pids);
   }
 
-  /** A monitor has found it running with this process, of whose end the parent may not have heard yet. */
-  follow(pid: number): void {
+  /** A monitor has found it running with these processes, of whose end the parent may not have heard yet. */
+  follow(...pids: number[]): void {
     clearInterval(this.#timer);
     const life = this.#life?.signal;
-    if (life === undefined || !(pid > 0)) return;
-    const main = identityOf(pid);
-    const lives = () => main !== undefined && isRunning(main);
+    if (life === undefined || !pids.some((pid) => pid > 0)) return;
+    const mains = pids.map((pid) => identityOf(pid));
+    const lives = () => mains.every((main) => main !== undefined && isRunning(main));
     this.#doubts = lives() ? 0 : this.#doubts + 1;
     if (this.#doubts > DOUBTS) return;
     this.#timer = setInterval(() => lives() || this.#ask(life), INTERVAL);

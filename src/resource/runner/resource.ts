@@ -18,6 +18,7 @@ import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import { BindMountKind } from "../mount/bind_mount.ts";
 import { CommandKind } from "../kinds/command.ts";
+import { ComposeKind } from "../compose/compose.ts";
 import { ContainerKind } from "../kinds/container.ts";
 import type { GroupContext } from "./group_ports.ts";
 import { HeartbeatKind } from "../kinds/heartbeat.ts";
@@ -63,6 +64,8 @@ export function createResource(
       return new HeartbeatKind(config, context);
     case "ocf":
       return new OcfKind(config, context);
+    case "compose":
+      return new ComposeKind(config, context);
     case "container":
       return new ContainerKind(config, context);
     case "vm":

@@ -9,11 +9,11 @@ packages=(
   kmod iproute2 iputils-arping iputils-ping procps psmisc socat busybox-static
   openssh-server curl wget net-tools iptables lsof
   nginx apache2 postgresql nfs-kernel-server rsync vsftpd bind9 bind9-host
-  resource-agents heartbeat podman crun
+  resource-agents heartbeat podman crun docker.io docker-compose
   haproxy fence-agents ipmitool openipmi cryptsetup-bin ocfs2-tools
   libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils ovmf swtpm swtpm-tools
 )
-[ "$codename" = bookworm ] || packages+=(systemd-cryptsetup)
+[ "$codename" = bookworm ] || packages+=(systemd-cryptsetup docker-cli)
 command -v debootstrap >/dev/null || { echo "this image needs: apt install debootstrap" >&2 && exit 1; }
 
 cd "$2"

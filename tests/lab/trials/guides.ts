@@ -115,6 +115,19 @@ async function passiveNodeIsClean(site: Site): Promise<void> {
   assert.match(await mustRun(site, "node2", unfiltered), /shared/);
 }
 
+/** The lab has no registry, so the guide's image is made from Debian's busybox. */
+const DOCKER_HOST = `systemctl enable --now docker
+mkdir -p /run/image/bin
+cp /usr/bin/busybox /run/image/bin/
+for name in sh sleep date test httpd; do ln -s busybox /run/image/bin/$name; done`;
+
+/** Breaks when systemd stops Docker or the containers before the agent has stopped the stack. */
+async function shutsDownInOrder(site: Site): Promise<void> {
+  const before = (unit: string) => mustRun(site, "node2", `systemctl show -p Before ${unit}`);
+  assert.match(await before("'docker-*.scope'"), /before-bascule.target/);
+  assert.match(await before("docker"), /engines-before-bascule.target/);
+}
+
 /** One trial for each procedure. */
 export const guidesOn = (debian: Debian): Trial[] => [
   guide(
@@ -140,6 +153,15 @@ export const guidesOn = (debian: Debian): Trial[] => [
       ]),
   ),
   guide(debian, "virtual-machines", VM_HOST, (site, lab) => followVmGuide(site, lab, PLAIN_DISK)),
+  guide(debian, "compose", DOCKER_HOST, async (site) => {
+    await follow(site, guideText("compose"), [
+      ...PLAIN_DISK,
+      ["docker pull", "tar -c -C /run/image . | docker import -"],
+      ["interval: 2s", "interval: 20s"],
+      ['engine = "docker"', '$&, monitor_interval = "30s", monitor_timeout = "2m"'],
+    ]);
+    await shutsDownInOrder(site);
+  }),
   guide(debian, "haproxy", started("haproxy"), async (site) => {
     await startWebServers(site);
     await follow(site, guideText("haproxy"));

@@ -1,0 +1,257 @@
+/**
+ * The `compose` resource: a Compose project under Docker or Podman.
+ *
+ * Compose only creates the containers, without their restart policies. The agent then tells the
+ * guard where each container will run, and starts them in the order of their dependencies. No
+ * container therefore runs before the guard knows it, and the engine never starts one by itself.
+ *
+ * @module
+ */
+
+import { resolve } from "node:path";
+import type { ComposeResource } from "../../config/types.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { isRunning } from "../../os/process/process.ts";
+import { runningMs } from "../../os/process/running_time.ts";
+import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
+import { findEngine } from "../kinds/container_engine.ts";
+import { guardContainers, prepareScopes, releaseScopes } from "../kinds/container_scopes.ts";
+import type { Earlier } from "../preflight.ts";
+import { EndWatch } from "../process/end_watch.ts";
+import { Lacking } from "../process/lacking.ts";
+import { pause, within } from "../process/process_group.ts";
+import { call, type Container, describePolicy, listContainers, removePolicies } from "./engine.ts";
+import { checkObjects, checkPassive, providesEngine } from "./needs.ts";
+import { type Attempts, describe, nextStep } from "./order.ts";
+import { createContainers, inside, type Loaded, loadProject } from "./program.ts";
+import { type Started, StartRecord } from "./record.ts";
+import { stopProject } from "./stop.ts";
+
+/** The pause between two queries during a start, in milliseconds. */
+const ASK_INTERVAL = 250;
+/** The share of `monitor_timeout` after which a health check does without the engine. */
+const ENGINE_SHARE = 0.7;
+
+/** `"compose:NAME"`. */
+export class ComposeKind implements ResourceKind {
+  readonly #config: ComposeResource;
+  readonly #context: ResourceContext;
+  readonly #watch: EndWatch;
+  readonly #record: StartRecord;
+  readonly #overridePath: string;
+  /** In milliseconds of CLOCK_BOOTTIME. */
+  #startedAt = Infinity;
+
+  constructor(config: ComposeResource, context: ResourceContext) {
+    const path = resolve(context.runtimeDir ?? "/run/bascule", `compose.${config.name}`);
+    this.#config = config;
+    this.#context = context;
+    this.#watch = new EndWatch(this, config, context);
+    this.#record = new StartRecord(path);
+    this.#overridePath = `${path}.override.yaml`;
+  }
+
+  async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
+    if (providesEngine(before)) return void await loadProject(this.#config, signal);
+    if (this.#context.runsElsewhere?.()) {
+      const containers = await listContainers(this.#config, signal);
+      if (this.#context.runsElsewhere()) checkPassive(this.#config, containers);
+    }
+    await this.ready(signal);
+  }
+
+  async ready(signal: AbortSignal): Promise<void> {
+    await this.#load(signal);
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    if (this.#record.value !== null && (await this.monitor(signal)).state === "running") {
+      guardContainers(this.#context, this.#config.id, this.#record.value.guarded);
+      this.#context.log("info", `${this.#config.id} is already running and is not started again`);
+    } else {
+      const project = await this.#load(signal);
+      await this.stop(signal, false);
+      await this.#launch(await this.#create(project, signal), signal);
+    }
+    this.#startedAt = boottimeMs();
+    this.#watch.begin(...lastingProcesses(this.#record.value!).map(({ pid }) => pid));
+  }
+
+  async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
+    this.#watch.end();
+    const started = this.#record.value;
+    await stopProject(this.#config, started, signal, forced);
+    this.#context.guard?.release(this.#config.id);
+    releaseScopes(started?.guarded ?? []);
+    this.#record.set(null);
+    return { clean: true };
+  }
+
+  async monitor(signal: AbortSignal): Promise<Health> {
+    const started = this.#record.value;
+    if (started === null) return { state: "stopped", reason: "the cluster has not started it" };
+    const containers = await within(
+      ENGINE_SHARE * this.#config.monitorTimeout,
+      (limit) => listContainers(this.#config, AbortSignal.any([signal, limit])),
+    ).catch((error: Error) => error);
+    signal.throwIfAborted();
+    if (containers instanceof Error) return healthWithoutEngine(started, containers.message);
+    // An administrator's "compose up" replaces the containers, and restores their restart policies.
+    this.#track(containers);
+    const [restarting] = await removePolicies(this.#config, containers, signal);
+    if (restarting) return { state: "failed", reason: describePolicy(restarting) };
+    this.#watch.follow(...lastingProcesses(this.#record.value ?? started).map(({ pid }) => pid));
+    return this.#healthOf(started, containers);
+  }
+
+  async leftover(signal: AbortSignal): Promise<Health> {
+    // If the engine is down, the forecast reports that, and later any container that it starts.
+    const containers = await listContainers(this.#config, signal).catch(() => []);
+    if (containers.some(({ status }) => status !== "down")) return { state: "running" };
+    const restarting = containers.find(({ restart }) => restart !== "");
+    if (restarting) return { state: "failed", reason: describePolicy(restarting) };
+    return this.#record.value === null
+      ? { state: "stopped" }
+      : { state: "failed", reason: "the previous agent process did not stop it" };
+  }
+
+  /** Reads the project, and checks that this node can start it. */
+  async #load(signal: AbortSignal): Promise<Loaded> {
+    try {
+      await listContainers(this.#config, signal);
+      const project = await loadProject(this.#config, signal);
+      await checkObjects(this.#config, project, signal);
+      return project;
+    } catch (error) {
+      throw signal.aborted ? error : new Lacking((error as Error).message);
+    }
+  }
+
+  async #create(project: Loaded, signal: AbortSignal): Promise<Container[]> {
+    await Deno.writeTextFile(this.#overridePath, project.override, { mode: 0o600 });
+    const command = [...project.command, "-f", this.#overridePath];
+    const { code, text } = await createContainers(this.#config, { ...project, command }, signal);
+    if (code !== 0) throw new Error(text);
+    const containers = await listContainers(this.#config, signal);
+    const [restarting] = await removePolicies(this.#config, containers, signal);
+    if (restarting) throw new Error(describePolicy(restarting));
+    const services = project.services.map((service) => {
+      const count = containers.filter((each) => each.service === service.name).length;
+      if (count > 0) return { ...service, count };
+      // podman-compose exits with 0 after a failure.
+      const engine = findEngine(this.#config);
+      throw new Error(`${engine} has no container for service ${service.name} after ${text}`);
+    });
+    this.#record.set({ command, services, guarded: [], processes: [], unconfirmed: [] });
+    return containers;
+  }
+
+  async #launch(containers: readonly Container[], signal: AbortSignal): Promise<void> {
+    const { services } = this.#record.value!;
+    await this.#context.guard?.admit(signal);
+    this.#track(containers);
+    await prepareScopes(this.#context, this.#config.id, containers, signal);
+    const attempts = new Map<string, Attempts>();
+    for (;;) {
+      const { start, pending, failed } = nextStep(services, containers, attempts, runningMs());
+      if (failed) throw new Error(this.#explain(failed));
+      if (pending.length === 0) return;
+      if (start.length === 0) await pause(ASK_INTERVAL, signal);
+      const refusal = start.length === 0 ? null : await this.#request(start, signal);
+      for (const { id } of start) {
+        attempts.set(id, { count: (attempts.get(id)?.count ?? 0) + 1, at: runningMs() });
+      }
+      containers = await listContainers(this.#config, signal).catch((error) => {
+        const late = pending.find(({ id }) => attempts.has(id));
+        throw signal.aborted && late ? new Error(this.#explain(late)) : error;
+      });
+      this.#track(containers);
+      this.#record.update({ unconfirmed: [] });
+      if (refusal !== null) throw new Error(refusal);
+    }
+  }
+
+  /** Starts containers. Resolves to the engine's refusal or null, and rejects without an answer. */
+  async #request(containers: readonly Container[], signal: AbortSignal): Promise<string | null> {
+    const { services, command } = this.#record.value!;
+    const names = new Set(containers.map(({ service }) => service));
+    const ids = containers.map(({ id }) => id);
+    const words = services.some(({ name, needsCompose }) => needsCompose && names.has(name))
+      ? [...command, "up", "--detach", "--no-deps", "--no-recreate", "--no-build", ...names]
+      : [findEngine(this.#config), "start", ...ids];
+    await this.#context.guard?.admit(signal);
+    // If the guard has fired since the last query, its successor does not know the containers.
+    guardContainers(this.#context, this.#config.id, containers);
+    this.#record.update({ unconfirmed: ids });
+    const enclosure = this.#context.guard?.enclosure();
+    const { code, text } = await call(words, signal, { ...inside(this.#config), enclosure });
+    if (code > 128) throw new Error(text);
+    return code === 0 ? null : text;
+  }
+
+  /** Keeps the guard and the record up to date. */
+  #track(containers: readonly Container[]): void {
+    const [{ guard }, { id }] = [this.#context, this.#config];
+    const before = this.#record.value?.guarded ?? [];
+    const guarded = containers.map(({ id, runtime, cgroupParent }) => ({
+      id,
+      runtime,
+      cgroupParent,
+    }));
+    const processes = containers.flatMap(({ process, service }) =>
+      process ? [{ ...process, service }] : []
+    );
+    this.#record.update({ guarded, processes });
+    // Without this, regular "compose run" commands would fill the guard's plan.
+    const gone = before.filter((each) => !guarded.some(({ id }) => id === each.id));
+    for (const each of gone) guard?.release(id, each.id);
+    releaseScopes(gone);
+    guardContainers(this.#context, id, guarded.filter((it) => !before.some((b) => b.id === it.id)));
+    for (const { pid, service } of processes) if (service) guard?.enclosure()?.started(pid);
+  }
+
+  #healthOf({ services }: Started, containers: readonly Container[]): Health {
+    let doubt: string | undefined;
+    for (const { name, count } of services.filter(({ isOneShot }) => !isOneShot)) {
+      const own = containers.filter(({ service }) => service === name);
+      if (own.length < count) {
+        return { state: "failed", reason: `a container of service ${name} has been removed` };
+      }
+      for (const each of own) {
+        if (each.status !== "running" || each.health === "unhealthy" && !this.#wasFrozen(each)) {
+          return { state: "failed", reason: this.#explain(each) };
+        }
+        if (!["", "healthy"].includes(each.health)) doubt = describe(each);
+      }
+    }
+    return { state: "running", ...(doubt !== undefined && { caveat: { doubt } }) };
+  }
+
+  /** The engine's health checks fail while the guard has frozen a container. */
+  #wasFrozen({ checkPeriod }: Container): boolean {
+    const since = Math.max(this.#startedAt, boottimeMs() - 2 * checkPeriod);
+    return this.#context.guard?.lapsedSince(since) ?? false;
+  }
+
+  #explain(container: Container): string {
+    const engine = findEngine(this.#config);
+    return `${describe(container)}. For details, run "${engine} logs ${container.name}"`;
+  }
+}
+
+/** The processes of the services that must keep running. */
+function lastingProcesses({ services, processes }: Started): Started["processes"] {
+  return processes.filter(({ service }) =>
+    services.some(({ name, isOneShot }) => name === service && !isOneShot)
+  );
+}
+
+/** Containers survive a hung engine, and with Docker's `live-restore` also its restart. */
+function healthWithoutEngine({ services, processes }: Started, why: string): Health {
+  const ended = services.find(({ name, count, isOneShot }) =>
+    !isOneShot && processes.filter((it) => it.service === name && isRunning(it)).length < count
+  );
+  return ended === undefined
+    ? { state: "running", caveat: { doubt: why } }
+    : { state: "failed", reason: `service ${ended.name} has exited, and ${why}` };
+}

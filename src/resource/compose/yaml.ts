@@ -1,0 +1,14 @@
+/** Parses YAML. This file is imported on demand, so that only agents with a project load the parser. */
+
+import { load } from "js-yaml";
+
+/** Throws if the text is invalid. The error does not quote the text, which may contain passwords. */
+export function parseYaml(text: string): unknown {
+  try {
+    return load(text);
+  } catch (error) {
+    throw new Error(
+      `cannot parse the output of Compose: ${(error as Error).message.split("\n")[0]}`,
+    );
+  }
+}

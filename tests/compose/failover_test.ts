@@ -1,0 +1,128 @@
+/**
+ * Real agents, each beside a systemd and a container engine of its own. All containers append to one
+ * file, so no clock is needed to see whether two copies ran. These tests need BASCULE_FULL=1.
+ */
+import assert from "node:assert/strict";
+import { must, run } from "../e2e/network.ts";
+import { basculeExecutable } from "../executable.ts";
+import { testUnless } from "../needs.ts";
+import { besideSystemd } from "../resource/with_systemd.ts";
+import { FULL } from "../size.ts";
+import { ENGINES, whyNoEngine } from "./engines.ts";
+import { logOf, until, writeStack } from "./stack.ts";
+
+const AGENT = "$(systemctl show --value -p MainPID bascule@node1)";
+/** Each fault of node1, and its repair. */
+const FAULTS = [
+  [`kill -KILL ${AGENT}`, "systemctl start bascule@node1"],
+  [`kill -STOP ${AGENT}`, `kill -CONT ${AGENT}`],
+  ["ip link set link0 down", "ip link set link0 up"],
+] as const;
+
+const configuration = (folder: string, engine: string) => `
+[cluster]
+name = "compose"
+key_file = "${folder}/key"
+keepalive = "250ms"
+deadtime = "6s"
+quorum = "majority"
+[nodes.node1]
+links = ["udp://10.0.0.1:6940"]
+[nodes.node2]
+links = ["udp://10.0.0.2:6940"]
+[nodes.witness]
+witness = true
+links = ["udp://10.0.0.2:6941"]
+[groups.shop]
+prefer = ["node1", "node2"]
+resources = [
+  { kind = "compose", name = "shop", engine = "${engine}", files = ["${folder}/compose.yaml"] },
+]
+`;
+
+/** A node, which ends with all its processes on disposal. */
+async function boot(name: string, engine: string, folder: string) {
+  const command = ["sh", `${import.meta.dirname}/node.sh`, engine, folder];
+  const options = { stdin: "piped", stdout: "piped" } as const;
+  const child = (await besideSystemd("this machine", command, options)).spawn();
+  const output = child.stdout.getReader();
+  const pid = new TextDecoder().decode((await output.read()).value).trim();
+  assert.match(pid, /^\d+$/);
+  const enter = ["nsenter", "-t", pid, "-m", "-p", "-n", "-C", "-i"];
+  const shell = [...enter, "env", "-i", "PATH=/usr/sbin:/usr/bin", "sh", "-ec"];
+  const sh = (script: string) => must([...shell, script]);
+  await sh(`echo ${name} >/run/node`);
+  const own = `--config ${folder}/bascule.toml --node ${name} --runtime-dir /run/${name}/run`;
+  return {
+    pid,
+    sh,
+    bascule: (words: string) => run([...shell, `${folder}/bascule ${words} ${own}`], 180_000),
+    async [Symbol.asyncDispose]() {
+      await child.stdin.close();
+      await output.cancel();
+      await child.status;
+    },
+  };
+}
+
+async function play(engine: string, folder: string): Promise<void> {
+  await using one = await boot("node1", engine, folder);
+  await using two = await boot("node2", engine, folder);
+  const ends = [one, two].map(({ pid }) => ["name", "link0", "netns", pid]);
+  await must(["ip", "link", "add", ...ends[0]!, "type", "veth", "peer", ...ends[1]!]);
+  const join = (host: number) => `ip address add 10.0.0.${host}/24 dev link0; ip link set link0 up`;
+  const shows = (pattern: RegExp, node = two) =>
+    until(`${pattern}`, async () => pattern.test((await node.bascule("status")).stdout), 1_000);
+  const runsOn = async (name: string) => {
+    await until(`web runs on ${name}`, () => logOf(folder).slice(-9).includes(`web ${name}`));
+    await shows(new RegExp(`^shop +${name} +running`, "m"), name === "node1" ? one : two);
+  };
+
+  await two.sh(`${engine} rmi localhost/shop:1`);
+  await one.sh(`${join(1)}; systemctl start bascule@node1`);
+  await two.sh(`${join(2)}; systemctl start bascule@node2 bascule@witness`);
+  await runsOn("node1");
+  await shows(/image\s+localhost\/shop:1\s+is\s+missing/, one);
+  await two.sh(`${engine} import /run/image.tar localhost/shop:1`);
+  await shows(/^OK/m);
+
+  const pids = () => one.sh(`${engine} inspect -f '{{.State.Pid}}' $(${engine} ps -q) | sort`);
+  const before = await pids();
+  assert.equal((await one.bascule("restart")).code, 0);
+  await runsOn("node1");
+  assert.equal(await pids(), before);
+
+  for (const [fault, repair] of FAULTS) {
+    await one.sh(fault);
+    await runsOn("node2");
+    if (engine === "docker") await one.sh("systemctl restart docker");
+    await one.sh(repair);
+    await until("node1 has no container", async () => await one.sh(`${engine} ps -q`) === "", 500);
+    await until("a move", async () => (await two.bascule("move shop node1")).code === 0, 1_000);
+    await runsOn("node1");
+    await two.bascule("unmove shop");
+  }
+  const nodes = logOf(folder).map((line) => line.split(" ").at(-1));
+  const turns = nodes.filter((node, index) => node !== nodes[index - 1]);
+  assert.deepEqual(turns, ["node1", ...FAULTS.flatMap(() => ["node2", "node1"])]);
+}
+
+for (const engine of FULL ? ENGINES : []) {
+  const name = `a stack never runs twice when its agent is killed, paused or isolated (${engine})`;
+  testUnless(whyNoEngine(engine), name, async () => {
+    // Breaks when a container outlives the lease, or its engine applies "restart: always".
+    const folder = await Deno.makeTempDir({ prefix: "bascule-compose-" });
+    try {
+      await Deno.symlink(Deno.realPathSync(await basculeExecutable()), `${folder}/bascule`);
+      await must([`${folder}/bascule`, "config", "key", `${folder}/key`]);
+      await Deno.writeTextFile(`${folder}/bascule.toml`, configuration(folder, engine));
+      writeStack(folder);
+      await play(engine, folder);
+    } catch (cause) {
+      const logs = await run(["tail", "-n", "40", `${folder}/node1.log`, `${folder}/node2.log`]);
+      throw new Error(logs.stdout, { cause });
+    } finally {
+      await Deno.remove(folder, { recursive: true });
+    }
+  });
+}

@@ -1,0 +1,257 @@
+/**
+ * One node with a real engine, a real guard and a systemd of its own.
+ *
+ * Usage: with_systemd.sh deno run -A scenarios.ts ENGINE PATTERN [COMPOSE-PROGRAM]
+ */
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import type { ComposeResource, ResourceConfig } from "../../src/config/types.ts";
+import { ComposeKind } from "../../src/resource/compose/compose.ts";
+import { findingsOf } from "../../src/resource/host/findings.ts";
+import { lackOf } from "../../src/resource/host/prerequisites.ts";
+import { pause, within } from "../../src/resource/process/process_group.ts";
+import { must, run } from "../e2e/network.ts";
+import { lives, never, testContext, TIMES } from "../resource/fixtures.ts";
+import { GuardedGroup, installLauncher } from "../resource/guarded_group.ts";
+import { logOf, until, writeStack } from "./stack.ts";
+
+const [engine = "", pattern = "", program] = Deno.args;
+const DIR = "/run/shop";
+const CONFIG: ComposeResource = {
+  ...TIMES,
+  kind: "compose",
+  id: "compose:shop",
+  name: "shop",
+  files: [`${DIR}/compose.yaml`],
+  engine,
+  ...(program && { command: [program] }),
+  startTimeout: 170_000,
+  stopTimeout: 60_000,
+  monitorTimeout: 30_000,
+  monitorInterval: 600_000,
+};
+const UP = `${program ?? `${engine}-compose`} -p shop -f ${DIR}/compose.yaml up -d`;
+
+const sh = (script: string) => must(["sh", "-ec", script], 170_000);
+const inspect = async (field: string) =>
+  (await sh(`${engine} ps -aq | xargs -r ${engine} inspect -f '{{${field}}}'`)).match(/\S+/g) ?? [];
+const pids = async () => (await inspect(".State.Pid")).map(Number).filter(lives);
+const newKind = (context = testContext({ runtimeDir: DIR })) => new ComposeKind(CONFIG, context);
+const hears = async (group: GuardedGroup, start: string) => {
+  await until(start, () => group.said.some((it) => it.startsWith(start) || /^failed/.test(it)));
+  return await group.hears(start);
+};
+
+async function startGroup(resource: ResourceConfig = CONFIG): Promise<GuardedGroup> {
+  const group = new GuardedGroup(DIR, [resource], 600_000);
+  group.lease(true);
+  group.runner.start({ version: 1, epoch: 7, owner: null, volumes: {} });
+  await hears(group, "started");
+  return group;
+}
+
+/** Lets the lease expire and the guard fire, while the agent does nothing else. */
+async function loseLease(group: GuardedGroup): Promise<void> {
+  const all = await pids();
+  assert.notDeepEqual(all, []);
+  group.runner.close();
+  group.guard.lease(0);
+  const isFrozen = (pid: number) => Deno.readTextFileSync(`/proc/${pid}/cgroup`).includes("frozen");
+  await until("the containers are frozen", () => all.every(isFrozen));
+  group.guard.stopping(true);
+  await group.guard.gone();
+  await until("the containers have ended", () => !all.some(lives));
+}
+
+/** Stands for a request that the engine carries out after the guard has exited. */
+async function assertLateStartFails(): Promise<void> {
+  await until("the engine knows", async () => await sh(`${engine} ps -q`) === "");
+  assert.notEqual((await run([engine, "start", ...await inspect(".ID")])).code, 0);
+  assert.deepEqual(await pids(), []);
+}
+
+/** As after a reboot, nothing in /run blocks a start, and the engine applies the restart policies. */
+async function bootEngine(): Promise<void> {
+  await sh("rm -rf /run/systemd/system/*.scope.d");
+  await sh(
+    engine === "docker"
+      ? "systemctl restart docker"
+      : "podman start --all --filter restart-policy=always",
+  );
+}
+
+async function withDaemonSettings(settings: object, body: () => Promise<void>): Promise<void> {
+  await sh(`echo '${JSON.stringify(settings)}' >/etc/docker/daemon.json; systemctl restart docker`);
+  await body();
+  await sh("echo {} >/etc/docker/daemon.json; systemctl restart docker");
+}
+
+const COMMON: Record<string, () => Promise<void>> = {
+  async "the stack ends with the lease, and neither a late start nor a boot revives it"() {
+    const group = await startGroup();
+    assert.deepEqual([...new Set(logOf(DIR))], ["db a", "web a"]);
+    await loseLease(group);
+    await assertLateStartFails();
+    await bootEngine();
+    assert.deepEqual(await pids(), []);
+  },
+
+  async "a late start of a single container is refused too"() {
+    await sh(`${engine} create --name one --network none localhost/shop:1 sleep 600`);
+    await loseLease(await startGroup({ ...CONFIG, kind: "container", name: "one" }));
+    await assertLateStartFails();
+  },
+
+  async "the stack continues when the lease returns, and stops in reverse order"() {
+    const policy = { restart_policy: { condition: "on-failure", max_attempts: 3 } };
+    writeStack(DIR, { web: { deploy: policy, pull_policy: "always", cgroup_parent: "a-b.slice" } });
+    const group = await startGroup();
+    const before = await pids();
+    group.lease(false);
+    const cgroups = () => before.map((pid) => Deno.readTextFileSync(`/proc/${pid}/cgroup`));
+    await until("both are frozen", () => cgroups().every((text) => text.includes("frozen")));
+    await pause(2_000);
+    Deno.truncateSync(`${DIR}/log`);
+    await pause(1_000);
+    assert.deepEqual(logOf(DIR), []);
+    group.lease(true);
+    await until("both write again", () => new Set(logOf(DIR)).size === 2);
+    assert.deepEqual(await pids(), before);
+    group.runner.stop({ epoch: 7, forced: false });
+    assert.equal(await hears(group, "stopped"), "stopped clean");
+    const stops = logOf(DIR).filter((line) => line.includes("stopped"));
+    assert.deepEqual(stops, ["web stopped a", "db stopped a"]);
+    assert.doesNotMatch(await sh("ls /run/systemd/system"), /scope/);
+  },
+
+  async "a start runs one-shot services, injects secrets and retries an early exit"() {
+    const once = "test -e /shared/tried && exec sh /shared/service web; : >/shared/tried; exit 1";
+    writeStack(DIR, {
+      web: {
+        depends_on: { job: { condition: "service_completed_successfully" } },
+        command: ["sh", "-c", `cat /run/secrets/word >>/shared/log; ${once}`],
+        secrets: ["word"],
+      },
+      others: { job: { command: ["sh", "-c", "sleep 1; echo job >>/shared/log"], restart: "no" } },
+      top: { secrets: { word: { file: "/run/node" } } },
+    });
+    const kind = newKind();
+    await within(CONFIG.startTimeout, (signal) => kind.start(signal));
+    assert.deepEqual([...new Set(logOf(DIR))].filter((it) => it !== "db a"), ["job", "a", "web a"]);
+    assert.deepEqual(await kind.monitor(never()), { state: "running" });
+    await kind.stop(never(), true);
+  },
+
+  async "a restarted agent adopts the stack, and notices an unhealthy or dead container"() {
+    await new ComposeKind({ ...CONFIG, monitorInterval: 0 }, testContext({ runtimeDir: DIR }))
+      .start(never());
+    const [before, context] = [await pids(), testContext({ runtimeDir: DIR })];
+    const kind = newKind(context);
+    await sh(`echo '[' >${DIR}/compose.yaml`);
+    await within(CONFIG.startTimeout, (signal) => kind.start(signal));
+    assert.deepEqual(await pids(), before);
+    await sh(`touch ${DIR}/sick`);
+    const reason = async () => (await kind.monitor(never())).reason ?? "";
+    await until("db is unhealthy", async () => /db.1 is unhealthy/.test(await reason()), 1_000);
+    await sh(`rm ${DIR}/sick`);
+    await until("db is healthy", async () => await reason() === "", 1_000);
+    Deno.kill(before[0]!, "SIGKILL");
+    await until("the exit is noticed", () => context.deaths.length > 0);
+    assert.match(context.deaths[0]!, /has exited with code 137|has no process/);
+    await kind.stop(never(), false);
+  },
+
+  async "a start fails if a container is unhealthy"() {
+    await sh(`touch ${DIR}/sick`);
+    await assert.rejects(newKind().start(never()), /db.1 is unhealthy. For details, run/);
+    assert.ok(!logOf(DIR).includes("web a"));
+  },
+
+  async "missing images and networks are found in advance, and local data is reported"() {
+    assert.equal(await lackOf([CONFIG], "a"), null);
+    const refusal = () => newKind().preflight([], never());
+    writeStack(DIR, { web: { image: "localhost/shop:2" } });
+    await assert.rejects(refusal, /image localhost\/shop:2 is missing. Run ".* pull /);
+    const top = { networks: { default: {}, proxy: { external: true } } };
+    writeStack(DIR, { web: { networks: ["proxy"] }, top });
+    await assert.rejects(refusal, /external network proxy is missing/);
+    writeStack(DIR, { web: { volumes: ["data:/data"] }, top: { volumes: { data: {} } } });
+    assert.match((await findingsOf(CONFIG)).join(), /^the named volume data is not replicated/);
+    await sh(`echo '[' >${DIR}/compose.yaml`);
+    await assert.rejects(refusal, /cannot read \/run\/shop\/compose.yaml: /);
+  },
+
+  async "a stack that was started by hand is reported, and stays down after its stop"() {
+    await sh(UP);
+    const kind = newKind(testContext({ runtimeDir: DIR, runsElsewhere: () => true }));
+    await assert.rejects(kind.preflight([], never()), /is running although the group is active/);
+    await sh(`${engine} stop $(${engine} ps -q)`);
+    await assert.rejects(kind.preflight([], never()), /restart policy "always"/);
+    assert.equal((await kind.leftover(never())).state, "failed");
+    await kind.stop(never(), false);
+    await bootEngine();
+    assert.deepEqual(await kind.leftover(never()), { state: "stopped" });
+  },
+};
+
+const DOCKER: typeof COMMON = {
+  async "containers that are replaced in maintenance mode come under the guard"() {
+    const group = await startGroup({ ...CONFIG, monitorInterval: 1_000 });
+    group.runner.hold(true);
+    await sh(UP);
+    const policies = async () => (await inspect(".HostConfig.RestartPolicy.Name")).join();
+    await until("the policies are removed", async () => await policies() === "no,no", 500);
+    await loseLease(group);
+  },
+
+  "the guard finds the containers of the cgroupfs driver": () =>
+    withDaemonSettings(
+      { "exec-opts": ["native.cgroupdriver=cgroupfs"] },
+      async () => await loseLease(await startGroup()),
+    ),
+
+  "containers that survive their engine keep running, and a forced stop ends them": () =>
+    withDaemonSettings({ "live-restore": true }, async () => {
+      const kind = newKind();
+      await within(CONFIG.startTimeout, (signal) => kind.start(signal));
+      const all = await pids();
+      await sh("systemctl stop docker");
+      const { state, caveat } = await kind.monitor(never());
+      assert.match(`${state} ${caveat?.doubt}`, /^running the container engine does not answer/);
+      await assert.rejects(kind.stop(never(), false), /does not answer/);
+      await kind.stop(never(), true);
+      assert.ok(!all.some(lives));
+      await assert.rejects(kind.preflight([], never()), /does not answer/);
+    }),
+
+  async "a start that the daemon has not answered is cancelled by the stop"() {
+    const script = `#!/bin/sh\n[ $1 != start ] || { echo $2 >${DIR}/asked; exec sleep 600; }\n`;
+    Deno.writeTextFileSync(`${DIR}/docker`, `${script}exec docker "$@"`, { mode: 0o755 });
+    const config = { ...CONFIG, engine: `${DIR}/docker` };
+    const limit = new AbortController();
+    const start = new ComposeKind(config, testContext({ runtimeDir: DIR })).start(limit.signal);
+    await until("the start is requested", () => existsSync(`${DIR}/asked`));
+    limit.abort();
+    await assert.rejects(start);
+    await newKind().stop(never(), false);
+    await assert.rejects(sh(`docker start $(cat ${DIR}/asked)`), /No such container/);
+  },
+};
+
+// The scenarios must only ever reach the node's own engine.
+for (const name of ["DOCKER_HOST", "CONTAINER_HOST", "CONTAINER_CONNECTION"]) Deno.env.delete(name);
+Deno.env.set("DOCKER_CONTEXT", "default");
+await sh(`sh ${import.meta.dirname}/node.sh ${engine} ${DIR}; echo a >/run/node`);
+for (const [name, play] of Object.entries({ ...COMMON, ...(engine === "docker" && DOCKER) })) {
+  if (!new RegExp(pattern).test(name)) continue;
+  Deno.stdout.writeSync(new TextEncoder().encode(`${name}\n`));
+  await sh(`mkdir ${DIR}`);
+  await installLauncher(DIR);
+  writeStack(DIR);
+  await play();
+  await within(CONFIG.stopTimeout, (signal) => newKind().stop(signal, true));
+  assert.deepEqual(await pids(), []);
+  const remove = engine === "podman" ? "podman rm -af" : "docker ps -aq | xargs -r docker rm";
+  await sh(`${remove}; rm -rf ${DIR} /run/systemd/system/*.scope.d`);
+}
+Deno.exit();

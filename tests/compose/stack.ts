@@ -1,0 +1,50 @@
+/** A stack of two containers, on the image that node.sh builds. */
+import assert from "node:assert/strict";
+import { pause } from "../../src/resource/process/process_group.ts";
+
+/** The longest wait for a condition, in milliseconds. */
+const PATIENCE = 180_000;
+
+/** The service is healthy from its first line on, until the file `sick` appears. */
+const SERVICE = `read node </node
+trap 'echo $1 stopped $node >>/shared/log; exit' TERM
+while :; do echo $1 $node >>/shared/log; : >/dev/shm/up; sleep 0.1; done
+`;
+
+/**
+ * Writes `folder`/compose.yaml. Each service appends its name and the content of the node's
+ * /run/node to `folder`/log while it runs. `more` is merged into the file.
+ */
+export function writeStack(
+  folder: string,
+  more: { web?: object; others?: Readonly<Record<string, object>>; top?: object } = {},
+): void {
+  const service = (name: string, own?: object) => [name, {
+    image: "localhost/shop:1",
+    command: ["sh", "/shared/service", name],
+    restart: "always",
+    volumes: [`${folder}:/shared`, "/run/node:/node"],
+    ...own,
+  }];
+  const test = "test -e /dev/shm/up -a ! -e /shared/sick";
+  const services = Object.fromEntries([
+    service("web", { depends_on: { db: { condition: "service_healthy" } }, ...more.web }),
+    service("db", { healthcheck: { test, interval: "1s", retries: 3 } }),
+    ...Object.entries(more.others ?? {}).map(([name, own]) => service(name, own)),
+  ]);
+  Deno.writeTextFileSync(`${folder}/service`, SERVICE);
+  Deno.writeTextFileSync(`${folder}/log`, "");
+  Deno.writeTextFileSync(`${folder}/compose.yaml`, JSON.stringify({ services, ...more.top }));
+}
+
+/** The lines that the services have written. */
+export function logOf(folder: string): string[] {
+  return Deno.readTextFileSync(`${folder}/log`).split("\n").slice(0, -1);
+}
+
+/** Waits for a condition. */
+export async function until(what: string, holds: () => unknown, interval = 100): Promise<void> {
+  for (const limit = performance.now() + PATIENCE; !await holds(); await pause(interval)) {
+    assert.ok(performance.now() < limit, `timed out waiting until ${what}`);
+  }
+}
