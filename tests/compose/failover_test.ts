@@ -65,11 +65,15 @@ async function boot(name: string, engine: string, folder: string) {
   };
 }
 
+async function connect(...pids: string[]): Promise<void> {
+  const ends = pids.map((pid) => ["name", "link0", "netns", pid]);
+  await must(["ip", "link", "add", ...ends[0]!, "type", "veth", "peer", ...ends[1]!]);
+}
+
 async function play(engine: string, folder: string): Promise<void> {
   await using one = await boot("node1", engine, folder);
   await using two = await boot("node2", engine, folder);
-  const ends = [one, two].map(({ pid }) => ["name", "link0", "netns", pid]);
-  await must(["ip", "link", "add", ...ends[0]!, "type", "veth", "peer", ...ends[1]!]);
+  await connect(one.pid, two.pid);
   const join = (host: number) => `ip address add 10.0.0.${host}/24 dev link0; ip link set link0 up`;
   const shows = (pattern: RegExp, node = two) =>
     until(`${pattern}`, async () => pattern.test((await node.bascule("status")).stdout), 1_000);
@@ -102,9 +106,16 @@ async function play(engine: string, folder: string): Promise<void> {
     await runsOn("node1");
     await two.bascule("unmove shop");
   }
+  // During a shutdown, systemd must leave the engine and the containers to the agent.
+  const earlier = logOf(folder).length;
+  await one.sh("systemctl start --no-block shutdown.target");
+  await runsOn("node2");
+  const stops = logOf(folder).slice(earlier).filter((line) => line.includes("stopped"));
+  assert.deepEqual(stops, ["web stopped node1", "db stopped node1"]);
+
   const nodes = logOf(folder).map((line) => line.split(" ").at(-1));
   const turns = nodes.filter((node, index) => node !== nodes[index - 1]);
-  assert.deepEqual(turns, ["node1", ...FAULTS.flatMap(() => ["node2", "node1"])]);
+  assert.deepEqual(turns, ["node1", ...FAULTS.flatMap(() => ["node2", "node1"]), "node2"]);
 }
 
 for (const engine of FULL ? ENGINES : []) {

@@ -17,12 +17,14 @@ mount --bind /proc/sys/net /proc/sys/net
 mount -o remount,bind,rw /proc/sys/net
 ip link set lo up
 
+printf '[Socket]\nListenStream=/run/docker.sock\n' >$units/docker.socket
 cat >$units/docker.service <<END
 [Unit]
 StartLimitIntervalSec=0
+Requires=docker.socket
 [Service]
 Type=notify
-ExecStart=/usr/sbin/dockerd --iptables=false --bridge=none
+ExecStart=/usr/sbin/dockerd -H fd:// --iptables=false --bridge=none
 Delegate=yes
 KillMode=process
 END

@@ -204,6 +204,37 @@ const DOCKER: typeof COMMON = {
     await loseLease(group);
   },
 
+  async "health checks that failed during a freeze do not restart the stack"() {
+    writeStack(DIR, { check: { interval: "8s", timeout: "5s", retries: 1 } });
+    const group = await startGroup({ ...CONFIG, monitorInterval: 500 });
+    const before = await pids();
+    const health = async () => (await inspect("with .State.Health}}{{.Status}}{{end")).join();
+    group.lease(false);
+    await sh(`touch ${DIR}/sick`);
+    await until("db is unhealthy", async () => await health() === "unhealthy", 500);
+    await sh(`rm ${DIR}/sick`);
+    group.lease(true);
+    await until("db is healthy", async () => await health() === "healthy", 500);
+    assert.deepEqual(await pids(), before);
+    await loseLease(group);
+  },
+
+  async "the stack starts again after a restart of its engine"() {
+    const group = await startGroup();
+    const before = await pids();
+    await sh("systemctl restart docker");
+    await until(
+      "the agent notices",
+      () => group.said.some((it) => /has (exited|no process)/.test(it)),
+    );
+    await until("two new containers run", async () => {
+      assert.doesNotMatch(group.said.join("\n"), /^failed /m);
+      return (await pids()).filter((pid) => !before.includes(pid)).length === 2 &&
+        group.runner.resources()[0]!.state === "running";
+    }, 500);
+    await loseLease(group);
+  },
+
   "the guard finds the containers of the cgroupfs driver": () =>
     withDaemonSettings(
       { "exec-opts": ["native.cgroupdriver=cgroupfs"] },
@@ -215,7 +246,7 @@ const DOCKER: typeof COMMON = {
       const kind = newKind();
       await within(CONFIG.startTimeout, (signal) => kind.start(signal));
       const all = await pids();
-      await sh("systemctl stop docker");
+      await sh("systemctl stop docker.socket docker");
       const { state, caveat } = await kind.monitor(never());
       assert.match(`${state} ${caveat?.doubt}`, /^running the container engine does not answer/);
       await assert.rejects(kind.stop(never(), false), /does not answer/);

@@ -5,9 +5,9 @@ import { pause } from "../../src/resource/process/process_group.ts";
 /** The longest wait for a condition, in milliseconds. */
 const PATIENCE = 180_000;
 
-/** The service is healthy from its first line on, until the file `sick` appears. */
+/** web takes longer to stop than db, so the log shows whether both got the signal together. */
 const SERVICE = `read node </node
-trap 'echo $1 stopped $node >>/shared/log; exit' TERM
+trap 'test $1 = db || sleep 0.5; echo $1 stopped $node >>/shared/log; exit' TERM
 while :; do echo $1 $node >>/shared/log; : >/dev/shm/up; sleep 0.1; done
 `;
 
@@ -17,7 +17,8 @@ while :; do echo $1 $node >>/shared/log; : >/dev/shm/up; sleep 0.1; done
  */
 export function writeStack(
   folder: string,
-  more: { web?: object; others?: Readonly<Record<string, object>>; top?: object } = {},
+  more: { web?: object; check?: object; others?: Readonly<Record<string, object>>; top?: object } =
+    {},
 ): void {
   const service = (name: string, own?: object) => [name, {
     image: "localhost/shop:1",
@@ -29,7 +30,7 @@ export function writeStack(
   const test = "test -e /dev/shm/up -a ! -e /shared/sick";
   const services = Object.fromEntries([
     service("web", { depends_on: { db: { condition: "service_healthy" } }, ...more.web }),
-    service("db", { healthcheck: { test, interval: "1s", retries: 3 } }),
+    service("db", { healthcheck: { test, interval: "1s", retries: 3, ...more.check } }),
     ...Object.entries(more.others ?? {}).map(([name, own]) => service(name, own)),
   ]);
   Deno.writeTextFileSync(`${folder}/service`, SERVICE);

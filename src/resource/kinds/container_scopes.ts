@@ -65,7 +65,7 @@ export async function prepareScopes(
     log("warning", `${resource}: a shutdown may stop it out of order: ${error.message}`);
     return null;
   });
-  for (const unit of containers.map(scopeOf)) {
+  for (const unit of containers.flatMap(unitsOf)) {
     writeUnitFile(dropInPath(unit), dropInText({ unit, isMonitored: true, before }));
     removeStartBlock(unit);
   }
@@ -73,7 +73,7 @@ export async function prepareScopes(
 
 /** Removes the drop-ins of containers that the engine has confirmed as stopped. */
 export function releaseScopes(containers: readonly Placed[]): void {
-  if (hasSystemd()) containers.map(scopeOf).forEach(removeDropIn);
+  if (hasSystemd()) containers.flatMap(unitsOf).forEach(removeDropIn);
 }
 
 /** Keeps Docker up during a shutdown until the agent has exited. Returns the agent's target. */
@@ -89,6 +89,12 @@ async function orderShutdown(signal: AbortSignal): Promise<string | null> {
   );
   await systemctl(["start", "--job-mode=ignore-dependencies", "--", target], signal);
   return order.target;
+}
+
+/** conmon passes the SIGTERM of a shutdown on to its container, so its scope needs the order too. */
+function unitsOf(container: Placed): string[] {
+  const conmon = container.runtime === "libpod" ? [`libpod-conmon-${container.id}.scope`] : [];
+  return [scopeOf(container), ...conmon];
 }
 
 function scopeOf({ runtime, id }: Placed): string {

@@ -116,7 +116,7 @@ async function passiveNodeIsClean(site: Site): Promise<void> {
 }
 
 /** The lab has no registry, so the guide's image is made from Debian's busybox. */
-const DOCKER_HOST = `systemctl enable --now docker
+const DOCKER_NODE = `${started("docker")}
 mkdir -p /run/image/bin
 cp /usr/bin/busybox /run/image/bin/
 for name in sh sleep date test httpd; do ln -s busybox /run/image/bin/$name; done`;
@@ -153,7 +153,7 @@ export const guidesOn = (debian: Debian): Trial[] => [
       ]),
   ),
   guide(debian, "virtual-machines", VM_HOST, (site, lab) => followVmGuide(site, lab, PLAIN_DISK)),
-  guide(debian, "compose", DOCKER_HOST, async (site) => {
+  guide(debian, "compose", DOCKER_NODE, async (site) => {
     await follow(site, guideText("compose"), [
       ...PLAIN_DISK,
       ["docker pull", "tar -c -C /run/image . | docker import -"],
