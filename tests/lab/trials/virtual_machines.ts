@@ -75,20 +75,25 @@ export async function followVmGuide(site: Site, lab: Lab, disk: readonly Change[
   const events = (host: string) =>
     mustRun(site, host, `grep -aoE 'boot|stale|error|shutdown' ${CONSOLE}`);
   const writes = `tail -n 0 -f ${CONSOLE} | grep -m 20 record`;
+  const log = await lab.logFromNow(lab.b);
   // The agent refuses to restart while the machine is too busy to start the new program in time.
   await lab.until(
     "the agent restarts",
     async () => (await lab.b.run("bascule restart")).code === 0,
   );
   await mustRun(site, "node2", `systemctl restart libvirtd; virsh list; ${writes}`);
-  assert.deepEqual([await events("node1"), await events("node2")], ["boot\n", "boot\n"]);
+  assert.deepEqual(
+    [await events("node1"), await events("node2")],
+    ["boot\n", "boot\n"],
+    await log(),
+  );
 
   await lab.b.shutDown();
   lab.b.powerOn();
   assert.equal(await events("node2"), "boot\nshutdown\n");
 
   const bootsAgain = `test $(grep -ac boot ${CONSOLE}) = 2`;
-  await succeeds(lab, lab.a, `${bootsAgain} && ${IN_SYNC}`);
+  await succeeds(lab, lab.a, `${bootsAgain} && ${IS_HEALTHY}`);
   assert.equal(await lab.a.must("ps -o user:20= -C qemu-system-x86"), "libvirt-qemu\n");
   assert.equal(
     (await lab.b.must("systemctl start libvirt-guests; virsh list --all --name")).trim(),
@@ -98,13 +103,13 @@ export async function followVmGuide(site: Site, lab: Lab, disk: readonly Change[
   await succeeds(lab, lab.b, bootsAgain);
   await lab.a.must("! ps -o stat= -C qemu-system-x86 | grep -v '^[TZ]'");
   await site.connect("node1", true);
-  await succeeds(lab, lab.b, IN_SYNC);
+  await succeeds(lab, lab.b, IS_HEALTHY);
   await mustRun(site, "node2", writes);
   assert.equal(await events("node2"), "boot\nshutdown\nboot\n");
   await keepsFirmware(site, lab);
 }
 
-const IN_SYNC = 'bascule health --json | grep -q \'"verdict": *"OK\'';
+const IS_HEALTHY = 'bascule health --json | grep -q \'"verdict": *"OK\'';
 
 /** Replaces the guest with an adopted one that counts in its TPM and in a UEFI variable. */
 async function keepsFirmware(site: Site, lab: Lab): Promise<void> {
@@ -131,10 +136,12 @@ async function keepsFirmware(site: Site, lab: Lab): Promise<void> {
   );
   await boots(a, 1);
   await increment(a, 2);
+  // The group last ran on node2, which has refused to boot the guest with a blank TPM.
+  await a.must("bascule cleanup guest");
   await a.run("bascule move guest node2");
   await succeeds(lab, b, "virsh domstate guest | grep running");
   await increment(b, 3);
-  await succeeds(lab, a, IN_SYNC);
+  await succeeds(lab, a, IS_HEALTHY);
   await b.powerCut();
   await boots(a, 3);
 }
