@@ -29,10 +29,10 @@ function environment(values: Record<string, string>): Disposable {
 }
 
 Deno.test("a channel uses its proxy, whose password appears in no message", async () => {
-  // Breaks when http_proxy overrides the channel's proxy.
+  // Breaks when http_proxy or no_proxy overrides the channel's proxy.
   await using recipient = new Recipient();
   await using proxy = new Recipient();
-  using _variables = environment({ http_proxy: recipient.url, no_proxy: "" });
+  using _variables = environment({ http_proxy: recipient.url, no_proxy: "127.0.0.1" });
   const login = proxy.url.replace("//", "//ha:SECRET%40@");
   const config = configOf(textWith(recipient.url, `proxy = "${login}"`));
   assert.equal(await sendTest(config, "hook", "a"), null);
@@ -40,6 +40,7 @@ Deno.test("a channel uses its proxy, whose password appears in no message", asyn
     proxy.requests.map(({ url, headers }) => [url.href, headers.get("proxy-authorization")]),
     [[`${recipient.url}/in`, `Basic ${btoa("ha:SECRET@")}`]],
   );
+  assert.equal(Deno.env.get("no_proxy"), "127.0.0.1");
   proxy.answer = () => new Response("wrong: SECRET@", { status: 403 });
   assert.equal(
     await sendTest(config, "hook", "a"),

@@ -94,12 +94,25 @@ export async function post(
   return [`${route}: ${harmless(told).slice(0, QUOTED).trim()}`, ...advice].join(". ");
 }
 
+/** The runtime reads `no_proxy` when it creates a client, and applies it even to an explicit proxy. */
+function clientFor({ certificates, proxy }: Target): Deno.HttpClient {
+  const caCerts = certificates === null ? [] : [certificates];
+  if (proxy === null) return Deno.createHttpClient({ caCerts });
+  const exemptions = Object.entries(Deno.env.toObject()).filter(([name]) =>
+    /^no_proxy$/i.test(name)
+  );
+  // Removing a variable would move the others while another thread may be reading them.
+  for (const [name] of exemptions) Deno.env.set(name, "");
+  try {
+    return Deno.createHttpClient({ caCerts, proxy });
+  } finally {
+    for (const [name, value] of exemptions) Deno.env.set(name, value);
+  }
+}
+
 async function send(request: Post, target: Target, signal: AbortSignal): Promise<string | null> {
-  const { authorization, certificates, proxy } = target;
-  using client = Deno.createHttpClient({
-    caCerts: certificates === null ? [] : [certificates],
-    ...(proxy && { proxy }),
-  });
+  const { authorization } = target;
+  using client = clientFor(target);
   const response = await fetch(request.url, {
     method: "POST",
     headers: {
