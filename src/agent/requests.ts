@@ -26,6 +26,7 @@ import { lackOfCheck } from "../resource/host/check_needs.ts";
 import { canonical } from "../config/syntax/canonical.ts";
 import { withSharedVolumes } from "./groups/shared_commands.ts";
 import { sendTest } from "./notify/test_message.ts";
+import { providersOf } from "../resource/preflight.ts";
 
 /** The parts of the agent. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
@@ -138,8 +139,9 @@ export class Requests {
     for (const { name, resources, candidates } of next.groups) {
       const before = config.groups.find((each) => each.name === name)?.resources ?? resources;
       if (!candidates.includes(node) || firstChanged(before, resources) === null) continue;
-      const lack = await lackOf(resources, node);
-      if (lack !== null && await lackOf(before, node) === null) return lack;
+      const known = { providers: providersOf(next.groups, name, node) };
+      const lack = await lackOf(resources, node, known);
+      if (lack !== null && await lackOf(before, node, known) === null) return lack;
     }
     return null;
   }

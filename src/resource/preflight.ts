@@ -1,6 +1,8 @@
 /** How a resource finds out in advance that its start on this machine would be refused. */
+import { dirname, resolve } from "node:path";
+import { tiesOf } from "../config/ties/ties.ts";
 import { providesVolume } from "../config/ties/shared.ts";
-import type { ResourceConfig } from "../config/types.ts";
+import type { GroupConfig, ResourceConfig } from "../config/types.ts";
 
 /** The resources that a group starts before the one in question. */
 export type Earlier = readonly ResourceConfig[];
@@ -20,17 +22,50 @@ export interface Preflight {
 
 /** The directories whose programs come from the system and not from a script of a group. */
 const SYSTEM = /^\/(usr|bin|sbin|etc|opt)\//;
+/** The number of symbolic links that Linux follows in one path. */
+const MOST_LINKS = 40;
 
 /** A service may mount a file system or create an interface for the resources after it. */
 export function mayBringAnything({ kind }: ResourceConfig): boolean {
   return !providesVolume(kind) && kind !== "mount" && kind !== "ip" && kind !== "route";
 }
 
-/** Whether a path may appear only when the resources `before` have started. */
-export function mayAppear(path: string, before: Earlier): boolean {
+/**
+ * Whether a path may appear only when the resources `before` have started. Symbolic links are
+ * followed one at a time, because they often lead onto a volume that is unmounted or frozen.
+ */
+export async function mayAppear(path: string, before: Earlier): Promise<boolean> {
+  let next: string | undefined = path;
+  for (let links = 0; next !== undefined && links <= MOST_LINKS; links++) {
+    if (isProvided(next, before)) return true;
+    next = await throughFirstLink(next);
+  }
+  return false;
+}
+
+function isProvided(path: string, before: Earlier): boolean {
   return before.some((one) =>
     one.kind === "mount"
       ? `${path}/`.startsWith(`${one.path}/`)
       : mayBringAnything(one) && !SYSTEM.test(path)
   );
+}
+
+/** The path with its first symbolic link replaced by the target, or undefined if it has none. */
+async function throughFirstLink(path: string): Promise<string | undefined> {
+  const names = path.split("/");
+  for (let count = 2; count <= names.length; count++) {
+    const link = names.slice(0, count).join("/");
+    const target = await Deno.readLink(link).catch(() => null);
+    if (target !== null) return resolve(dirname(link), target, ...names.slice(count));
+  }
+  return undefined;
+}
+
+/** The resources of other groups that always run on `node` before this group starts there. */
+export function providersOf(groups: readonly GroupConfig[], group: string, node: string): Earlier {
+  const { earlier, partners } = tiesOf(groups, group);
+  return groups.filter(({ name, candidates }) =>
+    earlier.includes(name) && (partners.includes(name) || candidates.every((each) => each === node))
+  ).flatMap(({ resources }) => resources);
 }

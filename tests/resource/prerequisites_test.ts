@@ -17,6 +17,7 @@ function lack(...resources: string[]): Promise<string | null> {
   return lackOf(resourcesOf(...resources), "a");
 }
 
+const SCRIPT = '{ kind = "command", name = "fs", start = ["/bin/true"], stop = ["/bin/true"] }';
 const APP = '{ kind = "process", name = "app", command = ["/srv/none/app"] }';
 
 Deno.test("a program or a user that is not there is lacking", async () => {
@@ -27,8 +28,7 @@ Deno.test("a program or a user that is not there is lacking", async () => {
 
 Deno.test("a program that a mount or a script before it may bring is not", async () => {
   // Breaks when each standby warns of what lies on the volume.
-  const script = '{ kind = "command", name = "fs", start = ["/bin/true"], stop = ["/bin/true"] }';
-  for (const before of ['"mount:/srv"', script]) assert.equal(await lack(before, APP), null);
+  for (const before of ['"mount:/srv"', SCRIPT]) assert.equal(await lack(before, APP), null);
 });
 
 Deno.test("the other refusals of a start are found in advance", async () => {
@@ -95,6 +95,8 @@ Deno.test("a program that a resource agent misses on the passive node is reporte
       lackOf(resourcesOf(...before, '"ocf:heartbeat:Thing"'), "a", { runsElsewhere: () => true });
     assert.match(await passive() ?? "", /cannot find the executable \/srv\/none/);
     assert.equal(await passive('"mount:/srv"'), null);
+    install("Thing", "start", `echo "${reason.replace("/srv", "/opt")}" >&2; exit 5`);
+    assert.equal(await passive(SCRIPT), null);
   }));
 
 Deno.test("check reports a resource agent that needs Pacemaker", () =>
@@ -103,3 +105,21 @@ Deno.test("check reports a resource agent that needs Pacemaker", () =>
     const agent = resourcesOf('"ocf:heartbeat:ethmonitor"').find(({ kind }) => kind === "ocf")!;
     assert.match((await findingsOf(agent)).join(), /needs a running Pacemaker/);
   }));
+
+Deno.test("a path that reaches the group's storage indirectly is not reported", async () => {
+  // Breaks when a healthy passive node blocks a push, an update or a move away from a battery.
+  const root = Deno.makeTempDirSync();
+  const app = (directory: string) =>
+    `{ kind = "process", name = "app", command = ["./run"], directory = "${directory}" }`;
+  try {
+    const links = { www: "/srv/none", current: "www/1", loop: "loop", other: "/none" };
+    for (const [name, target] of Object.entries(links)) Deno.symlinkSync(target, `${root}/${name}`);
+    assert.equal(await lack('"mount:/srv"', app(`${root}/current/bin`)), null);
+    for (const name of ["loop", "other"]) {
+      assert.notEqual(await lack('"mount:/srv"', app(`${root}/${name}`)), null);
+    }
+    assert.equal(await lack(SCRIPT, app("/opt/none")), null);
+  } finally {
+    Deno.removeSync(root, { recursive: true });
+  }
+});

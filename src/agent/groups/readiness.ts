@@ -11,6 +11,7 @@ import { unknownOwners } from "../volumes/export_access.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
 import { lackOfNbdModule } from "../volumes/nbd_module.ts";
+import { providersOf } from "../../resource/preflight.ts";
 
 /** Between two looks, milliseconds: while all is there, and while somebody may be mending. */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
@@ -35,7 +36,7 @@ export class Readiness {
   #closed = false;
 
   constructor({ groups, volumes }: Config, node: string, ports: ReadinessPorts) {
-    this.#groups = groups.filter(({ candidates }) => candidates.includes(node));
+    this.#groups = groups;
     this.#volumes = volumes;
     this.#node = node;
     this.#ports = ports;
@@ -44,7 +45,7 @@ export class Readiness {
 
   /** Another configuration runs. */
   follow({ groups }: Config): void {
-    this.#groups = groups.filter(({ candidates }) => candidates.includes(this.#node));
+    this.#groups = groups;
     void this.#look();
   }
 
@@ -55,7 +56,8 @@ export class Readiness {
   }
 
   async #look(): Promise<void> {
-    for (const group of this.#groups) {
+    const groups = this.#groups;
+    for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
       const { name, resources } = group;
       const volumes = volumesOf(group, this.#volumes);
       const [unknown] = await unknownOwners(volumes);
@@ -69,10 +71,12 @@ export class Readiness {
       const lack = unknown ?? noDevice ?? taken.find(Boolean) ??
         await lackOf(resources, this.#node, {
           group: name,
+          providers: providersOf(groups, name, this.#node),
           backingDisks: backingDisksOf(this.#volumes, this.#node),
           runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
         });
-      if (this.#closed) return;
+      // A slow check of the previous configuration must not replace the result of the present one.
+      if (this.#closed || groups !== this.#groups) return;
       if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
     }
     const pause = this.#lacks.size === 0 ? PAUSES.ready : PAUSES.unready;

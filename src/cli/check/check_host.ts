@@ -19,6 +19,7 @@ import { request } from "../../status/client.ts";
 import { isPortTaken } from "../../status/health/causes.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { secretFindings } from "./backup_secrets.ts";
+import { providersOf } from "../../resource/preflight.ts";
 
 /** One message for each problem. `node` is the local node; undefined if this host is not a node. */
 export async function hostFindings(
@@ -130,9 +131,10 @@ async function services(config: Config, node: string): Promise<string[]> {
   }
   for (const { name, candidates, resources } of config.groups) {
     if (!candidates.includes(node)) continue;
+    const providers = providersOf(config.groups, name, node);
     for (const [index, resource] of resources.entries()) {
       const before = resources.slice(0, index);
-      for (const text of await findingsOf(resource, before, node, config)) {
+      for (const text of await findingsOf(resource, before, node, config, providers)) {
         found.push(`groups.${name}: ${resource.id}: on ${node}, ${text}`);
       }
     }

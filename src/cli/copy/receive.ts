@@ -20,6 +20,7 @@ import { hasOneOf } from "../base/own_addresses.ts";
 import { lineOf, messagesIn, nextWithin, type Order, type Parcel } from "./orders.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
+import { providersOf } from "../../resource/preflight.ts";
 
 /** A sender that is silent for so long has died, in milliseconds; it waits less for the slowest node. */
 const PATIENCE = 300_000;
@@ -85,7 +86,8 @@ class Receiver {
         );
       case "lack": {
         const group = this.#config!.groups.find(({ name }) => name === order.group);
-        const lack = await lackOf(group?.resources ?? [], this.#node);
+        const providers = providersOf(this.#config!.groups, order.group, this.#node);
+        const lack = await lackOf(group?.resources ?? [], this.#node, { providers });
         return lack === null ? [] : [lack];
       }
     }

@@ -58,9 +58,12 @@ export async function findingsOf(
   before: readonly ResourceConfig[] = [],
   node = "",
   storage?: Storage,
+  providers: readonly ResourceConfig[] = [],
 ): Promise<readonly string[]> {
-  const refusal = await refusalOf(resource, before, node);
-  const further = await furtherFindings(resource, before, node, storage);
+  const refusal = await refusalOf(resource, before, node, { providers });
+  // A guest's state counts as replicated only on the storage of its own group.
+  const earlier = resource.kind === "vm" ? before : [...providers, ...before];
+  const further = await furtherFindings(resource, earlier, node, storage);
   return refusal === null || further.includes(refusal) ? further : [refusal, ...further];
 }
 

@@ -10,7 +10,10 @@ import { createResource } from "../runner/resource.ts";
 const PATIENCE = 10_000;
 
 /** The parts of a resource's context that the caller knows, and that allow more checks. */
-export type Known = Partial<Pick<ResourceContext, "group" | "backingDisks" | "runsElsewhere">>;
+export type Known = Partial<Pick<ResourceContext, "group" | "backingDisks" | "runsElsewhere">> & {
+  /** The result of `providersOf` for the group. */
+  readonly providers?: Earlier;
+};
 
 /** The first reason why `node`, this machine, would refuse to start these resources, or null. */
 export async function lackOf(
@@ -30,10 +33,12 @@ export async function lackOf(
 /** The result of one resource's preflight: the reason and the fix, or null. */
 export function refusalOf(
   resource: ResourceConfig,
-  before: Earlier,
+  own: Earlier,
   node: string,
-  known: Known = {},
+  { providers = [], ...known }: Known = {},
 ): Promise<string | null> {
+  // Other groups provide storage and daemons. A missing interface is still worth a report.
+  const before = ["ip", "route"].includes(resource.kind) ? own : [...providers, ...own];
   const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
   const context = { ...idleContext(node), ...known, mounts };
   return within(PATIENCE, async (signal) => {

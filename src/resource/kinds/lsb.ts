@@ -54,7 +54,7 @@ export class LsbKind extends AskingScriptKind {
 
   async preflight(before: Earlier): Promise<void> {
     const { script } = this.#config;
-    if (!mayAppear(script, before)) await checkInstalled("executable", script);
+    if (!await mayAppear(script, before)) await checkInstalled("executable", script);
   }
 
   protected command(action: string): readonly string[] {

@@ -1,5 +1,6 @@
 /** The `ocf` resource: a resource agent of the Open Cluster Framework, version 1.1. */
 
+import { dirname } from "node:path";
 import { times } from "../../config/groups/resource_context.ts";
 import type { OcfResource } from "../../config/types.ts";
 import { AskingScriptKind } from "./asking_script.ts";
@@ -15,8 +16,8 @@ import {
 } from "./ocf_metadata.ts";
 import { within } from "../process/process_group.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
-import { type Earlier, mayAppear } from "../preflight.ts";
-import { checkInstalled, checkPrograms } from "../process/program_needs.ts";
+import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
+import { checkInstalled, checkPrograms, isSystemFolder } from "../process/program_needs.ts";
 
 export { agentPath };
 
@@ -72,7 +73,7 @@ export class OcfKind extends AskingScriptKind {
 
   async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
     const path = agentPath(this.#config);
-    if (mayAppear(path, before.filter(({ kind }) => kind === "mount"))) return;
+    if (await mayAppear(path, before.filter(({ kind }) => kind === "mount"))) return;
     await checkInstalled("resource agent", path);
     const why = await this.#whyRefused(signal);
     if (why !== null) throw new Error(why);
@@ -81,7 +82,10 @@ export class OcfKind extends AskingScriptKind {
     // agents use the same exit code for files on a volume that is mounted on the active node.
     const { text } = await this.#agent("monitor", 0, signal);
     const program = MISSING_PROGRAM.exec(text)?.[1];
-    if (program !== undefined) await checkPrograms([[program]], before);
+    if (program === undefined) return;
+    // An earlier agent may mount the software, as is usual for /opt/oracle and /usr/sap.
+    const isPackaged = !program.includes("/") || isSystemFolder(dirname(program));
+    if (isPackaged || !before.some(mayBringAnything)) await checkPrograms([[program]], before);
   }
 
   protected command(action: string): readonly string[] {

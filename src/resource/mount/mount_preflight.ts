@@ -26,7 +26,7 @@ export async function preflightMount(
     );
   }
   if (before.some(mayBringAnything) || await isMounted(path, context)) return;
-  if (!mayAppear(path, before)) await checkMountPoint(path);
+  if (!await mayAppear(path, before)) await checkMountPoint(path);
   // A device on top of earlier storage, such as a link that udev creates, appears with that storage.
   const comesLater = volume !== undefined || before.some(({ kind }) => kind !== "ip");
   if (!comesLater) await checkBlockDevice(device, context.node);
@@ -39,7 +39,7 @@ export async function preflightBind(
   before: Earlier,
 ): Promise<void> {
   if (before.some(mayBringAnything) || await isMounted(path, context)) return;
-  const [hasPath, hasSource] = [path, source].map((each) => !mayAppear(each, before));
+  const [hasPath, hasSource] = [!await mayAppear(path, before), !await mayAppear(source, before)];
   if (hasPath) await checkBindPath(path, "mount point");
   if (hasSource) await checkBindPath(source, "source");
   const why = hasPath && hasSource ? await whyKindsDiffer(source, path) : null;

@@ -11,6 +11,11 @@ type Setting = Pick<CommandResource, "user" | "directory" | "environment">;
 /** The PATH of a systemd service. The shell that runs `check` may have a shorter one. */
 const SERVICE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/** Whether the programs in a directory come from packages of the system. */
+export function isSystemFolder(folder: string): boolean {
+  return SERVICE_PATH.split(":").includes(folder);
+}
+
 /** One message for each program that is missing, unless the resources `before` may provide it. */
 export async function missingPrograms(
   commands: Commands,
@@ -21,7 +26,11 @@ export async function missingPrograms(
   const missing: string[] = [];
   for (const program of new Set(commands.flatMap((command) => command?.[0] ?? []))) {
     const folders = program.includes("/") ? [directory] : search.split(":");
-    if (folders.some((folder) => mayAppear(resolve(folder, program), before))) continue;
+    const comes = (folder: string) =>
+      // A service may mount the working directory or a part of PATH, even below /opt.
+      !program.startsWith("/") && !isSystemFolder(folder) && before.some(mayBringAnything) ||
+      mayAppear(resolve(folder, program), before);
+    if ((await Promise.all(folders.map(comes))).includes(true)) continue;
     await locateProgram(program, search, directory).catch(() =>
       missing.push(`cannot find the executable ${program}. Install it or correct its path`)
     );
@@ -37,7 +46,9 @@ export async function checkPrograms(
 ): Promise<void> {
   const { user, directory } = setting;
   if (user !== undefined) await findAccount(user);
-  if (directory !== undefined && !mayAppear(directory, before) && !before.some(mayBringAnything)) {
+  if (
+    directory !== undefined && !before.some(mayBringAnything) && !await mayAppear(directory, before)
+  ) {
     await Deno.stat(directory).catch((error) => {
       if (!(error instanceof Deno.errors.NotFound)) return;
       throw new Error(`the directory ${directory} does not exist. Create it or correct its path`);

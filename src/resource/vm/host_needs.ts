@@ -12,7 +12,7 @@ const DAEMON_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 /** Rejects with the first file, bridge or program that the domain needs and that is missing. */
 export async function checkHostNeeds(domain: XmlElement, before: Earlier): Promise<void> {
   for (const [path, problem] of neededPaths(domain)) {
-    if (!path.startsWith("/") || mayAppear(path, before)) continue;
+    if (!path.startsWith("/") || await mayAppear(path, before)) continue;
     await Deno.stat(path).catch((error) => {
       if (error instanceof Deno.errors.NotFound) throw new Error(problem);
     });

@@ -1,0 +1,30 @@
+/** What an agent reports about the groups that it could not start. */
+import assert from "node:assert/strict";
+import { sh, testWhere } from "../shell.ts";
+import { lacksOf } from "./readiness.ts";
+
+Deno.test("a directory on the mount of an earlier group on the same node is not missing", async () => {
+  // Breaks when a service that is split into two groups is reported as unable to fail over.
+  const groups = (ties: string) => `
+[groups.files]
+resources = [{ kind = "mount", path = "/srv", bind = "/usr" }]
+[groups.app]
+${ties}
+resources = [{ kind = "process", name = "app", command = ["true"], directory = "/srv/none" }]`;
+  assert.match((await lacksOf(groups('after = ["files"]'))).app!, /none does not exist/);
+  const together = await lacksOf(groups('after = ["files"]\ntogether_with = ["files"]'));
+  assert.equal(together.app, undefined);
+});
+
+testWhere("unshare -m true", "the forecast reports a missing nbd module", async (directory) => {
+  // Breaks when a kernel without the module is noticed only at the failover.
+  const script = `${import.meta.dirname}/readiness.ts`;
+  // The test machine may have the module loaded.
+  const hide = "[ ! -d /sys/module ] || mount -t tmpfs none /sys/module";
+  const run = `PATH=${directory}:$PATH ${Deno.execPath()} run -A ${script} ${directory}/modprobe`;
+  const output = await sh(import.meta.dirname!, `unshare -m sh -ec '${hide}; ${run}'`);
+  const [missing, disabled, loadable, unneeded] = JSON.parse(output);
+  assert.match(missing, /no NBD support/);
+  assert.match(disabled, /install nbd \/bin\/false/);
+  assert.deepEqual([loadable, unneeded], [null, null]);
+});
