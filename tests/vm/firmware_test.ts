@@ -5,7 +5,7 @@ import { Archive } from "../../src/resource/vm/firmware/archive.ts";
 import { fileStore, volumeStore } from "../../src/resource/vm/firmware/store.ts";
 import type { VmResource } from "../../src/config/types.ts";
 import { idleContext } from "../../src/resource/host/prerequisites.ts";
-import { withOrigin } from "../../src/resource/vm/definition.ts";
+import { adoptionOf, withOrigin } from "../../src/resource/vm/definition.ts";
 import { FirmwareKeeper } from "../../src/resource/vm/firmware_keeper.ts";
 import { parseRoot } from "../../src/resource/vm/xml.ts";
 
@@ -127,4 +127,33 @@ Deno.test("firmware: an adopted guest boots elsewhere only with its replicated s
   await fileStore(`${directory}/guests/g/firmware.json`).write("damaged", signal);
   await keeper.restore(domain, signal);
   assert.equal(Deno.readTextFileSync(path), "variables");
+});
+
+Deno.test("firmware: neither an old copy nor an earlier adoption replaces adopted state", async () => {
+  // Breaks when a domain was once defined on both hosts, or is adopted again after an undo.
+  using nodes = nodesOf();
+  const { directory, path } = nodes;
+  const text = `<domain><name>g</name><os><nvram>${path}</nvram></os></domain>`;
+  const vm = { name: "g", state: { directory } } as VmResource;
+  for (const adopted of ["first", "second"]) {
+    const domain = await parseRoot(
+      await withOrigin(text, "a", [new TextEncoder().encode(adopted)]),
+    );
+    const run = async (node: string, found: string) => {
+      const storage = { volumes: [], paths: { state: `${directory}/${node}`, runtime: directory } };
+      Deno.writeTextFileSync(path, found);
+      await new FirmwareKeeper(vm, { ...idleContext(node), storage }).restore(domain, signal);
+      const booted = Deno.readTextFileSync(path);
+      Deno.writeTextFileSync(path, `${booted} ${node}`);
+      const store = fileStore(`${directory}/g.firmware.json`);
+      await new Archive(`${directory}/${node}/guests/g`, store, adoptionOf(domain)).save(
+        [path],
+        signal,
+      );
+      return booted;
+    };
+    await assert.rejects(run("b", "old"), /only a, /);
+    assert.equal(await run("a", adopted), adopted);
+    assert.equal(await run("b", "old"), `${adopted} a`);
+  }
 });

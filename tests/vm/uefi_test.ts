@@ -53,7 +53,9 @@ async function adopt(counters: Counters): Promise<void> {
   const original = await dump();
   const output = await must(alpha.command("vm", "adopt", "guest", "--yes"));
   await assert.rejects(dump());
-  await hosts.shell(alpha, /"(virsh define .*?)"/.exec(output)![1]!);
+  // A migration deletes the TPM state on its source.
+  await hosts.shell(alpha, "rm -r /var/lib/libvirt/swtpm/*");
+  await hosts.shell(alpha, output.match(/(virsh define|install -D) [^"]*/g)!.join("\n"));
   assert.equal(await dump(), original);
   await must(alpha.command("vm", "adopt", "guest", "--yes"));
   assert.match(Deno.readTextFileSync(xml), /passwd='secret'/);
@@ -69,7 +71,7 @@ async function cutPower({ cluster, hosts }: Counters, node: Node): Promise<void>
       "cd /var/lib/libvirt; sha256sum swtpm/*/*/tpm* qemu/nvram/*",
     );
     const disk = Deno.readTextFileSync(cluster.other(node).disk);
-    const slot = disk.match(/\{"state".*?\}\}\}/g)?.at(-Number(disk.split(" ", 2)[1]));
+    const slot = disk.match(/"state".*?\}\}\}/g)?.at(-Number(disk.split(" ", 2)[1]));
     return sums.match(/^\w+/gm)!.every((sum) => slot?.includes(sum));
   });
   await node.powerCut();

@@ -92,7 +92,8 @@ async function planOf(options: AdoptOptions): Promise<Adoption> {
   const original = await within(PATIENCE, (signal) => inspectDomain(name, signal));
   const lasting = await withLastingTpm(original.text);
   const host = options.node ?? Deno.hostname();
-  const text = original.files.length === 0 ? lasting : await withOrigin(lasting, host);
+  const contents = original.files.map(({ bytes }) => bytes);
+  const text = contents.length === 0 ? lasting : await withOrigin(lasting, host, contents);
   if ((await Deno.readTextFile(xml).catch(ifMissing) ?? text) !== text) {
     throw new Error(`${xml} already exists. Move it away, or specify another file with --xml`);
   }
@@ -102,10 +103,12 @@ async function planOf(options: AdoptOptions): Promise<Adoption> {
   return { name, host, original, xml, text, backup };
 }
 
-async function carryOut({ name, original, xml, text, backup }: Adoption): Promise<void> {
+async function carryOut(plan: Adoption): Promise<void> {
+  const { name, original, xml, text, backup } = plan;
   const encoder = new TextEncoder();
   await Deno.mkdir(backup, { recursive: true, mode: 0o700 });
   await putFile(`${backup}/domain.xml`, encoder.encode(original.text));
+  await putFile(`${backup}/plan.txt`, encoder.encode(`${planLines(plan).join("\n")}\n`));
   for (const { path, bytes } of original.files) await putFile(`${backup}/${basename(path)}`, bytes);
   await Deno.mkdir(resolve(xml, ".."), { recursive: true });
   await putFile(xml, encoder.encode(text));

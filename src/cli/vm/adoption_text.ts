@@ -1,4 +1,5 @@
 /** The plan and the closing instructions of `bascule vm adopt`. */
+import { basename } from "node:path";
 import { defaultXml } from "../../config/groups/vm_resource.ts";
 import { sourceText } from "../../resource/vm/disks.ts";
 import { contentText } from "../../resource/vm/firmware_paths.ts";
@@ -30,6 +31,13 @@ export function planLines({ name, host, original, xml, backup }: Adoption): stri
     ...disks.map(({ target, source }) => `Disk ${target} (${sourceText(source)}) is not changed.`),
     `To undo this, run "virsh define ${backup}/domain.xml"` +
     (startsAtBoot ? ` and "virsh autostart ${name}".` : "."),
+    "If the cluster has run the guest by then, first remove the resource from its group.",
+    // A migration deletes the TPM state on this host, and later state belongs to the copied disks.
+    ...files.map(({ what, path }) =>
+      `To restore the original ${what}, run "install -D -m 600 ${backup}/${
+        basename(path)
+      } ${path}".`
+    ),
   ];
 }
 

@@ -81,10 +81,21 @@ export function originOf(domain: XmlElement): string | undefined {
   return attributesOf(domain, "metadata", "bascule:adopted").host;
 }
 
-/** Records the host that {@linkcode originOf} returns. */
-export async function withOrigin(text: string, host: string): Promise<string> {
+/** Identifies the firmware state that was adopted. A domain can be adopted again after an undo. */
+export function adoptionOf(domain: XmlElement): string | undefined {
+  return attributesOf(domain, "metadata", "bascule:adopted").id;
+}
+
+/** Records what {@linkcode originOf} and {@linkcode adoptionOf} return. */
+export async function withOrigin(
+  text: string,
+  host: string,
+  contents: readonly Uint8Array[] = [],
+): Promise<string> {
   const domain = await parseRoot(text);
-  const mark = `<bascule:adopted xmlns:bascule='urn:bascule' host='${encodeURIComponent(host)}'/>`;
+  const hash = contents.reduce((all, bytes) => all.update(bytes), createHash("sha256"));
+  const mark = `<bascule:adopted xmlns:bascule='urn:bascule' host='${encodeURIComponent(host)}' ` +
+    `id='${hash.digest("hex").slice(0, 16)}'/>`;
   const [earlier] = select(domain, "metadata", "bascule:adopted");
   if (earlier) return edited(text, earlier, () => mark);
   const [metadata] = select(domain, "metadata");

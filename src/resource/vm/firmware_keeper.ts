@@ -5,7 +5,7 @@ import { runningMs } from "../../os/process/running_time.ts";
 import type { ResourceContext } from "../kind.ts";
 import { orAborted } from "../kinds/volume.ts";
 import { pause, within } from "../process/process_group.ts";
-import { originOf } from "./definition.ts";
+import { adoptionOf, originOf } from "./definition.ts";
 import { runningDefinition } from "./domain.ts";
 import { Archive, guestDirectory } from "./firmware/archive.ts";
 import { contentText, hostFilesOf } from "./firmware_paths.ts";
@@ -40,14 +40,20 @@ export class FirmwareKeeper {
   async restore(domain: XmlElement, signal: AbortSignal): Promise<void> {
     const files = await hostFilesOf(domain, this.#context.mounts ?? []);
     if (files.length === 0) return;
-    const known = await this.#archive.restore(files.map(({ path }) => path), signal);
-    const origin = originOf(domain);
-    if (known.length > 0 || origin === undefined || this.#config.state === undefined) return;
-    // A blank TPM would be replicated, and would then replace the real one.
+    const [archive, origin] = [this.#archiveOf(domain), originOf(domain)];
+    const restore = () => archive.restore(files.map(({ path }) => path), signal);
+    if (
+      origin === undefined || this.#config.state === undefined || await archive.hasRecord(signal)
+    ) {
+      return void await restore();
+    }
+    const isOrigin = [this.#context.node, Deno.hostname()].includes(origin);
+    if (isOrigin && (await restore()).length > 0) return;
+    // A blank or outdated TPM would be replicated, and would then replace the real one.
     throw new Error(
       `only ${origin}, where the guest was adopted, has its ${contentText(files)}. Start the ` +
         `group on that host once, or remove <bascule:adopted> from ${this.#config.xml} to boot ` +
-        "with blank state",
+        `with the state that ${this.#context.node} has, which may be blank`,
     );
   }
 
@@ -76,17 +82,20 @@ export class FirmwareKeeper {
   }
 
   async #follow(last: AbortSignal, cancel: AbortSignal): Promise<void> {
+    let domain: XmlElement | undefined;
     let paths: string[] | undefined;
     // Each version is read twice, because a write in the same clock tick leaves the time unchanged.
     let saved = ["", ""];
     while (!cancel.aborted) {
       const isLast = last.aborted;
       try {
-        paths ??= await this.#pathsInUse();
+        // The XML file may have been edited since the boot.
+        domain ??= await runningDefinition(this.#config.name);
+        paths ??= (await hostFilesOf(domain, this.#context.mounts ?? [])).map(({ path }) => path);
         const stamp = (await Promise.all(paths.map(stampOf))).join();
         if (saved.some((each) => each !== stamp)) {
           this.#unsaved ??= { since: runningMs(), why: "the storage does not respond" };
-          await this.#archive.save(paths, cancel);
+          await this.#archiveOf(domain).save(paths, cancel);
           saved = [saved[1]!, stamp];
         }
         this.#unsaved = undefined;
@@ -99,15 +108,9 @@ export class FirmwareKeeper {
     }
   }
 
-  /** The XML file may have been edited since the boot. */
-  async #pathsInUse(): Promise<string[]> {
-    const domain = await runningDefinition(this.#config.name);
-    return (await hostFilesOf(domain, this.#context.mounts ?? [])).map(({ path }) => path);
-  }
-
-  get #archive(): Archive {
+  #archiveOf(domain: XmlElement): Archive {
     const directory = guestDirectory(this.#context.storage!.paths.state, this.#config.name);
-    return new Archive(directory, replicatedStore(this.#config, this.#context));
+    return new Archive(directory, replicatedStore(this.#config, this.#context), adoptionOf(domain));
   }
 }
 

@@ -23,19 +23,30 @@ export class Archive {
   readonly #directory: string;
   readonly #local: Store;
   readonly #replicated: Store | undefined;
+  readonly #adoption: string | undefined;
 
-  constructor(directory: string, replicated?: Store) {
+  /** With `adoption`, the records of other adoptions are outdated and only go to the history. */
+  constructor(directory: string, replicated?: Store, adoption?: string) {
+    this.#adoption = adoption;
     this.#directory = directory;
     this.#local = fileStore(`${directory}/firmware.json`);
     this.#replicated = replicated;
   }
 
+  /** Whether the cluster has saved any state. Files alone may be those of an old copy of the domain. */
+  async hasRecord(signal: AbortSignal): Promise<boolean> {
+    const [memory, record] = [await this.#recall(signal), await recordIn(this.#replicated, signal)];
+    return memory.adoption === this.#adoption && versionOf(memory.state) !== "" ||
+      versionOf(this.#unlessOutdated(record).state) !== "";
+  }
+
   /** Gives these files their newest content. Returns the paths for which any content is known. */
   async restore(paths: readonly string[], signal: AbortSignal): Promise<string[]> {
-    const [files, memory] = [await readState(paths), await this.#recall(signal)];
-    const { state: replicated } = await recordIn(this.#replicated, signal);
+    const [files, local] = [await readState(paths), await this.#recall(signal)];
+    const record = await recordIn(this.#replicated, signal);
+    const [memory, replicated] = [this.#unlessOutdated(local), this.#unlessOutdated(record).state];
     const state = newestOf(files, memory, replicated);
-    await this.#addToHistory(files, memory.state, replicated);
+    await this.#addToHistory(files, local.state, record.state);
     // The paths come from the definition, so a record cannot name other files of the host.
     const known = paths.filter((path) => state[path] !== undefined);
     for (const path of known) {
@@ -50,16 +61,16 @@ export class Archive {
 
   /** Copies the files of a guest that runs on this node, or has just stopped on it. */
   async save(paths: readonly string[], signal: AbortSignal): Promise<void> {
-    const memory = await this.#recall(signal);
+    const [memory, adoption] = [this.#unlessOutdated(await this.#recall(signal)), this.#adoption];
     const state = { ...memory.state, ...await readState(paths) };
-    let next: Memory = { ...memory, state, isOverwritten: false };
+    let next: Memory = { ...memory, state, adoption, isOverwritten: false };
     // After a power cut, a file that is older than its copy would be taken for a newer one.
     await Promise.all(paths.map(flushFile));
     try {
       if (this.#replicated === undefined) return;
       const agreed = versionOf(state);
       if (agreed === memory.agreed && !memory.isOverwritten) return;
-      await this.#replicated.write(JSON.stringify({ state }), signal);
+      await this.#replicated.write(JSON.stringify({ adoption, state }), signal);
       next = { ...next, agreed };
     } finally {
       if (JSON.stringify(next) !== JSON.stringify(memory)) await this.#remember(next, signal);
@@ -72,6 +83,11 @@ export class Archive {
     const state = newestOf(files, memory, {});
     await this.#addToHistory(files, memory.state);
     await this.#remember({ ...memory, state, isOverwritten: true }, signal);
+  }
+
+  #unlessOutdated(record: Memory): Memory {
+    const isOther = this.#adoption && record.adoption && record.adoption !== this.#adoption;
+    return isOther ? { state: {} } : record;
   }
 
   /** A damaged local record must not prevent a failover while the replicated one is intact. */

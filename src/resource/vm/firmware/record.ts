@@ -20,6 +20,8 @@ export interface Memory {
   readonly state: State;
   /** The {@linkcode versionOf} the replicated state when the node last restored or wrote it. */
   readonly agreed?: string;
+  /** The adoption from which the state descends. */
+  readonly adoption?: string | undefined;
   /** A migration to the node has begun, so libvirt may have replaced the files with blank ones. */
   readonly isOverwritten?: boolean;
 }
