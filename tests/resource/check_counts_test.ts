@@ -100,3 +100,19 @@ Deno.test("in maintenance mode a failed resource recovers after `rise` checks", 
     [() => s.event({ type: "hold", on: false }), ""],
   );
 });
+
+Deno.test("a resource that was down at an agent restart is adopted after its manual repair", () => {
+  // Breaks when it is never checked again, and so runs outside the guard until maintenance ends.
+  const s = new Script(web({}));
+  s.event({ type: "hold", on: true });
+  s.event({ type: "adopt" });
+  table(
+    [() => s.event(START), "web:start"],
+    [() => s.ends("web:start", "it is stopped"), "started"],
+    [() => check(s, "it is stopped"), ""],
+    [() => check(s), "web:start"],
+    [() => s.ends("web:start") + check(s), ""],
+    [() => s.states(), "running"],
+    [() => s.event({ type: "hold", on: false }), ""],
+  );
+});

@@ -8,6 +8,7 @@ import type { Caveat } from "../caveat.ts";
 export function beginCounting(slot: Slot): void {
   slot.failures = 0;
   slot.caveat = undefined;
+  slot.awaitsAdoption = false;
   slot.awaited = slot.state === "left" ? 0 : (slot.config.rise ?? 1) - 1;
   slot.state = "running";
 }
@@ -20,7 +21,7 @@ export function countSuccess(slot: Slot, resource: number, orders: Orders, cavea
   if (slot.awaited > 0) return;
   slot.failures = 0;
   if (slot.state !== "failed") return;
-  slot.state = "running";
+  slot.state = slot.awaitsAdoption ? "left" : "running";
   slot.pending = null;
   slot.cause = null;
   orders.note("info", "resource-back", resource, `${slot.config.id} is running again`);
@@ -48,4 +49,11 @@ export function countFailure(
 export function markFailed(slot: Slot): void {
   slot.state = "failed";
   slot.awaited = slot.config.rise ?? 1;
+}
+
+/** An adoption has failed. In maintenance mode, the checks continue, and a repair leads to a new one. */
+export function deferAdoption(slot: Slot, now: number): void {
+  markFailed(slot);
+  slot.awaitsAdoption = true;
+  slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
 }

@@ -27,7 +27,7 @@ import {
   stateOf,
   statusOf,
 } from "./runner_types.ts";
-import { beginCounting, countFailure, countSuccess, markFailed } from "./check_counts.ts";
+import * as counts from "./check_counts.ts";
 import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { Orders } from "./runner_orders.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
@@ -213,7 +213,7 @@ export class Runner {
   #handleDied(now: number, resource: number, reason: string): void {
     const slot = this.#slots[resource];
     if (slot?.state !== "running" || slot.operation !== null) return;
-    markFailed(slot);
+    counts.markFailed(slot);
     this.#do.dropMonitor(slot, "it exited");
     if (this.#suspended) slot.pending = reason;
     else this.#fail(now, resource, reason);
@@ -241,9 +241,9 @@ export class Runner {
       const why = slot.monitor.aborted ?? failure;
       slot.monitor = null;
       slot.nextMonitor = now + slot.config.monitorInterval;
-      if (why === undefined) return countSuccess(slot, resource, this.#do, caveat);
-      if (!countFailure(slot, resource, this.#do, { why, hard })) return;
-      markFailed(slot);
+      if (why === undefined) return counts.countSuccess(slot, resource, this.#do, caveat);
+      if (!counts.countFailure(slot, resource, this.#do, { why, hard })) return;
+      counts.markFailed(slot);
       return this.#fail(now, resource, why, hard);
     }
     const operation = slot.operation!;
@@ -270,7 +270,7 @@ export class Runner {
   ): void {
     const slot = this.#slots[resource]!;
     if (why === undefined) {
-      beginCounting(slot);
+      counts.beginCounting(slot);
       slot.upSince ??= now;
       this.#do.noteEnd(now, resource, operation, "resource-start", "started");
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
@@ -282,6 +282,7 @@ export class Runner {
     const hasRun = slot.state === "left" && !providesVolume(slot.config.kind);
     slot.state = "failed";
     if (this.#goal === "down" || this.#rewind <= resource) return;
+    if (hasRun) counts.deferAdoption(slot, now);
     if (hasRun) return this.#fail(now, resource, why);
     if (this.#started) return this.#fail(now, resource, `did not start: ${why}`);
     const reason = `${slot.config.id} did not start: ${why}`;

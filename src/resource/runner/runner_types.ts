@@ -137,6 +137,8 @@ export interface Slot {
   pending: string | null;
   /** Withstood the forced stop: not tried again before the next start or stop of the group. */
   givenUp: boolean;
+  /** It was down when a restarted agent tried to adopt it, and has not been started since. */
+  awaitsAdoption: boolean;
 }
 
 /** A resource that was never started. */
@@ -155,6 +157,7 @@ export function slotOf(config: RunnerResource): Slot {
     caveat: undefined,
     pending: null,
     givenUp: false,
+    awaitsAdoption: false,
   };
 }
 
