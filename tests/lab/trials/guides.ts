@@ -115,11 +115,20 @@ async function passiveNodeIsClean(site: Site): Promise<void> {
   assert.match(await mustRun(site, "node2", unfiltered), /shared/);
 }
 
-/** The lab has no registry, so the guide's image is made from Debian's busybox. */
-const DOCKER_NODE = `${started("docker")}
+/** User-mode Linux has no nftables for IPv4. The lab has no registry, so it builds the image. */
+const DOCKER_NODE = `update-alternatives --set iptables /usr/sbin/iptables-legacy
+${started("docker")} || { journalctl -n 9 -t dockerd; false; }
 mkdir -p /run/image/bin
 cp /usr/bin/busybox /run/image/bin/
 for name in sh sleep date test httpd; do ln -s busybox /run/image/bin/$name; done`;
+
+/** Breaks when Docker applies "restart: always" at boot, even if the agent then stops the stack. */
+async function staysDownAfterBoot(site: Site): Promise<void> {
+  const signs = "docker ps -q; pgrep 'httpd|docker-init' || :; " +
+    "journalctl -b -t systemd | grep 'docker-.*scope' || :";
+  assert.equal(await mustRun(site, "node1", signs), "");
+  assert.match(await mustRun(site, "node2", signs), /Started docker-/);
+}
 
 /** Breaks when systemd stops Docker or the containers before the agent has stopped the stack. */
 async function shutsDownInOrder(site: Site): Promise<void> {
@@ -160,6 +169,7 @@ export const guidesOn = (debian: Debian): Trial[] => [
       ["interval: 2s", "interval: 20s"],
       ['engine = "docker"', '$&, monitor_interval = "30s", monitor_timeout = "2m"'],
     ]);
+    await staysDownAfterBoot(site);
     await shutsDownInOrder(site);
   }),
   guide(debian, "haproxy", started("haproxy"), async (site) => {
