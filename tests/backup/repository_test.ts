@@ -147,6 +147,15 @@ test("the intact ranges of a damaged backup can be salvaged", async (root) => {
   assert.equal(sumOf(await Deno.readFile(`${root}/image`)), sumOf(bytes.fill(0, 0, RANGE_BYTES)));
 });
 
+test("a restore to a file replaces what an interrupted restore has left", async (root) => {
+  await using repository = await open(root);
+  const bytes = randomBytes(16384).fill(0, 4096, 8192);
+  await save(repository, bytes);
+  await Deno.writeFile(`${root}/image.bascule-partial`, randomBytes(32768));
+  await salvageToFile(repository, await repository.manifest(1), `${root}/image`);
+  assert.equal(sumOf(await Deno.readFile(`${root}/image`)), sumOf(bytes));
+});
+
 test("a receiver whose sender has fallen silent releases the repository", async (root) => {
   const messages = [null, { type: "OPEN", argument: { volume: "data", access: "write" } }];
   const input = new ReadableStream({
