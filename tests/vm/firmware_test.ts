@@ -119,10 +119,11 @@ Deno.test("firmware: an adopted guest boots elsewhere only with its replicated s
   await assert.rejects(keeper.restore(domain, signal), /only a, .* has its UEFI variables/);
 
   Deno.writeTextFileSync(path, "variables");
-  await new Archive(`${directory}/a`, fileStore(`${directory}/g.firmware.json`)).save(
-    [path],
-    signal,
-  );
+  await new Archive(`${directory}/a`, fileStore(`${directory}/g.firmware.json`), adoptionOf(domain))
+    .save(
+      [path],
+      signal,
+    );
   Deno.removeSync(path);
   await fileStore(`${directory}/guests/g/firmware.json`).write("damaged", signal);
   await keeper.restore(domain, signal);
@@ -135,6 +136,11 @@ Deno.test("firmware: neither an old copy nor an earlier adoption replaces adopte
   const { directory, path } = nodes;
   const text = `<domain><name>g</name><os><nvram>${path}</nvram></os></domain>`;
   const vm = { name: "g", state: { directory } } as VmResource;
+  // The resource has previously run a guest that was not adopted.
+  Deno.writeTextFileSync(path, "predecessor");
+  await new Archive(`${directory}/b/guests/g`, fileStore(`${directory}/g.firmware.json`)).save([
+    path,
+  ], signal);
   for (const adopted of ["first", "second"]) {
     const domain = await parseRoot(
       await withOrigin(text, "a", [new TextEncoder().encode(adopted)]),

@@ -6,7 +6,7 @@ import { LOOK_INTERVAL, pause } from "../../resource/process/process_group.ts";
 import type { Reach } from "../../resource/reach.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
-import { checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
+import { adoptionOf, checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
 import { destroy } from "../../resource/vm/domain.ts";
 import { Archive, guestDirectory } from "../../resource/vm/firmware/archive.ts";
 import { hostFilesOf } from "../../resource/vm/firmware_paths.ts";
@@ -96,12 +96,14 @@ export class Migrations implements MigrationControl {
     this.#expected = config;
     // A search for stray copies that has already begun would destroy the guest.
     while (!runner.isIdle && !signal.aborted) await pause(LOOK_INTERVAL, signal);
-    const paths = (await hostFilesOf(await readDefinition(vm), [])).map(({ path }) => path);
+    const domain = await readDefinition(vm);
+    const paths = (await hostFilesOf(domain, [])).map(({ path }) => path);
     await checkLibvirt(vm, signal);
     signal.throwIfAborted();
     await destroy(vm.name);
     signal.throwIfAborted();
-    const archive = new Archive(guestDirectory(this.#stateDirectory, vm.name));
+    const directory = guestDirectory(this.#stateDirectory, vm.name);
+    const archive = new Archive(directory, undefined, adoptionOf(domain));
     if (paths.length > 0) await archive.expectMigration(paths, signal);
     signal.throwIfAborted();
     await Promise.all(this.#volumesOf(config).map((volume) => volume.openReadOnly!(signal)));

@@ -25,7 +25,7 @@ export class Archive {
   readonly #replicated: Store | undefined;
   readonly #adoption: string | undefined;
 
-  /** With `adoption`, the records of other adoptions are outdated and only go to the history. */
+  /** With `adoption`, a record that does not descend from it is outdated and only goes to the history. */
   constructor(directory: string, replicated?: Store, adoption?: string) {
     this.#adoption = adoption;
     this.#directory = directory;
@@ -36,8 +36,9 @@ export class Archive {
   /** Whether the cluster has saved any state. Files alone may be those of an old copy of the domain. */
   async hasRecord(signal: AbortSignal): Promise<boolean> {
     const [memory, record] = [await this.#recall(signal), await recordIn(this.#replicated, signal)];
-    return memory.adoption === this.#adoption && versionOf(memory.state) !== "" ||
-      versionOf(this.#unlessOutdated(record).state) !== "";
+    return [memory, record].some((each) =>
+      !each.isOverwritten && versionOf(this.#unlessOutdated(each).state) !== ""
+    );
   }
 
   /** Gives these files their newest content. Returns the paths for which any content is known. */
@@ -79,14 +80,18 @@ export class Archive {
 
   /** Keeps the files, which a migration to this node is about to overwrite or delete. */
   async expectMigration(paths: readonly string[], signal: AbortSignal): Promise<void> {
-    const [files, memory] = [await readState(paths), await this.#recall(signal)];
+    const [files, local] = [await readState(paths), await this.#recall(signal)];
+    const memory = this.#unlessOutdated(local);
     const state = newestOf(files, memory, {});
-    await this.#addToHistory(files, memory.state);
-    await this.#remember({ ...memory, state, isOverwritten: true }, signal);
+    await this.#addToHistory(files, local.state);
+    await this.#remember(
+      { ...memory, state, adoption: this.#adoption, isOverwritten: true },
+      signal,
+    );
   }
 
   #unlessOutdated(record: Memory): Memory {
-    const isOther = this.#adoption && record.adoption && record.adoption !== this.#adoption;
+    const isOther = this.#adoption && record.adoption !== this.#adoption;
     return isOther ? { state: {} } : record;
   }
 
