@@ -3,7 +3,7 @@
  *
  * Compose only creates the containers, without their restart policies. The agent then tells the
  * guard where each container will run, and starts them in the order of their dependencies. No
- * container therefore runs before the guard knows it, and the engine never starts one by itself.
+ * container therefore runs before the guard knows it, and the engine never restarts a container.
  *
  * @module
  */

@@ -67,7 +67,7 @@ export async function call(
   return { code, text, stdout: lines.stdout.join("\n"), stderr: lines.stderr.join("\n") };
 }
 
-/** All containers of the project, whoever created them. Rejects if the engine does not answer. */
+/** All containers of the project, including manually created ones. Rejects if the engine fails. */
 export async function listContainers(
   config: ComposeResource,
   signal: AbortSignal,

@@ -27,7 +27,7 @@ export function stateFilesOf(domain: XmlElement): StateFile[] {
   ];
 }
 
-/** The files that do not move to another node by themselves. */
+/** The files that are neither on a mount of the group nor on a network file system. */
 export async function hostFilesOf(
   domain: XmlElement,
   mounts: readonly string[],
