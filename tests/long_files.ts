@@ -4,11 +4,11 @@
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
   "src/agent/agent.ts": 454,
-  "src/agent/dataplane/clients/export_server.ts": 460,
-  "src/agent/dataplane/clients/nbd_connection.ts": 510,
-  "src/agent/dataplane/data_plane.ts": 480,
-  "src/agent/dataplane/peers/replica_link.ts": 469,
-  "src/agent/dataplane/peers/replication.ts": 408,
+  "src/dataplane/clients/export_server.ts": 460,
+  "src/dataplane/clients/nbd_connection.ts": 510,
+  "src/dataplane/data_plane.ts": 480,
+  "src/dataplane/peers/replica_link.ts": 469,
+  "src/dataplane/peers/replication.ts": 408,
   "src/agent/volumes/volumes.ts": 410,
   "src/nbd/session.ts": 420,
   "src/os/io/engine_base.ts": 460,

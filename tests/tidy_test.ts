@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { floorsOf, roomsOf } from "../tools/graph.ts";
 import { checkPatches } from "../tools/mutate/mutation.ts";
-import { FLOORS } from "./floors.ts";
+import { layerOf, LAYERS, PURE_FOLDERS, PURE_PATHS, SUBLAYERS } from "../tools/layers.ts";
 import { LONG_FILES } from "./long_files.ts";
 import { MUTATIONS } from "../tools/mutate/mutations.ts";
 import { codeOf, filesUnder, type Import, importsOf, ROOT, textOf } from "../tools/source_tree.ts";
@@ -12,39 +12,7 @@ const isText = (path: string) => /\.(ts|js|c|h|sh|md|json|toml|html|css|txt)$|\/
 const SOURCES = FILES.filter((path) => /^(src\/.*|main)\.ts$/.test(path));
 const IMPORTS = SOURCES.flatMap(importsOf);
 
-const PURE = ["journal", "cluster", "volume", "snapshot", "attachment", "nbd", "wire"];
-const isPure = (path: string) =>
-  [...PURE, "config/ties"].some((folder) => path.startsWith(`src/${folder}/`)) ||
-  /^src\/config\/(\w+_)?types\.ts$/.test(path);
-
-/**
- * Which folders of src a folder may import from, beside itself. Arrows run one way: the command line
- * starts the agent, the agent runs the pure parts, and the operating system is at the bottom.
- */
-const ARROWS: Readonly<Record<string, readonly string[]>> = {
-  journal: [],
-  cluster: [...PURE, "config"],
-  volume: [...PURE, "config"],
-  snapshot: PURE,
-  attachment: [...PURE, "config"],
-  nbd: [...PURE, "config"],
-  wire: [...PURE, "config"],
-  config: PURE,
-  os: [],
-  resource: [...PURE, "config", "os"],
-  status: [...PURE, "config", "os", "resource"],
-  agent: [...PURE, "config", "os", "resource", "status"],
-  sim: [...PURE, "config", "resource"],
-  backup: ["nbd", "resource", "wire", "os", "agent"],
-  import: ["config"],
-  cli: [...PURE, "config", "backup", "import", "resource", "status", "agent", "sim", "demo"],
-  demo: [...PURE, "config", "resource", "status", "agent", "cli"],
-};
-
-/** The folder of src that a path is in; "main" for main.ts. */
-function partOf(path: string): string {
-  return /^src\/([^/]+)\//.exec(path)?.[1] ?? (path === "main.ts" ? "main" : "");
-}
+const isPure = (path: string) => PURE_PATHS.test(path);
 
 function assertNone(problems: readonly string[], rule: string): void {
   assert.ok(problems.length === 0, `${rule}:\n  ${problems.join("\n  ")}`);
@@ -133,13 +101,21 @@ Deno.test("deno lint, as configured, refuses a planted impurity and a long funct
 Deno.test("the arrows between folders run one way", () => {
   const problems = IMPORTS.flatMap(({ from, to }) => {
     if (!/^(src|tests|tools)\/|^main\.ts$/.test(to)) return [];
-    const [here, there] = [partOf(from), partOf(to)];
+    const [here, there] = [layerOf(from), layerOf(to)];
     if (here === there && here !== "") return [];
-    const allowed = here === "main" ? ["cli", "agent"] : ARROWS[here];
-    if (allowed === undefined) return [`${from}: src/${here} is not in the table of arrows`];
-    return allowed.includes(there) ? [] : [`${from} imports ${to}`];
+    const allowed = here === "main" ? ["cli", "agent"] : LAYERS.get(here);
+    if (allowed === undefined) return [`${from}: src/${here} is not in tools/layers.ts`];
+    return there === "base" || allowed.includes(there) ? [] : [`${from} imports ${to}`];
   });
   assertNone(problems, "an import against the arrows; move the code or pass the value in");
+});
+
+Deno.test("the architecture page lists the layers as they are defined", () => {
+  const rows = [...LAYERS].map(([folder, imports]) =>
+    `| \`${folder}\` | ${PURE_FOLDERS.includes(folder) ? "yes" : "no"} | ${imports.join(", ")} |`
+  );
+  const page = textOf("docs/internals/architecture.md");
+  assertNone(rows.filter((row) => !page.includes(row)), "these rows are missing");
 });
 
 /** The first cycle of imports among `imports`, as paths, or undefined. */
@@ -185,7 +161,7 @@ Deno.test("no folder needs what needs it", () => {
 });
 
 Deno.test("within a part, nothing imports from a floor above its own", () => {
-  const problems = Object.entries(FLOORS).flatMap(([part, floors]) => {
+  const problems = Object.entries(SUBLAYERS).flatMap(([part, floors]) => {
     const floorOf = (path: string) => {
       const at = floors.indexOf(path.slice(part.length + 1).split("/")[0]!);
       return at < 0 ? floors.length : at;
@@ -261,7 +237,7 @@ Deno.test("no package.json below the root, and no lock of npm: deno would resolv
 
 Deno.test("each part has its tests, in the folder of the same name", () => {
   const parts = new Set(
-    SOURCES.filter((path) => !path.endsWith("/types.ts") && path !== "main.ts").map(partOf),
+    SOURCES.filter((path) => !path.endsWith("/types.ts") && path !== "main.ts").map(layerOf),
   );
   const untested = [...parts].filter((part) =>
     !FILES.some((path) => path.startsWith(`tests/${part}/`) && path.endsWith("_test.ts"))

@@ -2,7 +2,7 @@
 import type { ClusterState } from "../cluster/cluster.ts";
 import type { UpsMemory } from "../cluster/power/supply.ts";
 import type { PowerConfig } from "../config/power_types.ts";
-import type { BatteryEnding, ShutdownAction } from "../cluster/protocol/shutdown_plan.ts";
+import type { BatteryEnding, ShutdownAction } from "../protocol/shutdown_plan.ts";
 import { cgroupNameOf } from "../os/process/cgroup.ts";
 import { showUnit, systemctl } from "../resource/systemd/systemctl.ts";
 import { AgentError } from "./agent_error.ts";

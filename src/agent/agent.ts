@@ -12,11 +12,11 @@
  *
  * @module
  */
-import type { Note } from "../cluster/protocol/messages.ts";
-import { UnfitProgram } from "../cluster/protocol/versions.ts";
+import type { Note } from "../protocol/messages.ts";
+import { UnfitProgram } from "../protocol/versions.ts";
 import type { Config } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
-import type { StatusApi } from "../status/api.ts";
+import type { StatusApi } from "../api/api.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { StatusPort } from "../status/web/port.ts";
 import { type Ending, endingOf } from "./after_shutdown.ts";

@@ -5,7 +5,7 @@ import type { VoterStoreOpening } from "./state/voter_store.ts";
 import type { Journal } from "../status/journal.ts";
 import type { Program } from "./restart/program.ts";
 import type { ScriptArguments } from "../status/script_arguments.ts";
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { NoticeCarrier } from "./links/reception.ts";
 import type { Notifications } from "./notify/notifications.ts";
 import type { CrashRecord } from "./state/crash_record.ts";

@@ -1,5 +1,5 @@
 /** Completes the stop of an agent whose process cannot exit because a disk hangs. */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { ServiceManager } from "../os/process/notify.ts";
 import { runCommand } from "../resource/process/child.ts";
 import { within } from "../resource/process/process_group.ts";

@@ -10,8 +10,8 @@ import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
 import { EventQueue } from "../cluster/event_queue.ts";
 import { runsAt } from "../cluster/groups/facts.ts";
 import { isAlive } from "../cluster/state/peer_state.ts";
-import type { ClusterEffect, ClusterEvent } from "../cluster/protocol/events.ts";
-import type { MigrationEffect } from "../cluster/protocol/migration.ts";
+import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
+import type { MigrationEffect } from "../protocol/migration.ts";
 import type {
   Frame,
   GroupRecord,
@@ -19,12 +19,12 @@ import type {
   Note,
   SeenVotes,
   VoterLogRecord,
-} from "../cluster/protocol/messages.ts";
+} from "../protocol/messages.ts";
 import type { Config } from "../config/types.ts";
-import type { FileMemory } from "../cluster/protocol/config_hints.ts";
+import type { FileMemory } from "../protocol/config_hints.ts";
 import { FailoverObserver, moveNote } from "../status/failovers/observer.ts";
 import { AgentError } from "./agent_error.ts";
-import type { SharingEffect } from "../cluster/protocol/shared.ts";
+import type { SharingEffect } from "../protocol/shared.ts";
 import { runningMs } from "../os/process/running_time.ts";
 
 /** What carries out the effects. Every call returns at once; answers come back as events. */

@@ -1,7 +1,7 @@
 /** Routes each administrator's command to the part of the agent that carries it out. */
-import type { ClusterEvent } from "../cluster/protocol/events.ts";
-import type { Note } from "../cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../cluster/protocol/operator_command.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
+import type { Note } from "../protocol/messages.ts";
+import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { restartsItself } from "../config/changes/self_restart.ts";
 import type { Config } from "../config/types.ts";
 import {
@@ -10,7 +10,7 @@ import {
   serveApi,
   type StatusApi,
   type StatusProvider,
-} from "../status/api.ts";
+} from "../api/api.ts";
 import { AgentError, inDirectory } from "./agent_error.ts";
 import type { FenceRunner } from "./fencing/fence_runner.ts";
 import { restartGroup } from "./restart/group_restart.ts";

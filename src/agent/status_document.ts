@@ -9,7 +9,7 @@ import { missedPush } from "../cluster/groups/missed_push.ts";
 import type { ClusterState } from "../cluster/cluster.ts";
 import { powerOf } from "../cluster/groups/power_risk.ts";
 import { searchingNodes } from "../cluster/groups/search.ts";
-import type { GroupRecord } from "../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../protocol/messages.ts";
 import { hasJustStarted } from "../cluster/register/silent_voters.ts";
 import { knownGroup } from "../cluster/state/cluster_state.ts";
 import { type ClusterView, type GroupView, view } from "../cluster/view.ts";
@@ -18,8 +18,13 @@ import type { LatencyStatus } from "../status/io_status.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../status/types.ts";
 import type { ConnectionState, VolumeReport } from "../volume/types.ts";
 import { type FileState, UNCHANGED } from "./config_file.ts";
-import type { WorkerReady } from "./dataplane/control/messages.ts";
-import { IO_PHASES, type IoPhase, type IoSnapshot, quantile } from "./dataplane/memory/io_stats.ts";
+import type { WorkerReady } from "../dataplane/control/messages.ts";
+import {
+  IO_PHASES,
+  type IoPhase,
+  type IoSnapshot,
+  quantile,
+} from "../dataplane/memory/io_stats.ts";
 import type { Groups } from "./groups/groups.ts";
 import type { Links } from "./links/links.ts";
 import type { Volumes } from "./volumes/volumes.ts";

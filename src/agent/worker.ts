@@ -14,7 +14,7 @@ export async function serveAsWorker(): Promise<void> {
   } else if (globalThis.name === JOURNAL_PAGES) {
     serveJournalPages();
   } else {
-    const { serveDataPlane } = await import("./dataplane/worker.ts");
+    const { serveDataPlane } = await import("../dataplane/worker.ts");
     serveDataPlane();
   }
 }

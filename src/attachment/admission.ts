@@ -5,7 +5,7 @@
  * from landing on a newer one, it is therefore enough to submit nothing more from a connection once its
  * node has connected again or its epoch has ended.
  */
-import type { Roster, Ticket } from "../cluster/protocol/shared.ts";
+import type { Roster, Ticket } from "../protocol/shared.ts";
 import { ESHUTDOWN } from "../volume/context.ts";
 import { type BufferHandle, RequestKind, type VolumeReport } from "../volume/types.ts";
 import { ATTACHED_SESSION } from "../wire/attachment_frames.ts";

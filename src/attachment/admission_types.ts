@@ -1,5 +1,5 @@
 /** The interface through which the admission acts, and its judgement of a ticket. */
-import type { Roster, Ticket } from "../cluster/protocol/shared.ts";
+import type { Roster, Ticket } from "../protocol/shared.ts";
 import type { BufferHandle, VolumeIo } from "../volume/types.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
 import type { DataHeader } from "../wire/replication.ts";

@@ -2,7 +2,7 @@
  * Tracks which instances a Primary must wait for. A cluster file system considers a node dead when its
  * heartbeat on the volume stops. No other node may observe that while the instance can return.
  */
-import type { RosterEntry } from "../cluster/protocol/shared.ts";
+import type { RosterEntry } from "../protocol/shared.ts";
 import { isInstance } from "../config/ties/instances.ts";
 
 /** The instances that use a volume, during one epoch of its Primary. Times are in milliseconds. */

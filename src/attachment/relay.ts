@@ -3,7 +3,7 @@
  * connected for the whole epoch of its group, even without clients, because the Primary waits for every
  * instance that has an owner.
  */
-import { type Assignment, type AttachmentFault, FAULT_TEXTS } from "../cluster/protocol/shared.ts";
+import { type Assignment, type AttachmentFault, FAULT_TEXTS } from "../protocol/shared.ts";
 import { ESHUTDOWN } from "../volume/context.ts";
 import { type BufferHandle, RequestKind } from "../volume/types.ts";
 import { ATTACHED_SESSION } from "../wire/attachment_frames.ts";

@@ -1,5 +1,5 @@
 /** The orders that a relay receives, and the interface through which it acts. */
-import type { Assignment, AttachmentEvent, AttachmentFault } from "../cluster/protocol/shared.ts";
+import type { Assignment, AttachmentEvent, AttachmentFault } from "../protocol/shared.ts";
 import type { VolumeIo } from "../volume/types.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
 import type { BacklogIo } from "./backlog.ts";

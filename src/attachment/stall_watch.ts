@@ -1,5 +1,5 @@
 /** Detects that the I/O thread of a shared volume's Primary is blocked, which it cannot report itself. */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { VolumeReport } from "../volume/types.ts";
 import { type AttachmentSettings, noteAbout } from "./types.ts";
 

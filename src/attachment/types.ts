@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { ClusterConfig, VolumeConfig } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
 import { FrameKind } from "../wire/link_frames.ts";

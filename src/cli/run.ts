@@ -20,7 +20,7 @@ import { CommandError, EXIT } from "./base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { fitLine } from "../agent/restart/program.ts";
-import { SPOKEN } from "../cluster/protocol/versions.ts";
+import { SPOKEN } from "../protocol/versions.ts";
 
 /** The command `run`. */
 export const runCommand = defineCommand(

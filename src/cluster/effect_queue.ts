@@ -5,9 +5,9 @@
  * keeps running meanwhile. Effects that depend on no vote are not held back: signs of life, forced
  * stops on this node, the leases of its groups, and the effects of groups that no waiting vote concerns.
  */
-import { sameRun } from "./protocol/ballot.ts";
-import type { ClusterEffect } from "./protocol/events.ts";
-import type { Heartbeat, RegisterName, VoterLogRecord } from "./protocol/messages.ts";
+import { sameRun } from "../protocol/ballot.ts";
+import type { ClusterEffect } from "../protocol/events.ts";
+import type { Heartbeat, RegisterName, VoterLogRecord } from "../protocol/messages.ts";
 import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { leasesAlone } from "./register/pair_quorum.ts";

@@ -5,7 +5,7 @@
  * per message would then take a time that grows with the square of their number, and the leases would
  * expire meanwhile. To the protocol, an event that waits here is only a message that arrives later.
  */
-import type { ClusterEvent } from "./protocol/events.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
 import type { ClusterState } from "./state/cluster_state.ts";
 
 /** Events wait one millisecond for so many groups. In a smaller cluster they do not wait at all. */

@@ -8,7 +8,7 @@
  * incarnation, so frames recorded before this agent started cannot make a peer appear alive.
  */
 import { heardBeside, isSecondMachine, sayOtherSelf } from "./other_self.ts";
-import type { Frame, Heartbeat } from "./protocol/messages.ts";
+import type { Frame, Heartbeat } from "../protocol/messages.ts";
 import { type ClusterState, note } from "./state/cluster_state.ts";
 import {
   createLinks,
@@ -18,7 +18,7 @@ import {
   type Peer,
   WINDOW,
 } from "./state/peer_state.ts";
-import { seconds } from "./protocol/wording.ts";
+import { seconds } from "../protocol/wording.ts";
 
 /** Silences are counted in steps of a quarter of a keepalive; so many steps, the last without end. */
 const SILENCE_STEPS = 40;

@@ -1,5 +1,5 @@
 /** Stores what the agent has measured about this node's networks. */
-import type { ClusterEvent } from "./protocol/events.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
 import type { ClusterState } from "./state/cluster_state.ts";
 
 type NetworkEvent = Extract<

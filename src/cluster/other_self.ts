@@ -4,7 +4,7 @@
  * sending heartbeats, the newer one is on another machine, and the machine that was serving
  * continues.
  */
-import type { Frame, Heartbeat } from "./protocol/messages.ts";
+import type { Frame, Heartbeat } from "../protocol/messages.ts";
 import { type ClusterState, note } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 

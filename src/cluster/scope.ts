@@ -7,8 +7,8 @@
  * no heartbeat is sent without one.
  */
 import { batchTime } from "./event_queue.ts";
-import type { ClusterEvent } from "./protocol/events.ts";
-import type { RegisterName } from "./protocol/messages.ts";
+import type { ClusterEvent } from "../protocol/events.ts";
+import type { RegisterName } from "../protocol/messages.ts";
 import { decidesAlone } from "./register/pair_quorum.ts";
 import { hasQuorum } from "./register/quorum.ts";
 import { type ClusterState, groupOfRegister } from "./state/cluster_state.ts";

@@ -8,12 +8,12 @@ import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/shutdown
 import { totalStopTime } from "./groups/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
-import type { Heartbeat } from "./protocol/messages.ts";
+import type { Heartbeat } from "../protocol/messages.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 import { handOver } from "./voters/solo.ts";
-import { seconds } from "./protocol/wording.ts";
+import { seconds } from "../protocol/wording.ts";
 
 /** Ends the agent when everything is released, or when waiting for that has no more use. */
 export function driveShutdown(state: ClusterState): void {

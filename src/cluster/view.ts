@@ -12,7 +12,7 @@ import { says } from "./groups/whereabouts.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
 import { decideByStanding } from "./ownership/decide.ts";
-import type { Decision } from "./protocol/decision.ts";
+import type { Decision } from "../protocol/decision.ts";
 import type {
   AgentPhase,
   ClusterRecord,
@@ -22,7 +22,7 @@ import type {
   NodeState,
   ProtocolRange,
   ReplicaHealth,
-} from "./protocol/messages.ts";
+} from "../protocol/messages.ts";
 import { departureOf, describeDeparture } from "./groups/migration_hints.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
@@ -41,7 +41,7 @@ import {
 import { type Group, isLeaving, isServing } from "./state/group_state.ts";
 import { type FrameCounters, isAlive } from "./state/peer_state.ts";
 import { leavingNodes, pushUnderWay, votersToPush } from "./voters/config_push.ts";
-import { failureText } from "./protocol/wording.ts";
+import { failureText } from "../protocol/wording.ts";
 
 /** How regularly a node is heard: how often its silences lasted so many steps. Milliseconds. */
 export interface SilenceView {

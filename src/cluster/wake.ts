@@ -5,7 +5,7 @@
 import { ownerLostAt } from "./groups/lease.ts";
 import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
-import type { RegisterName } from "./protocol/messages.ts";
+import type { RegisterName } from "../protocol/messages.ts";
 import { refusalEnds } from "./register/windows.ts";
 import { hasListened, silenceEnds } from "./register/listening.ts";
 import { type ClusterState, knownGroup } from "./state/cluster_state.ts";

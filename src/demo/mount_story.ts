@@ -8,7 +8,7 @@ import { whyNoNbdModule } from "../agent/volumes/nbd_module.ts";
 import { createKeyFile } from "../config/secrets/key_file.ts";
 import { mountTable } from "../resource/mount/mount_table.ts";
 import { pause } from "../resource/process/process_group.ts";
-import { request } from "../status/client.ts";
+import { request } from "../api/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";
 import { Files, GROUP, mountConfiguration, VOLUME } from "./configuration.ts";

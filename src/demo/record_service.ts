@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { NbdConnection } from "./nbd_connection.ts";
+import { NbdConnection } from "../nbd_client/nbd_connection.ts";
 import {
   ANSWER_HEADER,
   Operation,

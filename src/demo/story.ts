@@ -7,7 +7,7 @@
  */
 import { createKeyFile } from "../config/secrets/key_file.ts";
 import { selfCommand } from "../agent/self.ts";
-import { request } from "../status/client.ts";
+import { request } from "../api/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";
 import { configuration, Files, GROUP, VOLUME } from "./configuration.ts";

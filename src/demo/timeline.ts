@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { request } from "../status/client.ts";
+import { request } from "../api/client.ts";
 
 /** Rules of the event log that are too frequent to show even with `--verbose`. */
 const DETAILS: ReadonlySet<string> = new Set(["link-bound", "link-up", "link-down", "peer-alive"]);

@@ -40,7 +40,7 @@
  * @module
  */
 
-import { WITH_STOPS } from "../cluster/protocol/versions.ts";
+import { WITH_STOPS } from "../protocol/versions.ts";
 import type { Config } from "../config/types.ts";
 import { checkDurable } from "./checks/durable.ts";
 import { checkIdentical, complaint, planesOf } from "./checks/health.ts";

@@ -2,7 +2,7 @@
  * Simulates a user's own configuration with the faults that the user requests, and produces a
  * timeline of the decisions and their reasons.
  */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import { complaint, ownerOf } from "./checks/health.ts";
 import type { TimedFault } from "./faults/faults.ts";

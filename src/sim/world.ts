@@ -1,5 +1,5 @@
 /** The state that all parts of a simulated world share: time, randomness, machines and checkers. */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { Bearers } from "./checks/bearers.ts";
 import { ConsensusWatch } from "./checks/consensus_watch.ts";

@@ -3,7 +3,7 @@
  * and has a size limit. A line that a crash left incomplete is dropped, and a disk that fails or
  * hangs does not stop the agent.
  */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import { FILE, type JournalEntry, OLD_FILE, parseJournal, readEntries } from "./journal_entries.ts";
 import { JournalFile } from "./journal_file.ts";
 import { PageReader } from "./journal_pages.ts";

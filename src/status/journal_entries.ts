@@ -1,5 +1,5 @@
 /** The entries of the event log, and how they are read from its two files. */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 
 /** One entry. Ids grow by one and are never used twice in one state directory. */
 export interface JournalEntry {

@@ -1,6 +1,6 @@
 /** The agent's log: one line per note on standard error, for a terminal or for journald. */
 import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/logtape";
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import { hasLostReader, LogOutput } from "../os/process/log_output.ts";
 import { eventText } from "./event_text.ts";
 

@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import { fileNameOf } from "../resource/process/output/file_name.ts";
 import { leaveOutlets } from "../resource/process/output/outlet.ts";
 import { pause } from "../resource/process/process_group.ts";

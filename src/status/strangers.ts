@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 
 /** Rules of notes that anybody can cause who reaches a port. */
 const RULES = ["export-accept", "export-refused", "tls-credentials", "tls-handshake"];

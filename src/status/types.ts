@@ -6,14 +6,9 @@
  * @module
  */
 import type { ConfigStatus } from "./config_status.ts";
-import type {
-  DiskState,
-  GroupFailure,
-  GroupState,
-  NodeState,
-} from "../cluster/protocol/messages.ts";
-import type { Finding } from "../cluster/protocol/config_hints.ts";
-import type { StatedPower } from "../cluster/protocol/power.ts";
+import type { DiskState, GroupFailure, GroupState, NodeState } from "../protocol/messages.ts";
+import type { Finding } from "../protocol/config_hints.ts";
+import type { StatedPower } from "../protocol/power.ts";
 import type { ClusterHealth, HookStatus } from "./health_types.ts";
 import type { ResourceStatus } from "../resource/runner/runner_types.ts";
 import type {
@@ -28,7 +23,7 @@ import type { BackupStatus, CopyProblem, RestoreTestStatus } from "./backup_stat
 import type { FenceDeviceStatus } from "./fence_status.ts";
 import type { FailoverRecord } from "./failovers/types.ts";
 import type { SharedStatus } from "../attachment/types.ts";
-import type { InterfaceFault } from "../cluster/protocol/client_network.ts";
+import type { InterfaceFault } from "../protocol/client_network.ts";
 import type { IoKind, IoStatus } from "./io_status.ts";
 import type { EndpointStatus } from "./endpoints/types.ts";
 

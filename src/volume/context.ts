@@ -2,8 +2,8 @@
  * The state that all parts of a volume share: its identity on disk, its role, the latest orders
  * from the cluster, the time, and the count of I/O that must finish before the role can change.
  */
-import { WITHDRAWN } from "../cluster/protocol/events.ts";
-import type { Note } from "../cluster/protocol/messages.ts";
+import { WITHDRAWN } from "../protocol/events.ts";
+import type { Note } from "../protocol/messages.ts";
 import { FrameHeader } from "../wire/replication.ts";
 import { DirtyBitmap } from "./disk/bitmap.ts";
 import { diskErrorText } from "./disk/disk_error.ts";

@@ -1,5 +1,5 @@
 /** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { Audit } from "../wire/audit.ts";
 import type { History } from "../wire/copy_origin.ts";
 import type { Generations } from "../wire/link_frames.ts";

@@ -2,7 +2,7 @@
  * Tracks why two replicas are not connected: an operator disconnected them, or they have diverged.
  * Both nodes keep and show the same facts: what each replica wrote, when, and how to resolve it.
  */
-import type { Note } from "../cluster/protocol/messages.ts";
+import type { Note } from "../protocol/messages.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DirtyBitmap } from "./disk/bitmap.ts";
 import type { Geometry } from "./disk/layout.ts";

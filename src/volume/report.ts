@@ -1,6 +1,6 @@
 /** Builds the report of a volume from its durable state only, because other nodes act on it. */
 import { leftBehind } from "./history/generations.ts";
-import type { DiskState } from "../cluster/protocol/messages.ts";
+import type { DiskState } from "../protocol/messages.ts";
 import { Detach, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
 import { BLOCK_BYTES } from "./disk/layout.ts";

@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { Note, ReplicaReport, VolumeRecord } from "../cluster/protocol/messages.ts";
+import type { Note, ReplicaReport, VolumeRecord } from "../protocol/messages.ts";
 import type {
   ReplicationProtocol,
   ResyncSettings,

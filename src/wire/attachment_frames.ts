@@ -1,5 +1,5 @@
 /** The control messages between a relay and the Primary of a shared volume. */
-import type { Ticket } from "../cluster/protocol/shared.ts";
+import type { Ticket } from "../protocol/shared.ts";
 import { count, name, object, oneOf, orNull, text } from "./shape.ts";
 
 /** An attachment uses PING and PONG as well. */

@@ -24,7 +24,7 @@
 import { Buffer } from "node:buffer";
 import { createCipheriv, createDecipheriv } from "node:crypto";
 import { hmacOf } from "./sha256.ts";
-import type { NodeRun } from "../cluster/protocol/messages.ts";
+import type { NodeRun } from "../protocol/messages.ts";
 
 /** The version of the exchange, which an agent announces in its heartbeats. */
 export const EXCHANGE_VERSION = 1;

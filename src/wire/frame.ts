@@ -35,7 +35,7 @@
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import type { Frame } from "../cluster/protocol/messages.ts";
+import type { Frame } from "../protocol/messages.ts";
 import { checkMessage } from "./messages.ts";
 import { hmacOf } from "./sha256.ts";
 import { name, ShapeError } from "./shape.ts";

@@ -7,7 +7,7 @@
  * and log records with unknown fields are rejected, because a voter must store exactly what it
  * accepts.
  */
-import type { Reservation } from "../cluster/protocol/config_hints.ts";
+import type { Reservation } from "../protocol/config_hints.ts";
 import type {
   Accept,
   Accepted,
@@ -24,10 +24,10 @@ import type {
   RegisterName,
   ReplicaHealth,
   VoterLogRecord,
-} from "../cluster/protocol/messages.ts";
-import { SUPPLIES } from "../cluster/protocol/power.ts";
-import { DEPARTURE_STEPS } from "../cluster/protocol/migration.ts";
-import { BATTERY_ENDINGS, SHUTDOWN_ACTIONS } from "../cluster/protocol/shutdown_plan.ts";
+} from "../protocol/messages.ts";
+import { SUPPLIES } from "../protocol/power.ts";
+import { DEPARTURE_STEPS } from "../protocol/migration.ts";
+import { BATTERY_ENDINGS, SHUTDOWN_ACTIONS } from "../protocol/shutdown_plan.ts";
 import {
   count,
   flag,

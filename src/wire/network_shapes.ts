@@ -1,6 +1,6 @@
 /** Validates the parts of a heartbeat about client networks and endpoints. */
-import { INTERFACE_FAULTS } from "../cluster/protocol/client_network.ts";
-import { ENDPOINT_RESULTS } from "../cluster/protocol/endpoint_reports.ts";
+import { INTERFACE_FAULTS } from "../protocol/client_network.ts";
+import { ENDPOINT_RESULTS } from "../protocol/endpoint_reports.ts";
 import {
   count,
   flag,

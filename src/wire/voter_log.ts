@@ -25,7 +25,7 @@
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
-import type { VoterLogRecord } from "../cluster/protocol/messages.ts";
+import type { VoterLogRecord } from "../protocol/messages.ts";
 import { checkVoterLogRecord } from "./messages.ts";
 import { ShapeError } from "./shape.ts";
 

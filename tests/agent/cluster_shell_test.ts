@@ -3,12 +3,7 @@ import assert from "node:assert/strict";
 import { DEADTIME, KEEPALIVE, makeConfig } from "../cluster/configs.ts";
 import { type ClusterPorts, ClusterShell } from "../../src/agent/cluster_shell.ts";
 import { createCluster } from "../../src/cluster/cluster.ts";
-import type {
-  Frame,
-  Heartbeat,
-  Message,
-  VoterLogRecord,
-} from "../../src/cluster/protocol/messages.ts";
+import type { Frame, Heartbeat, Message, VoterLogRecord } from "../../src/protocol/messages.ts";
 
 const VOTERS = ["a", "b", "w"].map((node) => ({ node, voterId: `voter-${node}` }));
 const CLUSTER = {

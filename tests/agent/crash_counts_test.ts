@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RestartCounts } from "../../src/agent/groups/restart_counts.ts";
 import { CrashRecord } from "../../src/agent/state/crash_record.ts";
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 
 const DAY = 24 * 3600_000;
 const RUN = { startedAt: 5, crashes: 2, withdrawnUntil: 0 };

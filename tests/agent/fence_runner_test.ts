@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { makeConfig } from "../cluster/configs.ts";
 import { FenceRunner } from "../../src/agent/fencing/fence_runner.ts";
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { FenceMethod } from "../../src/config/types.ts";
 
 type Fenced = Extract<ClusterEvent, { type: "fenced" }>;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { FileDigests } from "../../src/agent/links/file_digests.ts";
-import type { Frame } from "../../src/cluster/protocol/messages.ts";
+import type { Frame } from "../../src/protocol/messages.ts";
 import { configOf } from "../config/sample.ts";
 import { sh } from "../shell.ts";
 import { withDirectory } from "../status/fixtures.ts";

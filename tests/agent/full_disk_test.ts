@@ -3,7 +3,7 @@ import { must, run } from "../e2e/network.ts";
 import { deviceTest } from "../resource/loop_device.ts";
 import { raiseIncarnation } from "../../src/agent/state/incarnation.ts";
 import { VoterStore } from "../../src/agent/state/voter_store.ts";
-import type { VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
+import type { VoterLogRecord } from "../../src/protocol/messages.ts";
 
 const IDENTITY: VoterLogRecord = { kind: "identity", voterId: "5eed" };
 

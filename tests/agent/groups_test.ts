@@ -3,8 +3,8 @@ import { configOf, edited } from "../config/sample.ts";
 import { eventually, lives, TIMES } from "../resource/fixtures.ts";
 import { Groups } from "../../src/agent/groups/groups.ts";
 import type { GroupsPorts } from "../../src/agent/groups/groups_ports.ts";
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
-import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
+import type { GroupRecord } from "../../src/protocol/messages.ts";
 import type { CommandResource, ProcessResource } from "../../src/config/types.ts";
 import { nameWith } from "../needs.ts";
 

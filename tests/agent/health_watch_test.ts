@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { HealthWatch } from "../../src/agent/health/health_watch.ts";
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 import type { NodeStatus, StatusDocument } from "../../src/status/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { HEALTHY } from "../status/fixtures.ts";

@@ -1,7 +1,7 @@
 /** Two meters exchange heartbeats over simulated links with a known loss and delay. */
 import assert from "node:assert/strict";
 import { LinkMeter, type LinkQuality } from "../../src/agent/links/link_meter.ts";
-import type { Frame, Heartbeat } from "../../src/cluster/protocol/messages.ts";
+import type { Frame, Heartbeat } from "../../src/protocol/messages.ts";
 
 const KEEPALIVE = 200;
 const DEADTIME = 1000;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { raiseIncarnation } from "../../src/agent/state/incarnation.ts";
 import { VoterStore } from "../../src/agent/state/voter_store.ts";
-import type { VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
+import type { VoterLogRecord } from "../../src/protocol/messages.ts";
 import { compactRecords } from "../../src/wire/voter_log.ts";
 import { CrashDisk, materialize, withoutSync } from "./crash_disk.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 import { Strangers } from "../../src/status/strangers.ts";
 
 const note = (rule: Note["rule"]): Note => ({ level: "warning", rule, text: "no", known: {} });

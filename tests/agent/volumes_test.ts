@@ -1,6 +1,6 @@
 /** The Workers of a node's volumes, one at a time for each. */
 import assert from "node:assert/strict";
-import { VolumeWorker } from "../../src/agent/dataplane/control/handle.ts";
+import { VolumeWorker } from "../../src/dataplane/control/handle.ts";
 import { type VolumesInit } from "../../src/agent/volumes/volume_ports.ts";
 import { Volumes } from "../../src/agent/volumes/volumes.ts";
 import type { VolumeReport } from "../../src/volume/types.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { VoterStore } from "../../src/agent/state/voter_store.ts";
-import type { VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
+import type { VoterLogRecord } from "../../src/protocol/messages.ts";
 import { decodeMark } from "../../src/wire/voter_log.ts";
 
 const IDENTITY: VoterLogRecord = { kind: "identity", voterId: "5eed" };

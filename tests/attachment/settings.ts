@@ -1,6 +1,6 @@
 /** Values that the tests of both ends of an attachment use. */
 import type { AttachmentSettings } from "../../src/attachment/types.ts";
-import type { Ticket } from "../../src/cluster/protocol/shared.ts";
+import type { Ticket } from "../../src/protocol/shared.ts";
 
 /** The settings for a deadtime of 1 s. */
 export const SETTINGS: AttachmentSettings = {

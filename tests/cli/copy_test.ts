@@ -3,7 +3,7 @@ import { namedFiles } from "../../src/cli/copy/named_files.ts";
 import { withOwnPaths } from "../../src/cli/copy/own_paths.ts";
 import { lockFolderOf } from "../../src/cli/copy/replacement.ts";
 import { shellLine } from "../../src/status/shell_line.ts";
-import { serveApi } from "../../src/status/api.ts";
+import { serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import { configOf } from "../config/sample.ts";
 import { DOCUMENT, RUNNING } from "../status/fixtures.ts";

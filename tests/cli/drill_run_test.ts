@@ -1,8 +1,8 @@
 /** A drill beside an agent that other things happen to: a group without volumes, on two nodes. */
 import assert from "node:assert/strict";
 import { RUNNING, withDirectory } from "../status/fixtures.ts";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
-import { serveApi, type StatusApi } from "../../src/status/api.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
+import { serveApi, type StatusApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { bascule, command } from "./program.ts";

@@ -35,7 +35,7 @@ Deno.test("health and status load no heavy modules", async () => {
     // Static imports are not indented, unlike the dynamic ones in functions.
     for (const [, next] of script.matchAll(/^(?! ).*\$load\("([^"]+)"\)/gm)) loaded.add(next!);
   }
-  assert.ok(code.includes("// src/status/client.ts"));
+  assert.ok(code.includes("// src/api/client.ts"));
   const heavy = /\/\/ src\/(config\/parse|journal\/rules|status\/api|os\/|agent\/).*|toml-eslint/;
   assert.equal(heavy.exec(code)?.[0], undefined);
   assert.equal(/^var \w+ = new Intl\..*/m.exec(code)?.[0], undefined);

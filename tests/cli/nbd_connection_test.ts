@@ -5,7 +5,7 @@ import {
   NbdConnection,
   NbdConnectionError,
   NbdRequestError,
-} from "../../src/demo/nbd_connection.ts";
+} from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_ERROR } from "../../src/nbd/mod.ts";
 
 interface Harness {

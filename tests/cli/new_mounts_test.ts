@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { whyTaken } from "../../src/cli/volume/volume_device.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { mountOf } from "../../src/config/groups/mounts.ts";
-import { type AgentCommand, serveApi } from "../../src/status/api.ts";
+import { type AgentCommand, serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";

@@ -1,7 +1,7 @@
 /** How `volume format` and `volume fsck` restart the group of a shared volume, with a stand-in agent. */
 import assert from "node:assert/strict";
 import { withUsersStopped } from "../../src/cli/volume/volume_users.ts";
-import { serveApi } from "../../src/status/api.ts";
+import { serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { configOf, edited } from "../config/sample.ts";

@@ -1,6 +1,6 @@
 /** What a forced promotion leaves: a rival that may still serve, and a lineage that has to last. */
 import assert from "node:assert/strict";
-import { WITHDRAWN } from "../../src/cluster/protocol/events.ts";
+import { WITHDRAWN } from "../../src/protocol/events.ts";
 import { DEADTIME } from "./configs.ts";
 import { leaveAlone, members, settled, startAndPromote } from "./promoted_world.ts";
 import type { World } from "./world.ts";

@@ -1,6 +1,6 @@
 /** What an operator is told: a command is answered when it is done, or with why it is not. */
 import assert from "node:assert/strict";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World, type WorldOptions } from "./world.ts";
 

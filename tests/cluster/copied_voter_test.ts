@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { ClusterRecord, VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
+import type { ClusterRecord, VoterLogRecord } from "../../src/protocol/messages.ts";
 import { copiedVoter, votedLog } from "../../src/cluster/voters/copied_voter.ts";
 
 const BALLOT = { n: 1, node: "a", incarnation: 1 };

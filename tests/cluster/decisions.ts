@@ -1,6 +1,6 @@
 /** What decisions about a group rest on, where nothing is wrong. */
 import type { NodeFacts, OwnershipInput } from "../../src/cluster/ownership/input.ts";
-import type { ReplicaHealth } from "../../src/cluster/protocol/messages.ts";
+import type { ReplicaHealth } from "../../src/protocol/messages.ts";
 
 export const GENERATION = "0123456789abcdef";
 

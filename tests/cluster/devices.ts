@@ -1,5 +1,5 @@
 /** A network and fence devices that do what a test says, where the simulator's draw what they do. */
-import type { Frame } from "../../src/cluster/protocol/messages.ts";
+import type { Frame } from "../../src/protocol/messages.ts";
 import type { Agent } from "../../src/sim/machine/agent.ts";
 import { Fences } from "../../src/sim/machine/fences.ts";
 import type { Machine } from "../../src/sim/machine/machine.ts";

@@ -2,12 +2,8 @@
 import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
 import { EffectQueue } from "../../src/cluster/effect_queue.ts";
-import type { ClusterEffect } from "../../src/cluster/protocol/events.ts";
-import type {
-  GroupRecord,
-  Heartbeat,
-  VoterLogRecord,
-} from "../../src/cluster/protocol/messages.ts";
+import type { ClusterEffect } from "../../src/protocol/events.ts";
+import type { GroupRecord, Heartbeat, VoterLogRecord } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 
 const vote = (n = 1, group = "web", kind = "accept") => ({

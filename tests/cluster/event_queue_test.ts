@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createCluster } from "../../src/cluster/cluster.ts";
 import { EventQueue } from "../../src/cluster/event_queue.ts";
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
 import { makeConfig } from "./configs.ts";
 
 const TICK: ClusterEvent = { type: "tick" };

@@ -4,8 +4,8 @@
  * phase. The operator may then undo on a surviving node whatever keeps the group down on purpose.
  */
 import assert from "node:assert/strict";
-import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { GroupRecord } from "../../src/protocol/messages.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import {

@@ -1,7 +1,7 @@
 /** `bascule quorum force`: a new era in which no replica is promoted. */
 import assert from "node:assert/strict";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
-import { SPOKEN } from "../../src/cluster/protocol/versions.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
+import { SPOKEN } from "../../src/protocol/versions.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { reason, runsAndStays, started, submit } from "./operator.ts";
 import { leaveAlone, members, settled } from "./promoted_world.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { decide } from "../../src/cluster/ownership/decide.ts";
 import type { NodeFacts } from "../../src/cluster/ownership/input.ts";
-import type { ReplicaHealth } from "../../src/cluster/protocol/messages.ts";
+import type { ReplicaHealth } from "../../src/protocol/messages.ts";
 import { makeConfig } from "./configs.ts";
 import { CALM, factsAbout, GENERATION, healthOf } from "./decisions.ts";
 

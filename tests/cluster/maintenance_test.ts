@@ -1,7 +1,7 @@
 /** The end of maintenance, and the search for stray copies at that moment and at a cleanup. */
 import assert from "node:assert/strict";
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";
 import { World } from "./world.ts";

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
-import type { ClusterEffect, ClusterEvent } from "../../src/cluster/protocol/events.ts";
+import type { ClusterEffect, ClusterEvent } from "../../src/protocol/events.ts";
 import type {
   Ballot,
   GroupRecord,
   Message,
   Proposal,
   ReplicaReport,
-} from "../../src/cluster/protocol/messages.ts";
+} from "../../src/protocol/messages.ts";
 import { DEADTIME, KEEPALIVE, makeConfig } from "./configs.ts";
 
 /**

@@ -3,7 +3,7 @@
  * checks invariant V6 all the while, and must run on exactly one node at the end.
  */
 import assert from "node:assert/strict";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import type { Guest } from "../../src/sim/machine/guests.ts";
 import { DEADTIME } from "./configs.ts";
 import { isSampled, sized } from "../size.ts";

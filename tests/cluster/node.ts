@@ -1,7 +1,7 @@
 /** A machine of the simulator, with what a test wants to see of it and do to it. */
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 import type { Config } from "../../src/config/types.ts";
 import type { DataPlane } from "../../src/sim/machine/data_plane.ts";
 import type { Disk } from "../../src/sim/hardware/disk.ts";

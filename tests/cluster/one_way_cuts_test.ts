@@ -3,7 +3,7 @@
  * works, every group must run and stay in one place.
  */
 import assert from "node:assert/strict";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import type { Config } from "../../src/config/types.ts";
 import { EIO } from "../../src/sim/hardware/disk.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";

@@ -1,7 +1,7 @@
 /** What an operator may rely on: maintenance, calm failback, ageing failures, connectivity. */
 import assert from "node:assert/strict";
-import type { Frame } from "../../src/cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { Frame } from "../../src/protocol/messages.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 

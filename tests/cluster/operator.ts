@@ -1,6 +1,6 @@
 /** What an operator does to a simulated cluster, and what they can observe. */
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
-import { SPOKEN } from "../../src/cluster/protocol/versions.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
+import { SPOKEN } from "../../src/protocol/versions.ts";
 import type { Config, GroupConfig, QuorumMode } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, type Shape } from "./configs.ts";

@@ -1,7 +1,7 @@
 /** A `survivor` pair whose link is cut, with clients that write only when and where a test tells them to. */
 import assert from "node:assert/strict";
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
-import type { Frame } from "../../src/cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
+import type { Frame } from "../../src/protocol/messages.ts";
 import type { Config } from "../../src/config/types.ts";
 import { Chance } from "../../src/sim/ground/chance.ts";
 import { createReplica } from "../../src/sim/hardware/replica.ts";

@@ -1,7 +1,7 @@
 /** Power outages in each quorum mode, with each event at each step of the shutdown. */
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
-import type { UpsReading } from "../../src/cluster/protocol/power.ts";
+import type { UpsReading } from "../../src/protocol/power.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { execute, logged, MODES } from "./operator.ts";
 import { BATTERY, LOW, MAINS, MOVE_AFTER, POLL, Powered, SHARED, UNREACHABLE } from "./powered.ts";

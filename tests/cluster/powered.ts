@@ -1,7 +1,7 @@
 /** A simulated cluster whose nodes poll UPSes, and whose machines do what follows a shutdown. */
 import type { ClusterState } from "../../src/cluster/cluster.ts";
-import type { UpsReading } from "../../src/cluster/protocol/power.ts";
-import type { BatteryEnding } from "../../src/cluster/protocol/shutdown_plan.ts";
+import type { UpsReading } from "../../src/protocol/power.ts";
+import type { BatteryEnding } from "../../src/protocol/shutdown_plan.ts";
 import type { PowerConfig } from "../../src/config/power_types.ts";
 import type { Config } from "../../src/config/types.ts";
 import { CHECKED, runsAndStays, started } from "./operator.ts";

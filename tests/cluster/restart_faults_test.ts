@@ -1,6 +1,6 @@
 /** A restart in place, or a crash whose resources are adopted, combined with lasting faults. */
 import assert from "node:assert/strict";
-import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../src/protocol/messages.ts";
 import { HOLD } from "../../src/cluster/register/windows.ts";
 import { DEADTIME } from "./configs.ts";
 import { type Fault, interruptions, type Setting, Trial } from "./interrupted.ts";

@@ -1,6 +1,6 @@
 /** Holds and adoption, rule by rule. */
 import assert from "node:assert/strict";
-import type { Frame } from "../../src/cluster/protocol/messages.ts";
+import type { Frame } from "../../src/protocol/messages.ts";
 import { HOLD, refusalLasts } from "../../src/cluster/register/windows.ts";
 import { withoutHolds } from "../../src/sim/machine/first_release.ts";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";

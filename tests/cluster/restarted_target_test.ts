@@ -1,6 +1,6 @@
 /** Switchovers to a node whose agent has just started, and has not heard every node yet. */
 import assert from "node:assert/strict";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 

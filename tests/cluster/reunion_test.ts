@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
 import { createCluster } from "../../src/cluster/cluster.ts";
-import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../src/protocol/messages.ts";
 import { reunite } from "../../src/cluster/register/reunion.ts";
 import type { Found } from "../../src/cluster/state/register_state.ts";
 import { makeConfig } from "./configs.ts";

@@ -1,7 +1,7 @@
 /** In a large cluster, an event of one group costs no work for unrelated groups. */
 import assert from "node:assert/strict";
 import { step, tickPeriod, wakeAt } from "../../src/cluster/cluster.ts";
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 

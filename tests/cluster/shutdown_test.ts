@@ -1,6 +1,6 @@
 /** `bascule shutdown` in each quorum mode, requested on each node, and with a fault at each step. */
 import assert from "node:assert/strict";
-import type { GroupRecord } from "../../src/cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { CHECKED, execute, logged, MODES, runsAndStays, started, submit } from "./operator.ts";
 import { tied } from "./tied_world.ts";

@@ -1,6 +1,6 @@
 /** Voters before a swap meet what those after it have decided. */
 import assert from "node:assert/strict";
-import type { ClusterRecord } from "../../src/cluster/protocol/messages.ts";
+import type { ClusterRecord } from "../../src/protocol/messages.ts";
 import { handleAccept } from "../../src/cluster/register/acceptor.ts";
 import { handlePromise, startRead } from "../../src/cluster/register/proposer.ts";
 import { majorityIn } from "../../src/cluster/register/quorum.ts";

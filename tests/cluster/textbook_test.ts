@@ -1,7 +1,7 @@
 /** The textbook's part of the register alone: simple majorities, and a network that does what it likes. */
 import assert from "node:assert/strict";
-import { compareBallots } from "../../src/cluster/protocol/ballot.ts";
-import type { Ballot, GroupRecord } from "../../src/cluster/protocol/messages.ts";
+import { compareBallots } from "../../src/protocol/ballot.ts";
+import type { Ballot, GroupRecord } from "../../src/protocol/messages.ts";
 import { afterPromise, type Strategy } from "../../src/cluster/register/register.ts";
 import {
   type Attempt,

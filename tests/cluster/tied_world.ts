@@ -1,6 +1,6 @@
 /** Worlds with several groups, for tests of stops and ties. */
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
-import { SPOKEN } from "../../src/cluster/protocol/versions.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
+import { SPOKEN } from "../../src/protocol/versions.ts";
 import type { Config, GroupConfig } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";

@@ -1,7 +1,7 @@
 /** One voter, and the messages that tests make up for it. */
 import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
-import type { ClusterEffect } from "../../src/cluster/protocol/events.ts";
+import type { ClusterEffect } from "../../src/protocol/events.ts";
 import type {
   Ballot,
   Frame,
@@ -10,7 +10,7 @@ import type {
   Message,
   Takes,
   VoterLogRecord,
-} from "../../src/cluster/protocol/messages.ts";
+} from "../../src/protocol/messages.ts";
 import { DEADTIME, KEEPALIVE, makeConfig } from "./configs.ts";
 
 /** One voter `w`, driven by hand: what it answers to `a` and `b`, whose frames are made up here. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { ClusterEffect } from "../../src/cluster/protocol/events.ts";
-import type { Message, Takes, VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
+import type { ClusterEffect } from "../../src/protocol/events.ts";
+import type { Message, Takes, VoterLogRecord } from "../../src/protocol/messages.ts";
 import { acceptedCluster } from "../../src/cluster/register/own_voter.ts";
 import { DEADTIME, KEEPALIVE, makeConfig } from "./configs.ts";
 import {

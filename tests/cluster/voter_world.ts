@@ -1,6 +1,6 @@
 /** Worlds in which the voters change. */
 import assert from "node:assert/strict";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";

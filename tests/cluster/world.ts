@@ -3,7 +3,7 @@
  * what is cut, who crashes and when. A client writes all the while, and the simulator's checkers watch.
  * Everything follows from one seed.
  */
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
 import { type ClusterView, view } from "../../src/cluster/view.ts";
 import type { Config } from "../../src/config/types.ts";
 import { Chance } from "../../src/sim/ground/chance.ts";

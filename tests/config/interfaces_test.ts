@@ -1,7 +1,7 @@
 /** The `interface` of an address. */
 import assert from "node:assert/strict";
 import { configOf, edited, problemsOf, SAMPLE } from "./sample.ts";
-import { layoutOf } from "../../src/cluster/protocol/layout.ts";
+import { layoutOf } from "../../src/protocol/layout.ts";
 import { sharedResource } from "../../src/cluster/register/reservations.ts";
 
 function withAddress(keys: string): string {

@@ -1,6 +1,6 @@
 /** What BLOCK_STATUS tells of allocation. */
 import assert from "node:assert/strict";
-import { allocationOf } from "../../src/agent/disk/disk.ts";
+import { allocationOf } from "../../src/disk/disk.ts";
 
 const HOLE = 3;
 

@@ -1,6 +1,6 @@
 /** What the kernel says of the devices under real file systems. */
 import assert from "node:assert/strict";
-import { ioCounters } from "../../src/agent/disk/block_device.ts";
+import { ioCounters } from "../../src/disk/block_device.ts";
 import { MIB, must, randomBytes, toolTest, withRig } from "./fixtures.ts";
 
 for (const type of ["ext4", "btrfs"]) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import { BufferPool, PIECE_BYTES } from "../../src/agent/dataplane/memory/buffers.ts";
+import { BufferPool, PIECE_BYTES } from "../../src/dataplane/memory/buffers.ts";
 
 const MIB = 1 << 20;
 

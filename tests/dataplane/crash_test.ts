@@ -1,6 +1,6 @@
 /** The process is killed with writes in flight. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 

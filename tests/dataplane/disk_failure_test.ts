@@ -1,6 +1,6 @@
 /** Real disks that fail, cannot read, or fill up under a Primary with clients. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_ERROR } from "../../src/nbd/mod.ts";
 import { FailingDisk, held, letItLeave, PIECE, SIZE, writePieces } from "./failing_disk.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig, toolTest, withRig } from "./fixtures.ts";

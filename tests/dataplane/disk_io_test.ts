@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import fc from "../property.ts";
 import { ENGINES } from "../os/harness.ts";
-import { DiskIo } from "../../src/agent/dataplane/disk_io.ts";
-import { BufferPool } from "../../src/agent/dataplane/memory/buffers.ts";
-import { IoStats } from "../../src/agent/dataplane/memory/io_stats.ts";
-import { Operations } from "../../src/agent/dataplane/memory/operations.ts";
+import { DiskIo } from "../../src/dataplane/disk_io.ts";
+import { BufferPool } from "../../src/dataplane/memory/buffers.ts";
+import { IoStats } from "../../src/dataplane/memory/io_stats.ts";
+import { Operations } from "../../src/dataplane/memory/operations.ts";
 import type { Engine } from "../../src/os/io/engine.ts";
 import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
 

@@ -1,6 +1,6 @@
 /** Replication links that are encrypted, or whose frames have proofs. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { randomBytes, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import { Pair } from "./pair.ts";

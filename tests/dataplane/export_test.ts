@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { BASE_ALLOCATION } from "../../src/nbd/mod.ts";
 import { ENGINES, MIB, must, randomBytes, Replica, toolTest, withRig } from "./fixtures.ts";
 

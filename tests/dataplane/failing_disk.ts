@@ -1,6 +1,6 @@
 /** A real disk that fails, hangs, and works again when a test wants it. */
 import assert from "node:assert/strict";
-import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig } from "./fixtures.ts";
 import type { Pair } from "./pair.ts";
 

@@ -1,6 +1,6 @@
 /** What goes wrong between two data planes, and with the thread that leads them. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { monotonicMs } from "../../src/os/clock.ts";
 import { MAIN_MODULE, MIB, randomBytes, Replica, Rig, VOLUME_WORKER, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";

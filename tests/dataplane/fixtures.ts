@@ -1,8 +1,8 @@
 /** Replicas, Workers and tools for the tests of the data plane; everything is gone after `close`. */
-import { VolumeWorker } from "../../src/agent/dataplane/control/handle.ts";
-import type { WorkerReady } from "../../src/agent/dataplane/control/messages.ts";
-import type { SharedThreads } from "../../src/agent/dataplane/control/shared_threads.ts";
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import { VolumeWorker } from "../../src/dataplane/control/handle.ts";
+import type { WorkerReady } from "../../src/dataplane/control/messages.ts";
+import type { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type {
   Config,

@@ -1,7 +1,7 @@
 /** Frozen volumes: clients wait, for so long and no longer. */
 import assert from "node:assert/strict";
 import { bytes } from "../nbd/fixtures.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { HeaderStyle, NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
 import { libc } from "../../src/os/libc.ts";
 import { socketPair } from "../../src/os/net/sockets.ts";

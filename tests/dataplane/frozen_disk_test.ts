@@ -1,5 +1,5 @@
 /** A replica on a frozen file system, which completes reads but no writes. */
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sh, testWhere } from "../shell.ts";
 import { letItLeave, SIZE } from "./failing_disk.ts";
 import { formatReplica, withRig } from "./fixtures.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { fuzzStreams } from "../nbd/fuzzer.ts";
 import { SEED } from "../seed.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { ENGINES, MIB, randomBytes, Replica, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 import { sized } from "../size.ts";

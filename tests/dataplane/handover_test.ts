@@ -1,7 +1,7 @@
 /** A volume that changes hands under its clients. */
 import assert from "node:assert/strict";
 import type { ExportConfig } from "../../src/config/types.ts";
-import { NbdConnection, NbdRequestError } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection, NbdRequestError } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
 import { ENGINES, must, randomBytes, Replica, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";

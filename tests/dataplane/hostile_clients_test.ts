@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { bytes } from "../nbd/fixtures.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_CMD } from "../../src/nbd/mod.ts";
 import { ENGINES, MIB, randomBytes, Replica, withRig } from "./fixtures.ts";
 import { RawClient, request } from "./raw_client.ts";

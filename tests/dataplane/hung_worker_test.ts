@@ -1,6 +1,6 @@
 /** A thread of a volume that the kernel stops, as it does to who writes to a disk that hangs. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { FailingDisk, writePieces } from "./failing_disk.ts";
 import { MIB, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";

@@ -1,13 +1,8 @@
 /** Counters and latencies of a volume. */
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import {
-  IO_KINDS,
-  IO_PHASES,
-  IoStats,
-  quantile,
-} from "../../src/agent/dataplane/memory/io_stats.ts";
-import { NbdConnection, NbdRequestError } from "../../src/demo/nbd_connection.ts";
+import { IO_KINDS, IO_PHASES, IoStats, quantile } from "../../src/dataplane/memory/io_stats.ts";
+import { NbdConnection, NbdRequestError } from "../../src/nbd_client/nbd_connection.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";

@@ -1,6 +1,6 @@
 /** Volumes beyond what 31 bits can number. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import { Pair } from "./pair.ts";

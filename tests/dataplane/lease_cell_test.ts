@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { LeaseCell } from "../../src/agent/dataplane/control/lease_cell.ts";
-import { WITHDRAWN } from "../../src/cluster/protocol/events.ts";
+import { LeaseCell } from "../../src/dataplane/control/lease_cell.ts";
+import { WITHDRAWN } from "../../src/protocol/events.ts";
 
 Deno.test("both sides of a lease cell see the same lease", () => {
   const writer = new LeaseCell();

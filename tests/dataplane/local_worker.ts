@@ -2,8 +2,8 @@
  * A data plane whose volume only passes requests on to the local disk: the module that tests start
  * as a Worker to look at the NBD side, the engine and the disk without replication.
  */
-import type { DataPlane } from "../../src/agent/dataplane/data_plane.ts";
-import { serveDataPlane } from "../../src/agent/dataplane/worker.ts";
+import type { DataPlane } from "../../src/dataplane/data_plane.ts";
+import { serveDataPlane } from "../../src/dataplane/worker.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
 import { RequestKind, type VolumeIo } from "../../src/volume/types.ts";
 import type { VolumeOrder, VolumeReport } from "../../src/volume/types.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { LeftClients } from "../../src/agent/dataplane/clients/left_clients.ts";
-import type { NbdConnection } from "../../src/agent/dataplane/clients/nbd_connection.ts";
-import { NetworkClients } from "../../src/agent/dataplane/clients/network_clients.ts";
+import { LeftClients } from "../../src/dataplane/clients/left_clients.ts";
+import type { NbdConnection } from "../../src/dataplane/clients/nbd_connection.ts";
+import { NetworkClients } from "../../src/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
 import { type ConnectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
 

@@ -1,7 +1,7 @@
 /** What clients may do, though hardly any does it; and what the server says to those it must refuse. */
 import assert from "node:assert/strict";
 import { bytes, hex, infoData, option, reply } from "../nbd/fixtures.ts";
-import { NbdConnection, NbdRequestError } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection, NbdRequestError } from "../../src/nbd_client/nbd_connection.ts";
 import { BASE_ALLOCATION, NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";

@@ -1,6 +1,6 @@
 /** Two replicas with real Workers over loopback, and a record that stands in for the cluster. */
 import assert from "node:assert/strict";
-import type { SharedThreads } from "../../src/agent/dataplane/control/shared_threads.ts";
+import type { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
 import type { ExportConfig, ReplicationProtocol } from "../../src/config/types.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";
 import type { VolumeAsk } from "../../src/volume/types.ts";

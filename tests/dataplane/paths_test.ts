@@ -1,6 +1,6 @@
 /** Several addresses of a replica, and peers that are there without answering. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { randomBytes, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import { Pair } from "./pair.ts";

@@ -1,9 +1,9 @@
 /** Disks that say of themselves that they are whole, and are not the ones of the last time. */
 import assert from "node:assert/strict";
-import { ChangeDetector } from "../../src/agent/disk/change_detector.ts";
-import { openReplicaDisk } from "../../src/agent/disk/replica_disk.ts";
-import { ReplicaMemory } from "../../src/agent/disk/replica_memory.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { ChangeDetector } from "../../src/disk/change_detector.ts";
+import { openReplicaDisk } from "../../src/disk/replica_disk.ts";
+import { ReplicaMemory } from "../../src/disk/replica_memory.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { isCachedRange } from "../../src/os/disk/files.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";

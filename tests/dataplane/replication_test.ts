@@ -1,6 +1,6 @@
 /** Two data planes that replicate over loopback. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { Chance } from "../../src/sim/ground/chance.ts";
 import { SEED } from "../seed.ts";
 import {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { bytes, hex, infoData, option, text } from "../nbd/fixtures.ts";
 import { ExportSockets } from "../../src/agent/volumes/export_sockets.ts";
 import type { ExportConfig, VolumeConfig } from "../../src/config/types.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_CMD, type NbdExport } from "../../src/nbd/mod.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";
 import { ENGINES, MIB, must, randomBytes, Replica, Rig, toolTest, withRig } from "./fixtures.ts";

@@ -1,10 +1,7 @@
 /** Volumes that share one thread. None of them may stall or end another. */
 import assert from "node:assert/strict";
-import {
-  canShareThreads,
-  SharedThreads,
-} from "../../src/agent/dataplane/control/shared_threads.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { canShareThreads, SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { FailingDisk, PIECE, SIZE, writePieces } from "./failing_disk.ts";
 import {

@@ -1,7 +1,7 @@
 /** Exports over TCP, in the clear and within TLS. */
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_CMD } from "../../src/nbd/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { ENGINES, MIB, must, randomBytes, run, toolTest, withRig } from "./fixtures.ts";

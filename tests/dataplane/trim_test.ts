@@ -1,6 +1,6 @@
 /** TRIM where a disk has no holes. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { formatReplica, MIB, must, randomBytes, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 

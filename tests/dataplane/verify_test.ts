@@ -1,6 +1,6 @@
 /** Verify, repair, disconnect and scattered resyncs between two real data planes. */
 import assert from "node:assert/strict";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import type { VolumeOperation } from "../../src/volume/types.ts";
 import { ENGINES, MIB, randomBytes, type Replica, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";

@@ -1,6 +1,6 @@
 /** `bascule events --all` in a real cluster that has no status port and one wrong clock. */
 import assert from "node:assert/strict";
-import { request } from "../../src/status/client.ts";
+import { request } from "../../src/api/client.ts";
 import { COPIES_FILE } from "../../src/status/timeline/stored_copies.ts";
 import type { MergedEvent, MergedLog } from "../../src/status/timeline/types.ts";
 import { withCluster } from "./cluster.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 
 const BLOCK = 4096;
 

@@ -1,9 +1,9 @@
 /** A cluster that is large enough for compressed heartbeats and for volumes that share threads. */
 import assert from "node:assert/strict";
-import { canShareThreads } from "../../src/agent/dataplane/control/shared_threads.ts";
-import { createReplica } from "../../src/agent/disk/volume_create.ts";
+import { canShareThreads } from "../../src/dataplane/control/shared_threads.ts";
+import { createReplica } from "../../src/disk/volume_create.ts";
 import { loadConfig } from "../../src/config/load.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
-import { request } from "../../src/status/client.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { request } from "../../src/api/client.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 import { type Network, type Outcome, run } from "./network.ts";

@@ -10,7 +10,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 
 const SECTOR = 512;
 const LONGEST = 64 * 1024 / SECTOR;

@@ -1,7 +1,7 @@
 /** Two machines without a witness: one has the other switched off, or takes its silence for death. */
 import assert from "node:assert/strict";
 import { SerialCable } from "../os/serial_cable.ts";
-import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { basculeExecutable } from "../executable.ts";
 import { releasedFile, RELEASES } from "../released/releases.ts";
 import { e2eTest, must, Network } from "./network.ts";

@@ -13,7 +13,7 @@ import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
 import { install, ROUNDS, say, show, startByLink } from "./restarts.ts";
-import { request } from "../../src/status/client.ts";
+import { request } from "../../src/api/client.ts";
 
 /** A program that notes its pid and prints on and on; `word` changes nothing but the configuration. */
 function service(name: string, word = "one"): string {

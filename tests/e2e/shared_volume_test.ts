@@ -1,7 +1,7 @@
 /** Shared volumes with real agents. The third node has no replica, and is not a witness in these tests. */
 import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
-import type { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";

@@ -1,7 +1,7 @@
 /** The automatic snapshots before a resync and before a discard, with real agents. */
 import assert from "node:assert/strict";
-import { readAt } from "../../src/agent/disk/disk_content.ts";
-import { request } from "../../src/status/client.ts";
+import { readAt } from "../../src/disk/disk_content.ts";
+import { request } from "../../src/api/client.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";

@@ -1,7 +1,7 @@
 /** The copies of a group with two volumes, while a client writes to both. */
 import assert from "node:assert/strict";
 import { BackupKey } from "../../src/backup/encryption.ts";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { sendTest } from "../../src/agent/notify/test_message.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
-import { serveApi } from "../../src/status/api.ts";
+import { serveApi } from "../../src/api/api.ts";
 import { bascule } from "../cli/program.ts";
 import { configOf, problemsOf, SAMPLE } from "../config/sample.ts";
 import { testWith } from "../needs.ts";

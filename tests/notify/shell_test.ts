@@ -1,7 +1,7 @@
 /** Runs the agent's side of the notifier on one node, whose peers never answer. */
 import assert from "node:assert/strict";
 import { Notifications } from "../../src/agent/notify/notifications.ts";
-import type { Frame, Note } from "../../src/cluster/protocol/messages.ts";
+import type { Frame, Note } from "../../src/protocol/messages.ts";
 import type { WebhookChannel } from "../../src/config/notify_types.ts";
 import type { Problem } from "../../src/status/health_types.ts";
 import type { Gossip } from "../../src/status/notify/types.ts";

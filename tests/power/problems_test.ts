@@ -1,6 +1,6 @@
 /** The health problems and the metrics of UPSes. */
 import assert from "node:assert/strict";
-import type { StatedPower, UpsReport } from "../../src/cluster/protocol/power.ts";
+import type { StatedPower, UpsReport } from "../../src/protocol/power.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { POWER_METRICS } from "../../src/status/metrics/power.ts";
 import { DOCUMENT } from "../status/fixtures.ts";

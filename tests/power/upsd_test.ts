@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Ups } from "../../src/agent/power/ups.ts";
 import { quoteWord, splitWords, Upsd } from "../../src/agent/power/upsd.ts";
-import type { UpsReport } from "../../src/cluster/protocol/power.ts";
+import type { UpsReport } from "../../src/protocol/power.ts";
 import type { PowerConfig } from "../../src/config/power_types.ts";
 import { testWith } from "../needs.ts";
 import { freePort } from "../ports.ts";

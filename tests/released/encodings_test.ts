@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { evidenceShape } from "../../src/agent/disk/change_detector.ts";
-import { memoryShape } from "../../src/agent/disk/replica_memory.ts";
+import { evidenceShape } from "../../src/disk/change_detector.ts";
+import { memoryShape } from "../../src/disk/replica_memory.ts";
 import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
 import { BackupRecordFile } from "../../src/agent/snapshots/backup_record.ts";
 import { KnownFiles } from "../../src/agent/state/known_files.ts";

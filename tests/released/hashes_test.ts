@@ -3,7 +3,7 @@
  * parsed configuration, so a new key must add no property to it unless the file specifies that key.
  */
 import assert from "node:assert/strict";
-import { layoutOf } from "../../src/cluster/protocol/layout.ts";
+import { layoutOf } from "../../src/protocol/layout.ts";
 import { configOf } from "../config/sample.ts";
 import { releasedFile } from "./releases.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { GroupRecord, Note } from "../../src/cluster/protocol/messages.ts";
+import type { GroupRecord, Note } from "../../src/protocol/messages.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import type { VolumeControl } from "../../src/resource/kind.ts";

@@ -1,8 +1,8 @@
 /** The commands of transcripts. Each acts on the stage; what it shows are lines of the stage. */
 import { statusDocument } from "../../src/agent/status_document.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
-import type { ClusterRecord, GroupRecord } from "../../src/cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { ClusterRecord, GroupRecord } from "../../src/protocol/messages.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import type { Machine } from "../../src/sim/machine/machine.ts";
 import { adoptCopy, copyOf, createReplica } from "../../src/sim/hardware/replica.ts";
 import type { Route } from "../../src/sim/hardware/routes.ts";

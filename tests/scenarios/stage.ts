@@ -2,7 +2,7 @@
  * The stage of a transcript: a simulated cluster (the production cores on simulated machines) in which
  * nothing is left to chance, and everything that an observer sees becomes a line.
  */
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 import { type Config, devicesOf } from "../../src/config/types.ts";
 import type { Agent } from "../../src/sim/machine/agent.ts";
 import { Chance } from "../../src/sim/ground/chance.ts";

@@ -5,7 +5,7 @@ import type {
   ClusterRecord,
   GroupRecord,
   VoterLogRecord,
-} from "../../src/cluster/protocol/messages.ts";
+} from "../../src/protocol/messages.ts";
 import { History } from "../../src/sim/checks/history.ts";
 import { drawOptions } from "../../src/sim/ground/options.ts";
 import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";

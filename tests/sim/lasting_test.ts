@@ -1,6 +1,6 @@
 /** The checkers of worlds with lasting faults find what is planted for them, and nothing else. */
 import assert from "node:assert/strict";
-import type { ClusterEvent } from "../../src/cluster/protocol/events.ts";
+import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
 import type { Machine } from "../../src/sim/machine/machine.ts";

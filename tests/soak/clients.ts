@@ -1,6 +1,6 @@
 /** The clients of the soak test. They find their server without asking the cluster. */
 import { Buffer } from "node:buffer";
-import { NbdConnection } from "../../src/demo/nbd_connection.ts";
+import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { BLOCK, dataOf, imageAfter, offsetOf, SLOTS, writeAt } from "./history.ts";
 import { sleep, within } from "./waiting.ts";
 

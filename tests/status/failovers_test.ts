@@ -1,7 +1,7 @@
 /** Runs the observer of failovers on every node of simulated clusters. */
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { FailoverObserver, moveNote } from "../../src/status/failovers/observer.ts";
 import type { Move } from "../../src/status/failovers/types.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "../cluster/configs.ts";

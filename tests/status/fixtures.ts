@@ -1,7 +1,7 @@
 /** A status document, a provider and a directory for the tests of the API and of the command line. */
-import type { Note } from "../../src/cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../../src/cluster/protocol/operator_command.ts";
-import { serveApi, type StatusApi } from "../../src/status/api.ts";
+import type { Note } from "../../src/protocol/messages.ts";
+import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
+import { serveApi, type StatusApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { MergedEvent } from "../../src/status/timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../src/status/types.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 import { LogReader } from "../../src/status/log_reader.ts";
 import { logFilesOf, ResourceLogs } from "../../src/status/resource_logs.ts";
 import { note, withDirectory } from "./fixtures.ts";

@@ -1,6 +1,6 @@
 /** A link that carries small frames and no large ones, as when a switch takes only shorter packets. */
 import assert from "node:assert/strict";
-import { replicaWait } from "../../src/cluster/groups/stop_time.ts";
+import { replicaWait } from "../../src/config/ties/resource_times.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
 import { isFrame } from "./harness.ts";

@@ -1,5 +1,5 @@
 /** A node in memory, and the connection between two of them. */
-import type { Note } from "../../src/cluster/protocol/messages.ts";
+import type { Note } from "../../src/protocol/messages.ts";
 import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
 import type { Volume } from "../../src/volume/volume.ts";
 import type { FakeDisk } from "./fake_disk.ts";

@@ -10,7 +10,7 @@ import type {
   Proposal,
   RegisterName,
   VoterLogRecord,
-} from "../../src/cluster/protocol/messages.ts";
+} from "../../src/protocol/messages.ts";
 import { FRAME_VERSION } from "../../src/wire/frame.ts";
 
 const name = fc.oneof(

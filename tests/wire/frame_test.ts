@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import fc from "../property.ts";
-import type { Frame, Heartbeat, Message } from "../../src/cluster/protocol/messages.ts";
+import type { Frame, Heartbeat, Message } from "../../src/protocol/messages.ts";
 import { MAX_DATAGRAM, openFrame, sealFrame } from "../../src/wire/frame.ts";
 import { frames } from "./arbitraries.ts";
 import { HEARTBEAT } from "./heartbeat.ts";

@@ -1,4 +1,4 @@
-import type { Heartbeat } from "../../src/cluster/protocol/messages.ts";
+import type { Heartbeat } from "../../src/protocol/messages.ts";
 
 /** One that says something in each of its parts. */
 export const HEARTBEAT: Heartbeat = {

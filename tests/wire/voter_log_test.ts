@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "../property.ts";
-import type { Ballot, VoterLogRecord } from "../../src/cluster/protocol/messages.ts";
+import type { Ballot, VoterLogRecord } from "../../src/protocol/messages.ts";
 import {
   appendRecord,
   compactRecords,

@@ -1,7 +1,7 @@
 /** bascule's data planes as contenders: a single one, or two that replicate over loopback TCP. */
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { createReplica } from "../../src/agent/disk/volume_create.ts";
+import { createReplica } from "../../src/disk/volume_create.ts";
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";

@@ -4,7 +4,7 @@
  */
 import { printError } from "../../src/cli/base/output.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
-import { request } from "../../src/status/client.ts";
+import { request } from "../../src/api/client.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { AGENTS, MAIN, runAgent, runtimeOf } from "./failover/agents.ts";

@@ -12,9 +12,9 @@
  * @module
  */
 import { parseArgs } from "node:util";
-import { createReplica } from "../../src/agent/disk/volume_create.ts";
+import { createReplica } from "../../src/disk/volume_create.ts";
 import { formatTable, printError, printLine } from "../../src/cli/base/output.ts";
-import type { VolumeRecord } from "../../src/cluster/protocol/messages.ts";
+import type { VolumeRecord } from "../../src/protocol/messages.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { benchVolume, exportUri, type Plane, planeStarter } from "./bascule.ts";
 import { compileBeside, dd, ddOverTcp, timed, writtenBlocks } from "./plain_copies.ts";

@@ -4,11 +4,8 @@
  *
  * @module
  */
-import {
-  VolumeWorker,
-  type VolumeWorkerOptions,
-} from "../../src/agent/dataplane/control/handle.ts";
-import { SharedThreads } from "../../src/agent/dataplane/control/shared_threads.ts";
+import { VolumeWorker, type VolumeWorkerOptions } from "../../src/dataplane/control/handle.ts";
+import { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
 import type { VolumeOrder } from "../../src/volume/types.ts";
 
 /** First line: how to start. `key` in hex. */

@@ -6,7 +6,7 @@ import { randomBytes, randomInt } from "node:crypto";
 import { Manifest } from "../../src/backup/manifest.ts";
 import { RANGE_BYTES } from "../../src/backup/patch.ts";
 import { printLine } from "../../src/cli/base/output.ts";
-import { request } from "../../src/status/client.ts";
+import { request } from "../../src/api/client.ts";
 import { type Cluster, withCluster } from "../../tests/e2e/cluster.ts";
 import { must, run } from "../../tests/e2e/network.ts";
 import { addStores, listed, PATIENT, waitForStores } from "../../tests/e2e/snapshots.ts";

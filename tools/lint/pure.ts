@@ -9,9 +9,7 @@
  * @module
  */
 
-/** Folders (and one file) whose code must be a function of its inputs alone. */
-export const PURE_PATHS =
-  /(^|\/)src\/(?:(?:journal|cluster|volume|snapshot|attachment|nbd|wire|config\/ties)\/|config\/(\w+_)?types\.ts$)/;
+import { PURE_PATHS } from "../layers.ts";
 
 /** The one folder that may call foreign functions. */
 const FFI_HOME = /(^|\/)src\/os\//;

@@ -24,7 +24,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     name: "ballots-of-two-nodes-tie",
     seeds: 200,
     patches: [{
-      file: "src/cluster/protocol/ballot.ts",
+      file: "src/protocol/ballot.ts",
       before:
         "  if (a.node !== b.node) return a.node < b.node ? -1 : 1;\n  return a.incarnation - b.incarnation;",
       after: "  return 0 * a.incarnation;",

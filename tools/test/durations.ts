@@ -10,7 +10,7 @@
 export const SECONDS: Readonly<Record<string, number>> = {
   "tests/agent/fence_agent_test.ts": 10,
   "tests/agent/persistence_crash_test.ts": 7,
-  "tests/agent/volume_create_test.ts": 5,
+  "tests/disk/volume_create_test.ts": 5,
   "tests/agent/watchdog_test.ts": 6,
   "tests/backup/model_test.ts": 6,
   "tests/backup/recovery_test.ts": 9,

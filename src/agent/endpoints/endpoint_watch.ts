@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 import type { Config } from "../../config/types.ts";

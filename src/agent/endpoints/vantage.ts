@@ -1,7 +1,7 @@
 /** Derives from the cluster state what this node's requests to an endpoint can prove. */
 import { runsAt } from "../../cluster/groups/facts.ts";
 import { reachOf } from "../../cluster/groups/calm.ts";
-import { disconnections } from "../../cluster/protocol/client_network.ts";
+import { disconnections } from "../../protocol/client_network.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
 import { isAlive, type Peer } from "../../cluster/state/peer_state.ts";

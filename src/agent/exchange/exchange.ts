@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { NodeRun } from "../../cluster/protocol/messages.ts";
+import type { NodeRun } from "../../protocol/messages.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import { isAlive, type Peer } from "../../cluster/state/peer_state.ts";
 import type { Journal } from "../../status/journal.ts";

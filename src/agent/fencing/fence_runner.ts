@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import type { FenceDeviceStatus } from "../../status/fence_status.ts";
 import type { StatusDocument } from "../../status/types.ts";

@@ -3,9 +3,9 @@
  * or its script is broken on every node, and that the nodes reset in turn. The group is then banned
  * from this node for a while.
  */
-import type { PastFailure } from "../../cluster/protocol/events.ts";
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { PastFailure } from "../../protocol/events.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { replaceFile } from "../../os/disk/durable_file.ts";

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { WatchdogConfig } from "../../config/types.ts";
 import { OsError } from "../../os/libc.ts";
 import { armWatchdog, type Watchdog } from "../../os/device/watchdog.ts";

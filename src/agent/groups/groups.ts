@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
-import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
+import type { GroupRecord, Note } from "../../protocol/messages.ts";
+import { stopTimeOf } from "../../config/ties/resource_times.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { GroupRunner } from "../../resource/runner/group_runner.ts";
@@ -14,7 +14,7 @@ import { instanceOf } from "../../resource/process/marked.ts";
 import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
 import { RestartCounts } from "./restart_counts.ts";
 import { Migrations } from "./migrations.ts";
-import type { MigrationEffect } from "../../cluster/protocol/migration.ts";
+import type { MigrationEffect } from "../../protocol/migration.ts";
 import { ServedAddresses } from "../state/served_addresses.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { GroupContext } from "../../resource/runner/group_ports.ts";

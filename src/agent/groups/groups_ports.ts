@@ -1,6 +1,6 @@
 /** The interface between the groups of a node and the rest of its agent. */
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { VolumePorts } from "./volume_control.ts";
 
 /** What groups need of the agent. */

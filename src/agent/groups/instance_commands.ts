@@ -1,5 +1,5 @@
 /** Applies a command that names a group with `everywhere = true` to each of its instances. */
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import { groupsMeant, isInstance, writtenName } from "../../config/ties/instances.ts";

@@ -2,8 +2,8 @@
  * Handles the resources of a group that are already running because the previous agent process, the
  * boot or an administrator started them. They are either adopted or stopped.
  */
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 import { CRASH_LOOP } from "../../resource/guard/crash_loop.ts";

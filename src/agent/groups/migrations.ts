@@ -1,5 +1,5 @@
 /** Carries out the core's orders for the live migrations of one group. */
-import type { MigrationEffect, MigrationEvent } from "../../cluster/protocol/migration.ts";
+import type { MigrationEffect, MigrationEvent } from "../../protocol/migration.ts";
 import type { GroupConfig, VmResource } from "../../config/types.ts";
 import type { MigrationControl, VolumeControl } from "../../resource/kind.ts";
 import { LOOK_INTERVAL, pause } from "../../resource/process/process_group.ts";

@@ -3,7 +3,7 @@
  * passive node is reported before a failover. The result does not affect placement, because only an
  * actual start is conclusive.
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/state/group_state.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { backingDisksOf, lackOf } from "../../resource/host/prerequisites.ts";

@@ -2,7 +2,7 @@
  * Counts how often each resource has been restarted in place after a failure. The runner forgets a
  * restart when it leaves the restart window or the group stops, but a metric must only increase.
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { recentCrashes } from "../../status/health/crashes.ts";

@@ -3,7 +3,7 @@
  * served by its Primary alone, like the volume of any stopped group, so it can be checked or restored.
  */
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import {
   attachedVolumes,
   isPrimaryGroup,

@@ -1,8 +1,8 @@
 /** Gives the resources of a group access to its volumes and attachments. */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { Health, VolumeControl, VolumeDevice } from "../../resource/kind.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import { replicaWait } from "../../cluster/groups/stop_time.ts";
+import { replicaWait } from "../../config/ties/resource_times.ts";
 import { isPrimaryGroup } from "../../config/ties/shared.ts";
 import { takenExport } from "../network/taken_ports.ts";
 

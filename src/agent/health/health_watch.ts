@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { Finding } from "../../cluster/protocol/config_hints.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Finding } from "../../protocol/config_hints.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { findingsOf, forHeartbeat } from "../../status/health/findings.ts";
 import { ProblemAges } from "../../status/health/time_limits.ts";

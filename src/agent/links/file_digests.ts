@@ -7,7 +7,7 @@
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path";
-import type { Frame } from "../../cluster/protocol/messages.ts";
+import type { Frame } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import {
   comesByItself,

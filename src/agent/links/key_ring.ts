@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { Frame, Note } from "../../cluster/protocol/messages.ts";
+import type { Frame, Note } from "../../protocol/messages.ts";
 import { checkKeyFile, type ClusterKeys } from "../../config/secrets/key_file.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import type { ClusterConfig } from "../../config/types.ts";

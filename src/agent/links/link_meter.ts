@@ -13,7 +13,7 @@
  *
  * @module
  */
-import type { Frame, LinkProbe } from "../../cluster/protocol/messages.ts";
+import type { Frame, LinkProbe } from "../../protocol/messages.ts";
 import type { LinkStatus } from "../../status/types.ts";
 
 /** Timestamps are microseconds modulo this number, which keeps them short. */

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents, Reply } from "./carrier.ts";

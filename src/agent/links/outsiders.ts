@@ -4,8 +4,8 @@
  * consider all others down. It is sent a reply that explains the situation. The reply is
  * informational only: its sequence number is 0, which the cluster core never accepts.
  */
-import { sameRun } from "../../cluster/protocol/ballot.ts";
-import type { Frame, Heartbeat, NodeRun, Note } from "../../cluster/protocol/messages.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import type { Frame, Heartbeat, NodeRun, Note } from "../../protocol/messages.ts";
 import { type ClusterState, protocolInForce } from "../../cluster/state/cluster_state.ts";
 
 /** Between two answers to one node, milliseconds. */

@@ -1,9 +1,9 @@
 /** Authenticates and filters incoming datagrams before the cluster core sees them. */
 import type { ClusterState } from "../../cluster/cluster.ts";
-import type { Finding } from "../../cluster/protocol/config_hints.ts";
+import type { Finding } from "../../protocol/config_hints.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import { claimedSender } from "../../wire/frame.ts";
-import type { Frame, Note } from "../../cluster/protocol/messages.ts";
+import type { Frame, Note } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { EXCHANGE_VERSION } from "../../wire/exchange.ts";

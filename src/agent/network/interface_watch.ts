@@ -1,5 +1,5 @@
 /** Finds the interfaces of this node's virtual IP addresses, and follows their carriers. */
-import type { ClientInterface } from "../../cluster/protocol/client_network.ts";
+import type { ClientInterface } from "../../protocol/client_network.ts";
 import type { Config, IpResource, ResourceConfig } from "../../config/types.ts";
 import { Carriers } from "../../os/net/carrier.ts";
 import { findInterfaceFor, listAddresses, listInterfaces } from "../../os/net/netlink.ts";

@@ -8,8 +8,8 @@
  * The named checks and the polls of upsd start and end together with these checks.
  */
 import type { ClusterState } from "../../cluster/cluster.ts";
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { interfaceOf } from "../../resource/kinds/ip.ts";
 import { UpsWatch } from "../power/ups_watch.ts";

@@ -7,7 +7,7 @@
  */
 import type { Config } from "../../config/types.ts";
 import { EchoSocket, familyOf } from "../../os/net/ping.ts";
-import { PING_MISSES } from "../../cluster/protocol/client_network.ts";
+import { PING_MISSES } from "../../protocol/client_network.ts";
 
 const NUMBERS = 2 ** 32;
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { type HookConfig, runsHook } from "../../config/hook_types.ts";
 import type { Config } from "../../config/types.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Frame, Note } from "../../cluster/protocol/messages.ts";
+import type { Frame, Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { pause } from "../../resource/process/process_group.ts";

@@ -1,5 +1,5 @@
 /** Keeps the recent lines of the event log that the alert command receives with a message. */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { eventText } from "../../status/event_text.ts";
 import { formatLine } from "../../status/logging.ts";
 

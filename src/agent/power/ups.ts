@@ -1,5 +1,5 @@
 /** One UPS: its readings, the login, and the command that cuts and restores its output. */
-import type { UpsReading, UpsReport } from "../../cluster/protocol/power.ts";
+import type { UpsReading, UpsReport } from "../../protocol/power.ts";
 import type { PowerConfig, UpsConfig } from "../../config/power_types.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import { Upsd, UpsdRefusal } from "./upsd.ts";

@@ -1,5 +1,5 @@
 /** Polls the UPSes of this node. */
-import type { UpsReport } from "../../cluster/protocol/power.ts";
+import type { UpsReport } from "../../protocol/power.ts";
 import type { PowerConfig } from "../../config/power_types.ts";
 import { Ups } from "./ups.ts";
 

@@ -3,7 +3,7 @@
  * replaced the file at that path.
  */
 import { resolve } from "node:path";
-import type { ProtocolRange } from "../../cluster/protocol/messages.ts";
+import type { ProtocolRange } from "../../protocol/messages.ts";
 import { SIGNAL } from "../../config/values/signals.ts";
 import { replaceProcess } from "../../os/process/exec.ts";
 import { runCommand } from "../../resource/process/child.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 import type { ClusterState } from "../../cluster/cluster.ts";
-import { unfitFor } from "../../cluster/protocol/versions.ts";
+import { unfitFor } from "../../protocol/versions.ts";
 import { knownCluster } from "../../cluster/state/cluster_state.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { Config } from "../../config/types.ts";

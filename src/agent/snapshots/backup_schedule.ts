@@ -4,7 +4,7 @@
  * a copy is due. All intervals are measured with the time since boot.
  */
 import { standsIn } from "../../wire/copy_origin.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { formatDuration } from "../../status/amounts.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
 import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";

@@ -3,7 +3,7 @@
  * that it has run, and the reservations of its voter. No decision waits for this file to be
  * written.
  */
-import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
+import type { FileMemory } from "../../protocol/config_hints.ts";
 import { reservation } from "../../wire/messages.ts";
 import { list, name, object, ShapeError } from "../../wire/shape.ts";
 import { LazyFile } from "./lazy_file.ts";

@@ -6,7 +6,7 @@
  */
 import { type ClusterState, createCluster } from "../../cluster/cluster.ts";
 import { countRun } from "../../cluster/groups/withdrawal.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { votedLog } from "../../cluster/voters/copied_voter.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { SeenVotes } from "../../cluster/protocol/messages.ts";
+import type { SeenVotes } from "../../protocol/messages.ts";
 import { count, map, object, optional, ShapeError, text } from "../../wire/shape.ts";
 import { LazyFile } from "./lazy_file.ts";
 

@@ -16,7 +16,7 @@
  * system has flushed the writes of other programs, which can delay heartbeats for seconds.
  */
 import { Buffer } from "node:buffer";
-import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
+import type { VoterLogRecord } from "../../protocol/messages.ts";
 import {
   replaceFile,
   replaceFileInBackground,

@@ -9,8 +9,8 @@
  * @module
  */
 import { startWorker } from "../../os/process/scheduling.ts";
-import { OrderPipe } from "../dataplane/control/order_pipe.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import { OrderPipe } from "../../dataplane/control/order_pipe.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import {

@@ -2,7 +2,7 @@
  * The messages between the main thread and the TLS Worker. The Worker receives its end of a socket
  * pair through `postMessage`, and then {@linkcode TlsRelayOrder}s through that socket.
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
 

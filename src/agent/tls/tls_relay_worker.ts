@@ -1,5 +1,5 @@
 /** The Worker that terminates TLS (see `tls_relay.ts`). It blocks only in the kernel. */
-import { OrderReader } from "../dataplane/control/messages.ts";
+import { OrderReader } from "../../dataplane/control/messages.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import { EPOLL, Epoll } from "../../os/io/epoll.ts";
 import { ERRNO } from "../../os/errno.ts";

@@ -1,20 +1,20 @@
 /** The main thread's side of this node's attachment to one shared volume. */
-import type { RelayMessage } from "../dataplane/attachments/messages.ts";
+import type { RelayMessage } from "../../dataplane/attachments/messages.ts";
 import type { RelayOrder, RelayStatus } from "../../attachment/relay_types.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
 import type { KernelDevice } from "./kernel_device.ts";
 import type { VolumeConfig } from "../../config/types.ts";
-import { RelayWorker } from "../dataplane/attachments/relay_worker.ts";
-import { type Assignment, FAULT_TEXTS } from "../../cluster/protocol/shared.ts";
-import type { IoSnapshot } from "../dataplane/memory/io_stats.ts";
+import { RelayWorker } from "../../dataplane/attachments/relay_worker.ts";
+import { type Assignment, FAULT_TEXTS } from "../../protocol/shared.ts";
+import type { IoSnapshot } from "../../dataplane/memory/io_stats.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import { orAborted } from "../../resource/kinds/volume.ts";
-import { addressesOf, keysOrder, LOOPBACK } from "../dataplane/control/handle.ts";
+import { addressesOf, keysOrder, LOOPBACK } from "../../dataplane/control/handle.ts";
 import { primaryGroupName } from "../../config/ties/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
 import type { Managed } from "./managed.ts";
-import { removeSocket } from "../dataplane/clients/export_listener.ts";
+import { removeSocket } from "../../dataplane/clients/export_listener.ts";
 
 /** What an attachment needs from the agent. */
 export interface AttachmentParts extends VolumesInit {

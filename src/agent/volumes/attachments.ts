@@ -5,7 +5,7 @@ import { Attachment } from "./attachment.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import type { Config } from "../../config/types.ts";
 import { usersOf } from "../../config/ties/shared.ts";
-import type { SharingEffect } from "../../cluster/protocol/shared.ts";
+import type { SharingEffect } from "../../protocol/shared.ts";
 import type { AttachmentStatus } from "../../attachment/types.ts";
 
 /** Has an attachment for each shared volume that a group can use on this node. */

@@ -1,6 +1,6 @@
 /** Determines which NBD devices belong to one volume of one agent, and which are free. */
 import { bootId } from "../../os/clock.ts";
-import { readAttribute } from "../disk/block_device.ts";
+import { readAttribute } from "../../disk/block_device.ts";
 
 /** What tells a volume of this agent from all others on one kernel, those in containers included. */
 export interface DeviceIdentity {

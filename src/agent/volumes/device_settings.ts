@@ -2,7 +2,7 @@
 import { deviceLink } from "../../config/sections/volumes.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { DeviceIdentity } from "./device_owner.ts";
-import type { VolumeWorker } from "../dataplane/control/handle.ts";
+import type { VolumeWorker } from "../../dataplane/control/handle.ts";
 
 /** Least time for a new connection, in milliseconds. After it new requests to a dead agent fail. */
 const RECONNECT = 10_000;

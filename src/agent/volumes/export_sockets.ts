@@ -6,9 +6,9 @@
  *
  * @module
  */
-import type { VolumeWorker } from "../dataplane/control/handle.ts";
-import type { PassedClient } from "../dataplane/control/messages.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { VolumeWorker } from "../../dataplane/control/handle.ts";
+import type { PassedClient } from "../../dataplane/control/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
 import { formatIp, parseIp } from "../../os/net/address.ts";

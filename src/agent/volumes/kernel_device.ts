@@ -7,9 +7,9 @@
  *
  * @module
  */
-import { readAttribute } from "../disk/block_device.ts";
-import { BUSY_PATIENCE, openedBy, whenUnused } from "../disk/device_users.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import { readAttribute } from "../../disk/block_device.ts";
+import { BUSY_PATIENCE, openedBy, whenUnused } from "../../disk/device_users.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import {

@@ -1,10 +1,10 @@
 /** What the main thread keeps about one local replica. */
 import type { VolumeConfig } from "../../config/types.ts";
 import type { VolumeOrder, VolumeReport } from "../../volume/types.ts";
-import type { VolumeWorker } from "../dataplane/control/handle.ts";
+import type { VolumeWorker } from "../../dataplane/control/handle.ts";
 import { KernelDevice } from "./kernel_device.ts";
 import type { VolumesInit } from "./volume_ports.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { deviceSettings } from "./device_settings.ts";
 
 /** A volume with its data plane, which is null while the disk is not open. */

@@ -1,6 +1,6 @@
 /** Determines the node and addresses of the other replica after a configuration push. */
 import type { Config, ReplicaConfig, VolumeConfig } from "../../config/types.ts";
-import { addressesOf } from "../dataplane/control/handle.ts";
+import { addressesOf } from "../../dataplane/control/handle.ts";
 
 /**
  * The replica beside that of `node`; null: it is as before. A node listens at its former addresses until its

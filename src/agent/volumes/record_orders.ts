@@ -1,7 +1,7 @@
 /** Applies the record of a group to the local replicas of its volumes. */
 import { lineageOf } from "../../cluster/groups/facts.ts";
-import { sameRun } from "../../cluster/protocol/ballot.ts";
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import { againstPromotion } from "./rollback_guard.ts";
 import type { Volumes } from "./volumes.ts";

@@ -1,9 +1,9 @@
 /** Keeps a rollback and the users of a volume apart. */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import { whenUnused } from "../disk/device_users.ts";
+import { whenUnused } from "../../disk/device_users.ts";
 import type { Volumes } from "./volumes.ts";
 import { writtenName } from "../../config/ties/instances.ts";
 import { usersOf } from "../../config/ties/shared.ts";

@@ -8,7 +8,7 @@ import { connectNbd, disconnectNbd } from "../../os/device/nbd_device.ts";
 import { check, closeQuietly, libc, OsError } from "../../os/libc.ts";
 import { encodeUnixSockaddr, setNonblocking, unixSocket } from "../../os/net/sockets.ts";
 import { concat, encode, uint32 } from "../../wire/link_messages.ts";
-import { whenUnused } from "../disk/device_users.ts";
+import { whenUnused } from "../../disk/device_users.ts";
 import { DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
 

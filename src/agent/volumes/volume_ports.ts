@@ -1,10 +1,10 @@
 /** The interfaces between the agent and its volumes. */
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
-import type { AttachmentEvent } from "../../cluster/protocol/shared.ts";
+import type { AttachmentEvent } from "../../protocol/shared.ts";
 
 /** What the volumes tell the agent. */
 export interface VolumeEvents {

@@ -6,13 +6,13 @@
  *
  * @module
  */
-import { VolumeWorker } from "../dataplane/control/handle.ts";
-import type { WorkerReady } from "../dataplane/control/messages.ts";
-import { type SharedThreads, threadsFor } from "../dataplane/control/shared_threads.ts";
-import type { IoSnapshot } from "../dataplane/memory/io_stats.ts";
+import { VolumeWorker } from "../../dataplane/control/handle.ts";
+import type { WorkerReady } from "../../dataplane/control/messages.ts";
+import { type SharedThreads, threadsFor } from "../../dataplane/control/shared_threads.ts";
+import type { IoSnapshot } from "../../dataplane/memory/io_stats.ts";
 import { Snapshots } from "../snapshots/snapshots.ts";
 import { TlsRelay } from "../tls/tls_relay.ts";
-import type { GroupRecord, Note, VolumeRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord, Note, VolumeRecord } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import { formatIp, parseIp } from "../../os/net/address.ts";

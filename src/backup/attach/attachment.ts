@@ -1,5 +1,5 @@
 /** The files, the device and the background process of one attached backup. */
-import { whenUnused } from "../../agent/disk/device_users.ts";
+import { whenUnused } from "../../disk/device_users.ts";
 import { DeviceOwner } from "../../agent/volumes/device_owner.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
 import { serveNbd } from "./nbd_server.ts";

@@ -2,7 +2,7 @@
  * Checks the file system in a backup, or runs a command on it. The check has its own mount and PID
  * namespaces, so the kernel removes its mounts, loop devices and processes however it ends.
  */
-import { findSignatures, HEAD_BYTES } from "../../agent/disk/signatures.ts";
+import { findSignatures, HEAD_BYTES } from "../../disk/signatures.ts";
 import { FuseFile } from "../../os/device/fuse_file.ts";
 import { afterRunning, watchPauses } from "../../os/process/running_time.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";

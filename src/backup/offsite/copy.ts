@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { contentOf } from "../../agent/disk/disk_content.ts";
+import { contentOf } from "../../disk/disk_content.ts";
 import { closeDisk, diskSize, openDisk, syncDirectory } from "../../os/disk/files.ts";
 import { ERRNO } from "../../os/errno.ts";
 import { lastErrno, libc, throwErrno } from "../../os/libc.ts";

@@ -1,6 +1,6 @@
 /** Decides whether a restore may overwrite a block device. */
-import { type Disk, DiskError, lockDisk, releaseDisk } from "../../agent/disk/disk.ts";
-import { contentOf, readAt, volumeAtEnd } from "../../agent/disk/disk_content.ts";
+import { type Disk, DiskError, lockDisk, releaseDisk } from "../../disk/disk.ts";
+import { contentOf, readAt, volumeAtEnd } from "../../disk/disk_content.ts";
 import { loadConfig } from "../../config/load.ts";
 import type { Config } from "../../config/types.ts";
 import { nameUsers, usersOf } from "../../resource/mount/file_users.ts";
@@ -11,7 +11,7 @@ import {
   SUPERBLOCK_OFFSETS,
 } from "../../volume/disk/layout.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
-import { readAttribute } from "../../agent/disk/block_device.ts";
+import { readAttribute } from "../../disk/block_device.ts";
 import { CommandError } from "../base/exit.ts";
 import { findLocalNode, type GlobalOptions } from "../base/options.ts";
 import { printError } from "../base/output.ts";

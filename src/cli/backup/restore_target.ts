@@ -1,7 +1,7 @@
 /** Opens what a restore writes to: a file, a block device or the volume. */
 import { type Image, readFrom, writeTo } from "../../backup/image.ts";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
-import { NbdConnection } from "../../demo/nbd_connection.ts";
+import { NbdConnection } from "../../nbd_client/nbd_connection.ts";
 import { RESTORE_MARK } from "../../snapshot/names.ts";
 import { CommandError } from "../base/exit.ts";
 import { servedHere, storeOf, type Subject, tell } from "../snapshot/inventory.ts";

@@ -4,7 +4,7 @@ import type { Source } from "../../backup/image.ts";
 import { labelOfCopy } from "../../wire/copy_origin.ts";
 import { BackupError, type Extent, RANGE_BYTES } from "../../backup/patch.ts";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
-import { NbdConnection } from "../../demo/nbd_connection.ts";
+import { NbdConnection } from "../../nbd_client/nbd_connection.ts";
 import type { NbdExtent } from "../../nbd/mod.ts";
 import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
 import { formatBytes } from "../../status/amounts.ts";

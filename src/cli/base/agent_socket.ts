@@ -1,5 +1,5 @@
 /** Talks to the agent in a known runtime directory. `ask_agent.ts` finds that directory. */
-import { AgentRefused, AgentUnreachable, request, SOCKET } from "../../status/client.ts";
+import { AgentRefused, AgentUnreachable, request, SOCKET } from "../../api/client.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 /** Whether an agent has its socket in a runtime directory. */

@@ -15,7 +15,7 @@ import { checksOn } from "../../config/ties/check_results.ts";
 import { findAccount } from "../../resource/process/account.ts";
 import { lackOfCheck } from "../../resource/host/check_needs.ts";
 import { volumesServedOn } from "../../config/ties/shared.ts";
-import { request } from "../../status/client.ts";
+import { request } from "../../api/client.ts";
 import { isPortTaken } from "../../status/health/causes.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { secretFindings } from "./backup_secrets.ts";

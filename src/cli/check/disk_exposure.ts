@@ -1,7 +1,7 @@
 /** Finds fstab entries and other settings that can use a replica's backing disk directly. */
 import { basename } from "node:path";
-import { sysfsDirectory } from "../../agent/disk/block_device.ts";
-import { holdersOf, inUseText, withPartitions } from "../../agent/disk/holders.ts";
+import { sysfsDirectory } from "../../disk/block_device.ts";
+import { holdersOf, inUseText, withPartitions } from "../../disk/holders.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { type Identifiers, parseFstab, refersTo } from "./fstab.ts";
 

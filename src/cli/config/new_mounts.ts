@@ -4,7 +4,7 @@
  * system.
  */
 import { Buffer } from "node:buffer";
-import { readAt, signaturesOf } from "../../agent/disk/disk_content.ts";
+import { readAt, signaturesOf } from "../../disk/disk_content.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";

@@ -1,6 +1,6 @@
 /** Determines which files `config push --copy` copies, and reads them. */
 import { dirname, resolve } from "node:path";
-import { readAt } from "../../agent/disk/disk_content.ts";
+import { readAt } from "../../disk/disk_content.ts";
 import type { Config } from "../../config/types.ts";
 import {
   comesByItself,

@@ -1,5 +1,5 @@
 /** Inspects a local disk for `init`, without writing to it. */
-import { contentOf } from "../../agent/disk/disk_content.ts";
+import { contentOf } from "../../disk/disk_content.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { metadataSize } from "../../volume/disk/layout.ts";

@@ -1,6 +1,6 @@
 /** The local steps of `init`: identify the node, write its files, and check its prerequisites. */
 import { dirname } from "node:path";
-import { checkSize, DiskError } from "../../agent/disk/disk.ts";
+import { checkSize, DiskError } from "../../disk/disk.ts";
 import { createKeyFile, loadKeys } from "../../config/secrets/key_file.ts";
 import { secretsOf } from "../../agent/fencing/fence_agent.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";

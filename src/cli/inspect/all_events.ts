@@ -1,5 +1,5 @@
 /** Obtains the events of all nodes for `bascule events --all`. */
-import { AgentRefused, AgentUnreachable } from "../../status/client.ts";
+import { AgentRefused, AgentUnreachable } from "../../api/client.ts";
 import { type JournalEntry, readJournal } from "../../status/journal_entries.ts";
 import { formatTime, harmless } from "../../status/logging.ts";
 import { caveatsOf, loggerOf, mergeLogs, sourceOf } from "../../status/timeline/merge.ts";

@@ -13,7 +13,7 @@ import { choice, integer } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
 import { eventText } from "../../status/event_text.ts";
 import { formatFacts } from "../../status/amounts.ts";
-import { AgentUnreachable } from "../../status/client.ts";
+import { AgentUnreachable } from "../../api/client.ts";
 import { PAGE } from "../../status/journal.ts";
 import { type JournalEntry, parseJournal, readJournal } from "../../status/journal_entries.ts";
 import { formatLine } from "../../status/logging.ts";

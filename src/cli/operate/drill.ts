@@ -9,7 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { count } from "../../status/amounts.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";

@@ -1,6 +1,6 @@
 /** Waits for a `move` or `standby` whose live migrations outlast one request to the agent. */
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
-import { AgentRefused } from "../../status/client.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
+import { AgentRefused } from "../../api/client.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { printLine } from "../base/output.ts";

@@ -15,7 +15,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { sendTest } from "../../agent/notify/test_message.ts";
-import { AgentRefused, request } from "../../status/client.ts";
+import { AgentRefused, request } from "../../api/client.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus } from "../../status/types.ts";
 

@@ -8,7 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { awaitMove } from "./long_move.ts";

@@ -11,7 +11,7 @@ import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { groupMeantOn, groupsMeant } from "../../config/ties/instances.ts";
 import { pause } from "../../resource/process/process_group.ts";
-import { AgentRefused, request } from "../../status/client.ts";
+import { AgentRefused, request } from "../../api/client.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";

@@ -1,6 +1,6 @@
 /** Describes what `bascule shutdown` is going to do, from the status document alone. */
 import { isActiveNode } from "../../status/health/survey.ts";
-import type { ShutdownAction } from "../../cluster/protocol/shutdown_plan.ts";
+import type { ShutdownAction } from "../../protocol/shutdown_plan.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 
 const VERBS: Readonly<Record<ShutdownAction, string>> = {

@@ -6,9 +6,9 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { argument, option } from "@optique/core/primitives";
-import { DiskError } from "../../agent/disk/disk.ts";
-import { revertReplica } from "../../agent/disk/revert.ts";
-import { request } from "../../status/client.ts";
+import { DiskError } from "../../disk/disk.ts";
+import { revertReplica } from "../../disk/revert.ts";
+import { request } from "../../api/client.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";

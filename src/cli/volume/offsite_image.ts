@@ -1,5 +1,5 @@
 /** Recognizes the image of an off-site copy when it is adopted as a replica. */
-import type { OffsiteImage } from "../../agent/disk/adoption.ts";
+import type { OffsiteImage } from "../../disk/adoption.ts";
 import { readState, writeState } from "../../backup/offsite/state.ts";
 import { BackupError } from "../../backup/patch.ts";
 

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { whenUnused } from "../../agent/disk/device_users.ts";
+import { whenUnused } from "../../disk/device_users.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
 import { primaryGroupName } from "../../config/ties/shared.ts";
 import type { Config, MountResource } from "../../config/types.ts";

@@ -3,13 +3,13 @@
  * this process takes the group directly from the epoch in which they were started. After any other
  * epoch, another node may have written to the volumes, so a mounted file system would be stale.
  */
-import { sameRun } from "../protocol/ballot.ts";
+import { sameRun } from "../../protocol/ballot.ts";
 import { HOLD } from "../register/windows.ts";
 import { type ClusterState, emit, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { markFailed } from "./failures.ts";
 import { highestEpoch } from "./record_changes.ts";
-import { activeNodeText } from "../protocol/wording.ts";
+import { activeNodeText } from "../../protocol/wording.ts";
 
 /** Sweeps what cannot be adopted. Each record that a take is built on is seen here first. */
 export function reviewLeft(state: ClusterState, group: Group): void {

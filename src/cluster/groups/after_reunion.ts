@@ -1,7 +1,7 @@
 /**
  * Quorum mode `survivor`: brings both replicas back in sync after a reunion has chosen a record.
  */
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { decidesAlone } from "../register/pair_quorum.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";

@@ -2,9 +2,9 @@
  * The message that announces a running group: a failover, a switchover or a plain start. It is the
  * summary of the alert. Only text is produced here, and no decision depends on it.
  */
-import { sameRun } from "../protocol/ballot.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
-import { failureText } from "../protocol/wording.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
+import { failureText } from "../../protocol/wording.ts";
 import { factsOf } from "../ownership/candidates.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";

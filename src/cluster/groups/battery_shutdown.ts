@@ -5,8 +5,8 @@
  * @module
  */
 import { assess, isOnBattery, remember, type UpsMemory } from "../power/supply.ts";
-import type { UpsReport } from "../protocol/power.ts";
-import type { BatteryEnding } from "../protocol/shutdown_plan.ts";
+import type { UpsReport } from "../../protocol/power.ts";
+import type { BatteryEnding } from "../../protocol/shutdown_plan.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { createPower } from "../state/power_state.ts";
 import { isAlive } from "../state/peer_state.ts";

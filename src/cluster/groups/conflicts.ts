@@ -2,8 +2,8 @@
  * Handles a resource that another node has in a different group. See `register/reservations.ts`.
  */
 import type { Config } from "../../config/types.ts";
-import type { Reservation } from "../protocol/config_hints.ts";
-import { digestOf, layoutOf } from "../protocol/layout.ts";
+import type { Reservation } from "../../protocol/config_hints.ts";
+import { digestOf, layoutOf } from "../../protocol/layout.ts";
 import { conflictingReservation, fileOf, sharedResource } from "../register/reservations.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";

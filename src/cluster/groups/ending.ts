@@ -1,5 +1,5 @@
 /** Stops a group on this node, either cleanly with a release or by force. */
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { type ClusterState, emit, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { conflictAt } from "./conflicts.ts";
@@ -7,7 +7,7 @@ import { markFailed } from "./failures.ts";
 import { dropLease, withdrawLease } from "./lease.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { sweepLeft } from "./adoption.ts";
-import { activeNodeText, UNCLEAN_STOP } from "../protocol/wording.ts";
+import { activeNodeText, UNCLEAN_STOP } from "../../protocol/wording.ts";
 
 /** Stops the group in order; the release follows when it stopped clean. */
 export function beginStop(state: ClusterState, group: Group, reason: string): void {

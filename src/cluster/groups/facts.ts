@@ -6,7 +6,7 @@ import type {
   Heartbeat,
   ReplicaHealth,
   ReplicaReport,
-} from "../protocol/messages.ts";
+} from "../../protocol/messages.ts";
 import { decidesAlone } from "../register/pair_quorum.ts";
 import { hasQuorum } from "../register/quorum.ts";
 import { slowestVote } from "../register/retry.ts";

@@ -3,10 +3,10 @@
  * The ban doubles with each further failure until the failure count expires. A permanent fault is
  * therefore retried less and less often, and a temporary fault needs no administrator.
  */
-import type { PastFailure } from "../protocol/events.ts";
+import type { PastFailure } from "../../protocol/events.ts";
 import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
-import { failureText, UNCLEAN_STOP } from "../protocol/wording.ts";
+import { failureText, UNCLEAN_STOP } from "../../protocol/wording.ts";
 
 /** The longest bar, in multiples of `failure_timeout`. */
 const MOST = 16;

@@ -7,15 +7,15 @@
  * cluster would freeze at the next reboot of the witness. A change is settled only by a record with
  * a higher version.
  */
-import type { ClusterEvent } from "../protocol/events.ts";
-import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { isOldCopyOf } from "../ownership/replica_fitness.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isServing, type MemberRequest } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 import { growChange, plainChange, shrinkChange } from "./record_changes.ts";
-import { seconds } from "../protocol/wording.ts";
+import { seconds } from "../../protocol/wording.ts";
 import { delaysShrink } from "./lost_replication.ts";
 
 /** Takes a volume's request. Those of another epoch, or of a volume of no group, are dropped. */

@@ -9,7 +9,7 @@ import {
   type InterfaceFault,
   PING_MISSES,
   type StatedNetwork,
-} from "../protocol/client_network.ts";
+} from "../../protocol/client_network.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import { reachOf } from "./calm.ts";

@@ -10,9 +10,9 @@
  * A vote that states its window lasts 0.8 × that window. Only such votes **keep** resources running
  * after this agent process has exited.
  */
-import { sameRun } from "../protocol/ballot.ts";
-import { WITHDRAWN } from "../protocol/events.ts";
-import type { GroupRecord, Heartbeat, Voter } from "../protocol/messages.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import { WITHDRAWN } from "../../protocol/events.ts";
+import type { GroupRecord, Heartbeat, Voter } from "../../protocol/messages.ts";
 import { grant } from "../register/acceptor.ts";
 import { newerSince } from "../register/learner.ts";
 import { countsForLease, ownVotersVersion } from "../register/own_voter.ts";

@@ -4,7 +4,7 @@
  * its agent exits: its guards get their deadlines back, and the resources that a previous agent
  * process left are stopped. Until then, the node reports `unleased` in its heartbeats.
  */
-import type { GroupHints } from "../protocol/group_hints.ts";
+import type { GroupHints } from "../../protocol/group_hints.ts";
 import { type ClusterState, emit, knownCluster } from "../state/cluster_state.ts";
 import { isAdoptable } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";

@@ -2,10 +2,10 @@
  * The lifecycle of one group on this node. It is driven only by the record that is known to be
  * chosen. Heartbeats and requests merely prompt the node to check that record.
  */
-import { sameRun } from "../protocol/ballot.ts";
-import type { Decision } from "../protocol/decision.ts";
-import type { ClusterEvent } from "../protocol/events.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import type { Decision } from "../../protocol/decision.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { refusalEnds } from "../register/windows.ts";
 import { filesDiffer } from "../register/reservations.ts";
 import { electorateFor } from "../register/electorate.ts";

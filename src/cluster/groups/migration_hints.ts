@@ -1,13 +1,13 @@
 /** What the nodes tell each other about live migrations. */
 import { none, wait } from "../ownership/decision.ts";
-import type { Decision } from "../protocol/decision.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import {
   type MigrationHints,
   migrationOf,
   type MoveRequest,
   type StatedArrival,
   type StatedDeparture,
-} from "../protocol/migration.ts";
+} from "../../protocol/migration.ts";
 import { ownEra } from "../register/era.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand } from "../state/command_state.ts";

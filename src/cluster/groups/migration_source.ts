@@ -9,10 +9,10 @@
  */
 import type { Rule } from "../../journal/rules.ts";
 import { serving } from "../ownership/decide.ts";
-import type { Decision } from "../protocol/decision.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
-import { type MigrationEvent, migrationOf } from "../protocol/migration.ts";
-import { seconds } from "../protocol/wording.ts";
+import type { Decision } from "../../protocol/decision.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
+import { type MigrationEvent, migrationOf } from "../../protocol/migration.ts";
+import { seconds } from "../../protocol/wording.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { type Departure, isActive, isUnderWay } from "../state/migration_state.ts";

@@ -3,7 +3,7 @@
  * run since it was copied. The copy is therefore resumed only if the source has reported `sent`, and
  * this node has taken the very next epoch. In every other case it is destroyed.
  */
-import { type MigrationEvent, migrationOf } from "../protocol/migration.ts";
+import { type MigrationEvent, migrationOf } from "../../protocol/migration.ts";
 import { ownEra } from "../register/era.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";

@@ -11,7 +11,7 @@
 import { createHash } from "node:crypto";
 import { providesVolume } from "../../config/ties/shared.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import type { ConfigHints, PushedGroups } from "../protocol/config_hints.ts";
+import type { ConfigHints, PushedGroups } from "../../protocol/config_hints.ts";
 import { type ClusterState, knownCluster, note, rememberFiles } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 

@@ -1,6 +1,6 @@
 /** Derives what the faults of client interfaces mean for the placement of one group. */
 import type { NetworkFacts } from "../ownership/input.ts";
-import { disconnections } from "../protocol/client_network.ts";
+import { disconnections } from "../../protocol/client_network.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";

@@ -5,7 +5,7 @@
 import { factsOf, lostNetworks, nodeObjection } from "../ownership/candidates.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
 import { type Claim, place, type Places } from "../../config/ties/placement.ts";
-import { sameRun } from "../protocol/ballot.ts";
+import { sameRun } from "../../protocol/ballot.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";

@@ -1,6 +1,6 @@
 /** Reports the power supply of each node, for heartbeats and for the placement of groups. */
 import type { UpsConfig } from "../../config/power_types.ts";
-import { POWER_RISK, type StatedPower } from "../protocol/power.ts";
+import { POWER_RISK, type StatedPower } from "../../protocol/power.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 
 /** The UPSes of a node in the running configuration. */

@@ -1,7 +1,7 @@
 /** The changes to a group's record: take, release, and removing or adding an in-sync replica. */
 import { createHash } from "node:crypto";
 import { isLatestUse } from "../ownership/record_volumes.ts";
-import type { GroupRecord, Mint, Proposal, Takes, VolumeRecord } from "../protocol/messages.ts";
+import type { GroupRecord, Mint, Proposal, Takes, VolumeRecord } from "../../protocol/messages.ts";
 import { emptyVersion } from "../register/era.ts";
 import { decidesAlone } from "../register/pair_quorum.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";

@@ -8,7 +8,7 @@
  * @module
  */
 import { serves, twinOf } from "../ownership/copies.ts";
-import type { ClusterEffect } from "../protocol/events.ts";
+import type { ClusterEffect } from "../../protocol/events.ts";
 import { acceptedGroup } from "../register/own_voter.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Decision } from "../protocol/decision.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import { needsRead } from "../register/proposer.ts";
 import { majorityOf } from "../register/quorum.ts";
 import { refusalEnds } from "../register/windows.ts";

@@ -11,14 +11,14 @@ import {
   FAULT_TEXTS,
   type RosterEntry,
   type SharingEffect,
-} from "../protocol/shared.ts";
+} from "../../protocol/shared.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { endByForce } from "./ending.ts";
 import { evictIfLost } from "./eviction.ts";
 import { failureMended, markFailed } from "./failures.ts";
 import { says } from "./whereabouts.ts";
-import { sameRun } from "../protocol/ballot.ts";
+import { sameRun } from "../../protocol/ballot.ts";
 import { emptyVersion } from "../register/era.ts";
 import type { Register } from "../state/register_state.ts";
 import { holdsLease } from "./lease.ts";

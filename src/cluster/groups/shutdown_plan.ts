@@ -8,8 +8,8 @@
  * @module
  */
 import { isInstance } from "../../config/ties/instances.ts";
-import type { Heartbeat } from "../protocol/messages.ts";
-import { type ShutdownPlan, TURN } from "../protocol/shutdown_plan.ts";
+import type { Heartbeat } from "../../protocol/messages.ts";
+import { type ShutdownPlan, TURN } from "../../protocol/shutdown_plan.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";

@@ -2,10 +2,10 @@
  * Ordering constraints (`after`) at a start. A group waits for earlier groups that are starting,
  * but not for groups that cannot start.
  */
-import { startTimeOf, stopTimeOf } from "./stop_time.ts";
+import { startTimeOf, stopTimeOf } from "../../config/ties/resource_times.ts";
 import { wait } from "../ownership/decision.ts";
 import { resyncsFirst } from "../ownership/resync_first.ts";
-import type { Decision } from "../protocol/decision.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";

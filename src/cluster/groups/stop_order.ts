@@ -2,7 +2,7 @@
  * Ordering constraints (`after`) at a stop. When several groups leave a node together, they stop in
  * reverse order.
  */
-import type { Decision } from "../protocol/decision.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isStarting } from "../state/group_state.ts";
 import { withMigration } from "./migration_source.ts";

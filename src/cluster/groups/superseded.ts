@@ -1,5 +1,5 @@
 /** Detects, without a quorum read, that a forced promotion has ended the owner's epoch. */
-import type { Heartbeat } from "../protocol/messages.ts";
+import type { Heartbeat } from "../../protocol/messages.ts";
 import { isPast } from "../register/era.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";

@@ -3,7 +3,7 @@ import { factsOf, objection } from "../ownership/candidates.ts";
 import { decide, decideByStanding, isOwner, leaveFailing, serving } from "../ownership/decide.ts";
 import { release, wait } from "../ownership/decision.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
-import type { Decision } from "../protocol/decision.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherFacts, gatherStanding, withNodes } from "./facts.ts";

@@ -3,7 +3,7 @@
  * group or its group was renamed. Only the record with the latest epoch determines which replicas
  * hold the data.
  */
-import type { GroupHints, VolumeUse } from "../protocol/group_hints.ts";
+import type { GroupHints, VolumeUse } from "../../protocol/group_hints.ts";
 import { ownEra } from "../register/era.ts";
 import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";

@@ -2,7 +2,7 @@
 import { rankReceivers } from "../ownership/candidates.ts";
 import { firstTake } from "../ownership/first_take.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
-import type { GroupHints } from "../protocol/group_hints.ts";
+import type { GroupHints } from "../../protocol/group_hints.ts";
 import { refusalLasts } from "../register/windows.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isLeaving, isStarting } from "../state/group_state.ts";

@@ -5,7 +5,7 @@
 import { type ClusterState, emit } from "../state/cluster_state.ts";
 import type { PendingCommand } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
-import type { Mint } from "../protocol/messages.ts";
+import type { Mint } from "../../protocol/messages.ts";
 import { openingEpoch } from "./new_era.ts";
 
 /** Returns whether all replicas of the group refuse earlier Primaries. Otherwise, orders them to. */

@@ -3,15 +3,15 @@
  * record, so it can be run on any node and survives restarts. The affected node acts on the chosen
  * record.
  */
-import { startTimeOf, stopTimeOf } from "../groups/stop_time.ts";
+import { startTimeOf, stopTimeOf } from "../../config/ties/resource_times.ts";
 import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { migrationError } from "../groups/migration_hints.ts";
 import { OFFER_PATIENCE } from "../groups/migration_source.ts";
 import { withTies } from "../groups/places.ts";
 import { plainChange } from "../groups/record_changes.ts";
 import { rankCandidates } from "../ownership/candidates.ts";
-import { migrationOf } from "../protocol/migration.ts";
-import type { OperatorCommand } from "../protocol/operator_command.ts";
+import { migrationOf } from "../../protocol/migration.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isFree, needsRead, startChange } from "../register/proposer.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
@@ -28,7 +28,7 @@ import { move, unmove } from "./move.ts";
 import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
-import { requestText } from "../protocol/wording.ts";
+import { requestText } from "../../protocol/wording.ts";
 
 /** An agent that has just started finds its majority within this time, in milliseconds. */
 const QUORUM_PATIENCE = 3000;

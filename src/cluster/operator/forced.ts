@@ -9,7 +9,7 @@ import { ownReplicas } from "../groups/facts.ts";
 import { endByForce } from "../groups/ending.ts";
 import { takeChange } from "../groups/record_changes.ts";
 import { awaitingFence, epochsOf, markFenced } from "../groups/required_fence.ts";
-import type { GroupRecord, Heartbeat } from "../protocol/messages.ts";
+import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { isPast, ownEra } from "../register/era.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { hasQuorum } from "../register/quorum.ts";
@@ -27,7 +27,7 @@ import { lend } from "../voters/fencing.ts";
 import { announcePromotion, isAnnouncing } from "./announced_promotion.ts";
 import { beginEra } from "./new_era.ts";
 import { isCurrent, refuse } from "./progress.ts";
-import { failureText } from "../protocol/wording.ts";
+import { failureText } from "../../protocol/wording.ts";
 
 /** Deadtimes in which an era that has a quorum admits a node that it hears. */
 const ADMITTED_WITHIN = 6;

@@ -1,6 +1,6 @@
 /** Checks whether maintenance mode may end. */
 import { isUnleased } from "../groups/lease_enforcement.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";

@@ -5,9 +5,9 @@ import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/pla
 import { powerRisk } from "../groups/power_risk.ts";
 import { plainChange } from "../groups/record_changes.ts";
 import { factsOf, JOINING, type Ranked, rankReceivers } from "../ownership/candidates.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
-import { migrationOf } from "../protocol/migration.ts";
-import { failureText } from "../protocol/wording.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
+import { migrationOf } from "../../protocol/migration.ts";
+import { failureText } from "../../protocol/wording.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";

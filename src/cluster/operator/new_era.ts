@@ -21,7 +21,7 @@ import { createHash } from "node:crypto";
 import { ownReplicas } from "../groups/facts.ts";
 import { isSole } from "../groups/lease.ts";
 import { highestEpoch } from "../groups/record_changes.ts";
-import { sameRun } from "../protocol/ballot.ts";
+import { sameRun } from "../../protocol/ballot.ts";
 import type {
   Ballot,
   ClusterRecord,
@@ -29,7 +29,7 @@ import type {
   Proposal,
   RegisterName,
   VolumeRecord,
-} from "../protocol/messages.ts";
+} from "../../protocol/messages.ts";
 import { ERA_VERSIONS, forgetEra, heardEra, ownEra } from "../register/era.ts";
 import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";

@@ -1,5 +1,5 @@
 /** The progress of an administrator's command. */
-import type { ClusterRecord, RegisterName } from "../protocol/messages.ts";
+import type { ClusterRecord, RegisterName } from "../../protocol/messages.ts";
 import { readSince } from "../register/proposer.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";

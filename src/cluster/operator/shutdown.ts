@@ -5,7 +5,7 @@ import {
   mayBeginShutdown,
   plannedPeers,
 } from "../groups/shutdown_plan.ts";
-import type { OperatorCommand } from "../protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { refuse } from "./progress.ts";

@@ -2,14 +2,14 @@
  * The `stop` and `start` commands. The flag is stored in the group's own record, so no take can
  * miss it.
  */
-import { UNCLEAN_STOP } from "../protocol/wording.ts";
+import { UNCLEAN_STOP } from "../../protocol/wording.ts";
 import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { plainChange } from "../groups/record_changes.ts";
 import { canCome, isUp } from "../groups/start_order.ts";
 import { holderOf, says } from "../groups/whereabouts.ts";
 import { factsOf } from "../ownership/candidates.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
-import { protocolOf, WITH_STOPS } from "../protocol/versions.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
+import { protocolOf, WITH_STOPS } from "../../protocol/versions.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isPinned } from "../state/group_state.ts";

@@ -1,6 +1,6 @@
 /** Moves a group away from a node whose UPS has been on battery for `move_after`. */
-import type { Decision } from "../protocol/decision.ts";
-import { POWER_RISK } from "../protocol/power.ts";
+import type { Decision } from "../../protocol/decision.ts";
+import { POWER_RISK } from "../../protocol/power.ts";
 import { factsOf, type Ranked, riskOf } from "./candidates.ts";
 import { release } from "./decision.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";

@@ -1,10 +1,10 @@
 /** Ranks the nodes that could run a group, and gives the reason why a node cannot. */
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { volumesObjection } from "./record_volumes.ts";
-import { POWER_RISK } from "../protocol/power.ts";
-import { failureText } from "../protocol/wording.ts";
+import { POWER_RISK } from "../../protocol/power.ts";
+import { failureText } from "../../protocol/wording.ts";
 import { scoreOf } from "../../config/ties/check_results.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 

@@ -8,8 +8,8 @@
  *
  * @module
  */
-import { sameRun } from "../protocol/ballot.ts";
-import type { GroupRecord, NodeRun, ReplicaHealth } from "../protocol/messages.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import type { GroupRecord, NodeRun, ReplicaHealth } from "../../protocol/messages.ts";
 
 /** What is known of the replicas of one node. */
 interface Holder extends NodeRun {

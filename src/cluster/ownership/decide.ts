@@ -4,9 +4,9 @@
  * result. The first candidate takes the group immediately and the others wait a little, so that two
  * candidates do not compete.
  */
-import { sameRun } from "../protocol/ballot.ts";
-import type { Decision, Reason } from "../protocol/decision.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import type { Decision, Reason } from "../../protocol/decision.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import {
   byReach,
   factsOf,
@@ -25,7 +25,7 @@ import { leaveBattery } from "./battery.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
-import { seconds } from "../protocol/wording.ts";
+import { seconds } from "../../protocol/wording.ts";
 import { FLAWLESS, scoreOf } from "../../config/ties/check_results.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 import { leaveLostNetwork, whyLessConnected } from "./lost_network.ts";

@@ -1,5 +1,5 @@
 /** Constructors for a node's decision about a group and its reason. */
-import type { Decision, Reason } from "../protocol/decision.ts";
+import type { Decision, Reason } from "../../protocol/decision.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** Nothing is to be done. */

@@ -7,7 +7,7 @@
  * as up to date, which is the simplest safe start. The other replicas join through a resync, which
  * copies nothing where both replicas read as zeroes.
  */
-import type { Decision } from "../protocol/decision.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import { noCandidate, rankCandidates } from "./candidates.ts";
 import { wait } from "./decision.ts";
 import type { OwnershipInput } from "./input.ts";

@@ -3,7 +3,7 @@
  * or one that was added to a group.
  */
 import type { VolumeConfig } from "../../config/types.ts";
-import type { ReplicaHealth } from "../protocol/messages.ts";
+import type { ReplicaHealth } from "../../protocol/messages.ts";
 import { twinOf } from "./copies.ts";
 import type { OwnershipInput } from "./input.ts";
 

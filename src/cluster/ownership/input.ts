@@ -1,15 +1,15 @@
 /** The input of a decision about a group. */
-import type { VolumeUse } from "../protocol/group_hints.ts";
+import type { VolumeUse } from "../../protocol/group_hints.ts";
 import type {
   AgentPhase,
   GroupFailure,
   GroupRecord,
   NodeRun,
   ReplicaHealth,
-} from "../protocol/messages.ts";
+} from "../../protocol/messages.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
 import type { Rating } from "../../config/ties/check_results.ts";
-import type { InterfaceFault } from "../protocol/client_network.ts";
+import type { InterfaceFault } from "../../protocol/client_network.ts";
 
 /** How well clients would reach a group on one node. */
 export interface NetworkFacts {

@@ -1,6 +1,6 @@
 /** Moves a group away from a node on which clients cannot reach its virtual IP addresses. */
-import { describeFaults } from "../protocol/client_network.ts";
-import type { Decision } from "../protocol/decision.ts";
+import { describeFaults } from "../../protocol/client_network.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import { factsOf, lostNetworks, type Ranked } from "./candidates.ts";
 import { none, release } from "./decision.ts";
 import type { OwnershipInput } from "./input.ts";

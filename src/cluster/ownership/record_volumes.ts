@@ -8,8 +8,8 @@
  * - Dropped: only the record names the volume. Its owner may be serving under the `sole` mark.
  */
 import type { VolumeConfig } from "../../config/types.ts";
-import type { VolumeUse } from "../protocol/group_hints.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { VolumeUse } from "../../protocol/group_hints.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { gainedVolumeFitness } from "./gained_volume.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { replicaFitness } from "./replica_fitness.ts";

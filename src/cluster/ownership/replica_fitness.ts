@@ -2,7 +2,7 @@
  * Checks whether a replica may become Primary. The in-sync set must list it, and it must still hold
  * the data that the set refers to.
  */
-import type { GroupRecord, ReplicaHealth } from "../protocol/messages.ts";
+import type { GroupRecord, ReplicaHealth } from "../../protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { twinOf } from "./copies.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";

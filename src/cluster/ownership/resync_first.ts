@@ -11,8 +11,8 @@
  * member of the set. A newly added volume whose data the other node holds is left out of the
  * record.
  */
-import type { Decision } from "../protocol/decision.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { Decision } from "../../protocol/decision.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { factsOf, nodeObjection, objection } from "./candidates.ts";
 import { none, release } from "./decision.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";

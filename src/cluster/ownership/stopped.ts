@@ -3,7 +3,7 @@
  * because a restore or an fsck must reach both replicas. A volume becomes Primary only once per
  * epoch, so both stopping and starting the group involve a release.
  */
-import type { Decision } from "../protocol/decision.ts";
+import type { Decision } from "../../protocol/decision.ts";
 import { none, release } from "./decision.ts";
 import type { Standing } from "./input.ts";
 

@@ -7,7 +7,7 @@
  * based on what the message states (`takes`), not on this voter's older record. It is checked at
  * every ACCEPT, even when a reader completes another proposer's value.
  */
-import { compareBallots, sameRun } from "../protocol/ballot.ts";
+import { compareBallots, sameRun } from "../../protocol/ballot.ts";
 import type {
   Accept,
   Ballot,
@@ -21,7 +21,7 @@ import type {
   RegisterName,
   Takes,
   VoterLogRecord,
-} from "../protocol/messages.ts";
+} from "../../protocol/messages.ts";
 import { type Acceptor, setAccepted } from "../state/acceptor_state.ts";
 import {
   type ClusterState,

@@ -5,7 +5,7 @@
  * The rules rely on `voters/voter_change.ts`: a list of voters differs from the previous list by at
  * most one new voter, and a majority of the previous list holds every chosen value.
  */
-import type { ClusterRecord, Voter } from "../protocol/messages.ts";
+import type { ClusterRecord, Voter } from "../../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Attempt } from "../state/register_state.ts";

@@ -5,8 +5,8 @@
  * A claim is only an input to a proposal. The verdict is the record that both voters accept, so the
  * nodes agree even if their claims change or arrive late.
  */
-import type { Claim, GroupHints } from "../protocol/group_hints.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { Claim, GroupHints } from "../../protocol/group_hints.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";

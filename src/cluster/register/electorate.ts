@@ -1,5 +1,5 @@
 /** Determines the voters of an operation, and whether enough of them are reachable. */
-import type { ClusterRecord, RegisterName, Voter } from "../protocol/messages.ts";
+import type { ClusterRecord, RegisterName, Voter } from "../../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { answers, isVoting, type Peer } from "../state/peer_state.ts";
 import type { Electorate } from "../state/register_state.ts";

@@ -11,7 +11,7 @@
  *
  * @module
  */
-import type { RegisterName } from "../protocol/messages.ts";
+import type { RegisterName } from "../../protocol/messages.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import { createRegister } from "../state/register_state.ts";
 import { acceptedCluster } from "./own_voter.ts";

@@ -1,5 +1,5 @@
 /** Stores a record that is known to be chosen, and maintains the indexes that depend on it. */
-import type { Ballot, ClusterRecord, GroupRecord } from "../protocol/messages.ts";
+import type { Ballot, ClusterRecord, GroupRecord } from "../../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, note } from "../state/cluster_state.ts";
 import type { Attempt, Known, Register } from "../state/register_state.ts";
 

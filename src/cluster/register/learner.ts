@@ -7,8 +7,8 @@
  * doubt about this node's own ACCEPT. It also does not prove that the state is current, so a pause
  * of the agent or an administrator's command still requires a fresh read.
  */
-import { sameBallot } from "../protocol/ballot.ts";
-import type { Accepted, Ballot } from "../protocol/messages.ts";
+import { sameBallot } from "../../protocol/ballot.ts";
+import type { Accepted, Ballot } from "../../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
 import type { Register, Tally } from "../state/register_state.ts";
 import { setKnown } from "./known.ts";

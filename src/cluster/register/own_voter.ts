@@ -1,5 +1,5 @@
 /** The records that the local voter accepted last, and the list of voters according to them. */
-import type { ClusterRecord, GroupRecord, RegisterName } from "../protocol/messages.ts";
+import type { ClusterRecord, GroupRecord, RegisterName } from "../../protocol/messages.ts";
 import type { Acceptor } from "../state/acceptor_state.ts";
 import {
   type ClusterState,

@@ -15,7 +15,7 @@
  *
  * @module
  */
-import type { ClusterRecord } from "../protocol/messages.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";

@@ -7,7 +7,7 @@
  * was not chosen. An ACCEPT whose outcome is unknown may take effect later. The register is then in
  * doubt, and nothing is decided before a quorum read.
  */
-import { formatBallot, sameBallot } from "../protocol/ballot.ts";
+import { formatBallot, sameBallot } from "../../protocol/ballot.ts";
 import type {
   Accepted,
   Ballot,
@@ -15,7 +15,7 @@ import type {
   PromiseMessage,
   Refused,
   RegisterName,
-} from "../protocol/messages.ts";
+} from "../../protocol/messages.ts";
 import { type ClusterState, emit, note, sendTo } from "../state/cluster_state.ts";
 import {
   type Attempt,

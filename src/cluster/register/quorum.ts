@@ -2,7 +2,7 @@
  * The definition of a quorum. All vote counting goes through this file, so a new quorum mode
  * changes one place. In every mode, any two quorums must share a voter that remembers its votes.
  */
-import type { ClusterRecord, GroupRecord, Voter } from "../protocol/messages.ts";
+import type { ClusterRecord, GroupRecord, Voter } from "../../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
 import type { Attempt, Electorate } from "../state/register_state.ts";

@@ -1,5 +1,5 @@
 /** Selects the recipients of an operation's messages, and their order. */
-import type { ClusterRecord, Proposal } from "../protocol/messages.ts";
+import type { ClusterRecord, Proposal } from "../../protocol/messages.ts";
 import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
 import type { Attempt } from "../state/register_state.ts";
 import { formerVoters } from "./voter_swap.ts";

@@ -9,8 +9,8 @@
  * A {@linkcode Strategy} decides which voters to ask, which promises count, how many are enough and
  * which value wins. It covers two-node clusters, voter changes and eras.
  */
-import { sameBallot } from "../protocol/ballot.ts";
-import type { Proposal, Refused } from "../protocol/messages.ts";
+import { sameBallot } from "../../protocol/ballot.ts";
+import type { Proposal, Refused } from "../../protocol/messages.ts";
 import type { Attempt, Change, Electorate, Found } from "../state/register_state.ts";
 
 /** What the promises that count show. */

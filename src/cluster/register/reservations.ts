@@ -8,9 +8,9 @@
  * conflict. Two majorities share a voter, which informs at least the later of two owners.
  */
 import { mayBeSole } from "../ownership/record_volumes.ts";
-import type { ConfigHints, Layout, Reservation } from "../protocol/config_hints.ts";
-import { layoutOf } from "../protocol/layout.ts";
-import type { GroupRecord } from "../protocol/messages.ts";
+import type { ConfigHints, Layout, Reservation } from "../../protocol/config_hints.ts";
+import { layoutOf } from "../../protocol/layout.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { KeptReservation } from "../state/acceptor_state.ts";
 import { type ClusterState, groupRegister, rememberFiles } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";

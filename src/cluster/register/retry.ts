@@ -1,6 +1,6 @@
 /** Handles an attempt that makes no progress: whether to wait, why it failed, and when to retry. */
-import type { Refused } from "../protocol/messages.ts";
-import { nextBetween } from "../protocol/random.ts";
+import type { Refused } from "../../protocol/messages.ts";
+import { nextBetween } from "../../protocol/random.ts";
 import { type ClusterState, groupOfRegister, knownCluster } from "../state/cluster_state.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { compareBallots, sameBallot } from "../protocol/ballot.ts";
-import type { GroupRecord, Heartbeat, Proposal, RegisterName } from "../protocol/messages.ts";
+import { compareBallots, sameBallot } from "../../protocol/ballot.ts";
+import type { GroupRecord, Heartbeat, Proposal, RegisterName } from "../../protocol/messages.ts";
 import { type ClusterState, isClusterRecord, note } from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";

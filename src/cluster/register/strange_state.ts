@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { ReplicaHealth } from "../protocol/messages.ts";
+import type { ReplicaHealth } from "../../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { ownVotersVersion } from "./own_voter.ts";

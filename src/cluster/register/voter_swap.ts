@@ -15,8 +15,8 @@
  * a later record proves that the replacement was chosen. A proposer that finds a later record asks
  * the new voters and completes nothing else.
  */
-import { compareBallots } from "../protocol/ballot.ts";
-import type { ClusterRecord, Proposal, Voter } from "../protocol/messages.ts";
+import { compareBallots } from "../../protocol/ballot.ts";
+import type { ClusterRecord, Proposal, Voter } from "../../protocol/messages.ts";
 import { isClusterRecord } from "../state/cluster_state.ts";
 import type { Attempt, Electorate, Found, Register } from "../state/register_state.ts";
 import { isAcceptedBy, majorityIn } from "./quorum.ts";

@@ -2,7 +2,7 @@
  * A voter's windows: the periods in which it refuses to take a group away from a node. A window
  * lasts `deadtime`. A hold is a longer window, in which the owner's agent can restart in place.
  */
-import type { NodeRun, RegisterName, Takes } from "../protocol/messages.ts";
+import type { NodeRun, RegisterName, Takes } from "../../protocol/messages.ts";
 import { type ClusterState, emit } from "../state/cluster_state.ts";
 import { reserve } from "./reservations.ts";
 

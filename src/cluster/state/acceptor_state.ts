@@ -1,6 +1,6 @@
 /** The state of the local voter. */
-import type { Reservation } from "../protocol/config_hints.ts";
-import type { Ballot, Grant, Proposal, RegisterName } from "../protocol/messages.ts";
+import type { Reservation } from "../../protocol/config_hints.ts";
+import type { Ballot, Grant, Proposal, RegisterName } from "../../protocol/messages.ts";
 
 /** State of the voter: the first three are durable, the rest is lost in a restart. */
 export interface Acceptor {

@@ -1,8 +1,8 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
 import { attachedVolumes } from "../../config/ties/shared.ts";
 import { relatedGroups, tiesOf } from "../../config/ties/ties.ts";
-import type { FileMemory } from "../protocol/config_hints.ts";
-import type { ClusterEffect } from "../protocol/events.ts";
+import type { FileMemory } from "../../protocol/config_hints.ts";
+import type { ClusterEffect } from "../../protocol/events.ts";
 import type {
   AgentPhase,
   ClusterRecord,
@@ -18,10 +18,10 @@ import type {
   ReplicaReport,
   SeenVotes,
   VoterLogRecord,
-} from "../protocol/messages.ts";
-import type { Random } from "../protocol/random.ts";
-import type { StatedShutdown } from "../protocol/shutdown_plan.ts";
-import { protocolOf } from "../protocol/versions.ts";
+} from "../../protocol/messages.ts";
+import type { Random } from "../../protocol/random.ts";
+import type { StatedShutdown } from "../../protocol/shutdown_plan.ts";
+import { protocolOf } from "../../protocol/versions.ts";
 import type { Config } from "../../config/types.ts";
 import type { Acceptor } from "./acceptor_state.ts";
 import type { PendingCommand } from "./command_state.ts";

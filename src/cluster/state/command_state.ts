@@ -1,6 +1,6 @@
 /** The state of an administrator's command while it is in progress. */
-import type { RegisterName } from "../protocol/messages.ts";
-import type { OperatorCommand } from "../protocol/operator_command.ts";
+import type { RegisterName } from "../../protocol/messages.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Group } from "./group_state.ts";
 import type { Change } from "./register_state.ts";
 

@@ -1,8 +1,8 @@
 /** This node's state for one group. */
 import type { Places } from "../../config/ties/placement.ts";
 import type { Ties } from "../../config/ties/ties.ts";
-import type { Decision } from "../protocol/decision.ts";
-import type { GroupRecord, NodeRun, RegisterName } from "../protocol/messages.ts";
+import type { Decision } from "../../protocol/decision.ts";
+import type { GroupRecord, NodeRun, RegisterName } from "../../protocol/messages.ts";
 import type { Arrival, Departure } from "./migration_state.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
 import type { Granted } from "./acceptor_state.ts";

@@ -1,6 +1,6 @@
 /** The state of a live migration on its source and on its target. It is never stored. */
-import type { Decision } from "../protocol/decision.ts";
-import type { StatedDeparture } from "../protocol/migration.ts";
+import type { Decision } from "../../protocol/decision.ts";
+import type { StatedDeparture } from "../../protocol/migration.ts";
 
 /** A migration from this node. */
 export interface Departure extends StatedDeparture {

@@ -1,6 +1,6 @@
 /** What the core remembers about the client networks of this node and its peers. */
-import type { ClientInterface, InterfaceFault } from "../protocol/client_network.ts";
-import type { EndpointReports } from "../protocol/endpoint_reports.ts";
+import type { ClientInterface, InterfaceFault } from "../../protocol/client_network.ts";
+import type { EndpointReports } from "../../protocol/endpoint_reports.ts";
 
 /** The uninterrupted period during which a local interface has had one fault or another. */
 export interface InterfaceOutage {

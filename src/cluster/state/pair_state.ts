@@ -1,7 +1,7 @@
 /**
  * The state of a node in a two-node cluster: whether it may decide alone, and its fence requests.
  */
-import type { RegisterName } from "../protocol/messages.ts";
+import type { RegisterName } from "../../protocol/messages.ts";
 
 /** What this run knows of the pair. Volatile: it is worth nothing after a restart. */
 export interface Pair {

@@ -1,5 +1,5 @@
 /** The state of each peer: its current agent process, its reachability and its last heartbeat. */
-import type { Heartbeat } from "../protocol/messages.ts";
+import type { Heartbeat } from "../../protocol/messages.ts";
 
 /** Sequence numbers older than the newest by this much are dropped. */
 export const WINDOW = 1024;

@@ -1,6 +1,6 @@
 /** What a node keeps about its own power supply. */
 import type { UpsMemory } from "../power/supply.ts";
-import type { Supply } from "../protocol/power.ts";
+import type { Supply } from "../../protocol/power.ts";
 
 /** The supply of this node. */
 export interface PowerState {

@@ -9,7 +9,7 @@ import type {
   RegisterName,
   Takes,
   Voter,
-} from "../protocol/messages.ts";
+} from "../../protocol/messages.ts";
 
 /** A value with the generations that must be durable here before its ACCEPT may leave. */
 export interface Draft {

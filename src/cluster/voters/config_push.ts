@@ -7,7 +7,7 @@
  */
 import { reservationAgainst } from "../groups/conflicts.ts";
 import { changeMembers } from "../liveness.ts";
-import type { ClusterRecord } from "../protocol/messages.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
 import {
   type ClusterState,
   configureGroups,

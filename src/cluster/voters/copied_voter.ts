@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { VoterLogRecord } from "../protocol/messages.ts";
+import type { VoterLogRecord } from "../../protocol/messages.ts";
 import { isClusterRecord } from "../state/cluster_state.ts";
 
 /** The log, if it holds a vote. An id by itself may be that of other machines, too, and binds nobody. */

@@ -16,7 +16,7 @@
 import { devicesOf } from "../../config/types.ts";
 import { awaitingFence, epochsOf, markFenced, ownerToFence } from "../groups/required_fence.ts";
 import { endRun } from "../liveness.ts";
-import type { ClusterEvent } from "../protocol/events.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
 import { isLent } from "../register/electorate.ts";
 import { isPast } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";

@@ -1,6 +1,6 @@
 /** Raises the version of the cluster protocol once every node supports the newer version. */
-import type { ClusterRecord } from "../protocol/messages.ts";
-import { protocolOf, WITH_STOPS } from "../protocol/versions.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
+import { protocolOf, WITH_STOPS } from "../../protocol/versions.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";

@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { ClusterRecord, Heartbeat, SeenVotes } from "../protocol/messages.ts";
+import type { ClusterRecord, Heartbeat, SeenVotes } from "../../protocol/messages.ts";
 import { ownEra } from "../register/era.ts";
 import type { Acceptor } from "../state/acceptor_state.ts";
 import { type ClusterState, emit, note } from "../state/cluster_state.ts";

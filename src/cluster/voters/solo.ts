@@ -2,7 +2,7 @@
  * The node that decides alone in a two-node cluster with fencing: how it becomes `solo`, how it
  * returns the peer's vote, and how it hands its own vote to the peer at a planned shutdown.
  */
-import type { ClusterRecord } from "../protocol/messages.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
 import { isPast } from "../register/era.ts";
 import { otherVoter } from "../register/pair_quorum.ts";
 import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";

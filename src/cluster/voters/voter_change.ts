@@ -5,8 +5,8 @@
  * that a new era left behind and a node that a push added all join in this way.
  * `tests/cluster/voter_change_model_test.ts` checks the conditions of a step.
  */
-import type { ClusterRecord, Voter } from "../protocol/messages.ts";
-import { unfitFor } from "../protocol/versions.ts";
+import type { ClusterRecord, Voter } from "../../protocol/messages.ts";
+import { unfitFor } from "../../protocol/versions.ts";
 import { answersNeeded, isHolder } from "../register/blank_voters.ts";
 import { isHeard, saidVoterId } from "../register/electorate.ts";
 import { readSince } from "../register/proposer.ts";

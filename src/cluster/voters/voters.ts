@@ -9,7 +9,7 @@
  * has forgotten.
  */
 import { createHash } from "node:crypto";
-import type { ClusterRecord } from "../protocol/messages.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
 import { hasCaughtUp, isFilled } from "../register/blank_voters.ts";
 import {
   canReach,

@@ -1,6 +1,6 @@
 /** Describes for the event log what a guard did. */
 
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Life } from "./life.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { CAUSE, type Cell } from "./cell.ts";

@@ -1,6 +1,6 @@
 /** The `container` resource: a Podman or Docker container. */
 
-import { healthWaitOf } from "../../cluster/groups/stop_time.ts";
+import { healthWaitOf } from "../../config/ties/resource_times.ts";
 import type { ContainerResource } from "../../config/types.ts";
 import {
   identityOf,

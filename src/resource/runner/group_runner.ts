@@ -1,7 +1,7 @@
 /**
  * Runs one group's resources on this node by connecting the pure runner to resources and timers.
  */
-import type { GroupRecord, Note } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord, Note } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { runsPrograms } from "../guard/guarded_start.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";

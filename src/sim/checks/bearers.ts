@@ -4,7 +4,7 @@
  * current or as its pending one. An existing member may be one generation behind, but it cannot
  * take over until it has caught up.
  */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";

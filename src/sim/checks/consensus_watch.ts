@@ -1,5 +1,5 @@
 /** Forwards the actions of proposers and voters to the relevant checkers. */
-import type { Message, VoterLogRecord } from "../../cluster/protocol/messages.ts";
+import type { Message, VoterLogRecord } from "../../protocol/messages.ts";
 import type { ConsensusObserver, ShowRegisters } from "../machine/agent_host.ts";
 import type { Bearers } from "./bearers.ts";
 import type { OrderWatch } from "./order_watch.ts";

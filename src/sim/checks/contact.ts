@@ -2,7 +2,7 @@
  * Determines which machines can exchange messages and votes, from the state of the network and not
  * from what their cores believe.
  */
-import type { ClusterRecord, GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { ClusterRecord, GroupRecord } from "../../protocol/messages.ts";
 import { names } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Observed } from "./observed.ts";

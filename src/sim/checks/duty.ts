@@ -4,7 +4,7 @@
  * any documented reason. Nothing is required where the manual promises nothing, for example while
  * configuration files disagree about a group.
  */
-import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { names, volumesOf } from "../ground/configuration.ts";

@@ -1,5 +1,5 @@
 /** Checks whether a simulated cluster is healthy, using the state of all machines at once. */
-import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
 import type { GroupConfig, NodeConfig } from "../../config/types.ts";
 import { names } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Network } from "../hardware/network.ts";

@@ -2,7 +2,7 @@
  * Checks stopped groups and ordering and colocation constraints, using the orders given to runners
  * and the records that voters have chosen.
  */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { Violation } from "../ground/violation.ts";
 import type { GroupAgent, OrderObserver } from "../machine/group_shell.ts";
 import type { Judged } from "./survivors.ts";

@@ -20,7 +20,7 @@ import type {
   GroupRecord,
   RegisterName,
   Voter,
-} from "../../cluster/protocol/messages.ts";
+} from "../../protocol/messages.ts";
 import { Violation } from "../ground/violation.ts";
 
 /** Who accepted a value at a ballot. */

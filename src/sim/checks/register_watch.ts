@@ -9,7 +9,7 @@ import type {
   Message,
   Proposal,
   VoterLogRecord,
-} from "../../cluster/protocol/messages.ts";
+} from "../../protocol/messages.ts";
 import { Violation } from "../ground/violation.ts";
 import { Quorums } from "./quorums.ts";
 

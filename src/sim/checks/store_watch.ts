@@ -2,7 +2,7 @@
  * Checks S1, S2 and S4 to S6 for the snapshots of one replica. It observes the production layer from
  * both sides, and needs no cluster, so the tests of a pair of replicas use it too.
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { CHUNK_BYTES } from "../../snapshot/format.ts";
 import { SnapshotLayer } from "../../snapshot/layer.ts";
 import type { StoreIo } from "../../snapshot/types.ts";

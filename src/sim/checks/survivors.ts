@@ -4,7 +4,7 @@
  * serves once the faults have ended, and diverged data is never merged without an administrator's
  * decision.
  */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import type { Generations } from "../../wire/link_frames.ts";
 import type { Options } from "../ground/options.ts";

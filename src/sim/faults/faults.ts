@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Readings } from "../machine/sensors.ts";
 
 /** How long something lasts, milliseconds; null: until something else ends it. */

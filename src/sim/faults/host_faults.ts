@@ -1,7 +1,7 @@
 /**
  * Faults in a machine's services, and in the conditions that its agent measures outside the core.
  */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import type { Machine } from "../machine/machine.ts";
 import { GOOD_READINGS } from "../machine/sensors.ts";
 import type { World } from "../world.ts";

@@ -3,8 +3,8 @@
  * same faults at the same times in the same world give the same result, whether they were generated
  * or read from a list.
  */
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { complaint, isRetired, isUntroubled, settledVariant } from "../checks/health.ts";
 import { Survivors } from "../checks/survivors.ts";
 import { names } from "../ground/configuration.ts";

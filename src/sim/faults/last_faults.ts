@@ -3,7 +3,7 @@
  * the cluster is degraded, an ordinary operation begins, and a fault occurs at a critical moment of
  * that operation. None of these faults is repaired until `checks/lasting.ts` has finished.
  */
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { ownerOf } from "../checks/health.ts";
 import { Chance } from "../ground/chance.ts";

@@ -1,6 +1,6 @@
 /** Restarts agents that exit after all faults were repaired, as an administrator would. */
-import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
-import { protocolOf } from "../../cluster/protocol/versions.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
+import { protocolOf } from "../../protocol/versions.ts";
 import { isRetired } from "../checks/health.ts";
 import type { World } from "../world.ts";
 

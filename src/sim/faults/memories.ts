@@ -2,7 +2,7 @@
  * Decides when a machine may lose state because other machines still have it. Voters lose their
  * state one at a time.
  */
-import type { ClusterRecord } from "../../cluster/protocol/messages.ts";
+import type { ClusterRecord } from "../../protocol/messages.ts";
 import { createAcceptor } from "../../cluster/register/acceptor.ts";
 import { votesOf } from "../../cluster/voters/seen_votes.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";

@@ -1,5 +1,5 @@
 /** Seeded randomness. Every random value in a simulation derives from one seed. */
-import { createRandom, nextRandom } from "../../cluster/protocol/random.ts";
+import { createRandom, nextRandom } from "../../protocol/random.ts";
 
 /** A stream of random draws. */
 export class Chance {

@@ -1,5 +1,5 @@
 /** The network interfaces of a simulated machine that carry virtual IP addresses. */
-import type { ClientInterface } from "../../cluster/protocol/client_network.ts";
+import type { ClientInterface } from "../../protocol/client_network.ts";
 import type { Config, IpResource } from "../../config/types.ts";
 import { inNetwork, parseIp } from "../../config/values/address.ts";
 import type { Options } from "./options.ts";

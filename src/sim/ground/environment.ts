@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import type { Chance } from "./chance.ts";
 import type { Options } from "./options.ts";

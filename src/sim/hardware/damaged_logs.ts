@@ -1,5 +1,5 @@
 /** Simulates a voter's log after a restore from a backup, or after corruption. */
-import type { VoterLogRecord } from "../../cluster/protocol/messages.ts";
+import type { VoterLogRecord } from "../../protocol/messages.ts";
 import { appendRecord, readLog, writeLog } from "../../wire/voter_log.ts";
 
 /** What a backup of a voter's log holds that was made after this share of its records. */

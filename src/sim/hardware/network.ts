@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Frame } from "../../cluster/protocol/messages.ts";
+import type { Frame } from "../../protocol/messages.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import { openFrame, sealFrame } from "../../wire/frame.ts";
 import type { Chance } from "../ground/chance.ts";

@@ -12,13 +12,9 @@ import {
 import { EventQueue } from "../../cluster/event_queue.ts";
 import { EffectQueue, type PromptEffect } from "../../cluster/effect_queue.ts";
 import { lineageOf } from "../../cluster/groups/facts.ts";
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type {
-  GroupRecord,
-  ProtocolRange,
-  VoterLogRecord,
-} from "../../cluster/protocol/messages.ts";
-import type { OperatorCommand } from "../../cluster/protocol/operator_command.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { GroupRecord, ProtocolRange, VoterLogRecord } from "../../protocol/messages.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { diffConfigs } from "../../config/changes/diff.ts";
 import type { Config } from "../../config/types.ts";
 import type { AgentHost, ShowRegisters } from "./agent_host.ts";

@@ -2,9 +2,9 @@
  * The interface that a simulated agent needs from its machine, beyond what its groups and volumes
  * need.
  */
-import type { FileMemory } from "../../cluster/protocol/config_hints.ts";
+import type { FileMemory } from "../../protocol/config_hints.ts";
 import type { ClusterState } from "../../cluster/cluster.ts";
-import type { Message, SeenVotes, VoterLogRecord } from "../../cluster/protocol/messages.ts";
+import type { Message, SeenVotes, VoterLogRecord } from "../../protocol/messages.ts";
 import type { Chance } from "../ground/chance.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { GroupHost, GroupWorld } from "./group_shell.ts";

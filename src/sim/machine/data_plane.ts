@@ -2,7 +2,7 @@
  * The data plane of a simulated agent: the production volume on a simulated disk and simulated
  * connections, as the volume's Worker runs it. A payload is one number per block.
  */
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { DEFAULT_DISK_TIMEOUT } from "../../config/types.ts";
 import { Silence } from "../../volume/silence.ts";
 import {

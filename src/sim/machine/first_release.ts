@@ -1,6 +1,6 @@
 /** Simulates a voter of the first release, which does not support restarts in place. */
-import { sameRun } from "../../cluster/protocol/ballot.ts";
-import type { Frame } from "../../cluster/protocol/messages.ts";
+import { sameRun } from "../../protocol/ballot.ts";
+import type { Frame } from "../../protocol/messages.ts";
 import type { Core } from "./host.ts";
 
 /** A frame without what the first release neither reads nor writes. */

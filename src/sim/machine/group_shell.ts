@@ -2,9 +2,9 @@
  * The resources of one group on one machine: the production runner with simulated services, driven
  * as the daemon's group runner drives it.
  */
-import { stopTimeOf } from "../../cluster/groups/stop_time.ts";
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
-import type { GroupRecord } from "../../cluster/protocol/messages.ts";
+import { stopTimeOf } from "../../config/ties/resource_times.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
+import type { GroupRecord } from "../../protocol/messages.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { Runner } from "../../resource/runner/runner.ts";

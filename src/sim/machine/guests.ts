@@ -5,7 +5,7 @@
  * A guest counts its writes both in its memory and on its disk. The disk is ideal shared storage that
  * fences nobody, so that only the cluster core and the guard protect it.
  */
-import type { MigrationEffect } from "../../cluster/protocol/migration.ts";
+import type { MigrationEffect } from "../../protocol/migration.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Core, Host } from "./host.ts";
 import type { Part } from "./part.ts";

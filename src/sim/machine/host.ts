@@ -8,7 +8,7 @@
  * @module
  */
 import type { ClusterState } from "../../cluster/cluster.ts";
-import type { ClusterEvent } from "../../cluster/protocol/events.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
 import type { Environment } from "../ground/environment.ts";
 
 /** The cluster core of one run of an agent. */

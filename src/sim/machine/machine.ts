@@ -3,12 +3,7 @@
  * has a main thread and a volume thread, which can be paused together or separately. Both end when
  * the agent is killed, which can happen between any two effects of either thread.
  */
-import type {
-  Frame,
-  ProtocolRange,
-  SeenVotes,
-  VoterLogRecord,
-} from "../../cluster/protocol/messages.ts";
+import type { Frame, ProtocolRange, SeenVotes, VoterLogRecord } from "../../protocol/messages.ts";
 import { copiedVoter } from "../../cluster/voters/copied_voter.ts";
 import type { Config } from "../../config/types.ts";
 import { Chance } from "../ground/chance.ts";

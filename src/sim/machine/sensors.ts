@@ -3,7 +3,7 @@
  * programs and the record of a self-fence. As in the daemon, they are reported again to each new
  * agent process.
  */
-import type { PastFailure } from "../../cluster/protocol/events.ts";
+import type { PastFailure } from "../../protocol/events.ts";
 import { pingTargets } from "../ground/configuration.ts";
 import type { Host } from "./host.ts";
 import { resultKey } from "../../config/ties/check_results.ts";

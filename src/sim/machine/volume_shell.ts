@@ -2,7 +2,7 @@
  * The main thread's side of a simulated volume. As in the daemon, orders go through a pipe, reports
  * and answers return as messages, and the lease is passed in shared memory.
  */
-import type { GroupRecord, VolumeRecord } from "../../cluster/protocol/messages.ts";
+import type { GroupRecord, VolumeRecord } from "../../protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { foreignReplica } from "../../volume/history/belonging.ts";
@@ -12,7 +12,7 @@ import type { Disk } from "../hardware/disk.ts";
 import { DataPlane } from "./data_plane.ts";
 import type { Core } from "./host.ts";
 import type { MainThread, PlaneHost } from "./plane_host.ts";
-import type { Roster } from "../../cluster/protocol/shared.ts";
+import type { Roster } from "../../protocol/shared.ts";
 
 /** Milliseconds between the threads, at most. */
 const BETWEEN_THREADS = 0.5;

@@ -2,7 +2,7 @@
  * The results of all nodes for one endpoint over the last 30 days. A node that has crashed cannot have
  * seen the outage that it caused, so every node also keeps a copy of the other nodes' results.
  */
-import type { Anchor, StatedSpan } from "../../cluster/protocol/endpoint_reports.ts";
+import type { Anchor, StatedSpan } from "../../protocol/endpoint_reports.ts";
 
 const DAY = 86_400_000;
 /** The period of the availability, in milliseconds. */

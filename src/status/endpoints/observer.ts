@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { EndpointReport } from "../../cluster/protocol/endpoint_reports.ts";
+import type { EndpointReport } from "../../protocol/endpoint_reports.ts";
 import { History, LONGEST_GAP, type Span, stated } from "./history.ts";
 import type { EndpointStatus } from "./types.ts";
 

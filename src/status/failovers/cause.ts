@@ -2,8 +2,8 @@
 import { gatherFacts } from "../../cluster/groups/facts.ts";
 import { ownerLostSince } from "../../cluster/groups/lease.ts";
 import { factsOf, riskOf } from "../../cluster/ownership/candidates.ts";
-import type { NodeRun } from "../../cluster/protocol/messages.ts";
-import { failureText } from "../../cluster/protocol/wording.ts";
+import type { NodeRun } from "../../protocol/messages.ts";
+import { failureText } from "../../protocol/wording.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
 import type { MoveKind } from "./types.ts";

@@ -7,7 +7,7 @@
 import { isComingUp } from "../../cluster/groups/facts.ts";
 import { ownerLostSince } from "../../cluster/groups/lease.ts";
 import { says } from "../../cluster/groups/whereabouts.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
 import { formatDowntime } from "../amounts.ts";

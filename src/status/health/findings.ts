@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Finding } from "../../cluster/protocol/config_hints.ts";
+import type { Finding } from "../../protocol/config_hints.ts";
 import { count, formatBytes } from "../amounts.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";

@@ -1,5 +1,5 @@
 /** The problems of the networks through which clients reach the virtual IP addresses. */
-import { describeFaults, type InterfaceFault } from "../../cluster/protocol/client_network.ts";
+import { describeFaults, type InterfaceFault } from "../../protocol/client_network.ts";
 import type { Problem } from "../health_types.ts";
 import { listed, manual, problem, remedy } from "./problem.ts";
 import type { Survey } from "./survey.ts";

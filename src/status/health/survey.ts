@@ -3,7 +3,7 @@ import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../t
 import type { Code } from "../../journal/problem_codes.ts";
 import { isPrimaryGroup, primaryGroupName } from "../../config/ties/shared.ts";
 import { findingsOf, MOST_SENT } from "./findings.ts";
-import { describeFaults, disconnections } from "../../cluster/protocol/client_network.ts";
+import { describeFaults, disconnections } from "../../protocol/client_network.ts";
 
 /** A finding together with the node that reports it. */
 export interface Report {

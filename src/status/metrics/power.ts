@@ -1,6 +1,6 @@
 /** The metrics of the UPSes of the scraped node. */
 import { isOnBattery } from "../../cluster/power/supply.ts";
-import type { UpsReport } from "../../cluster/protocol/power.ts";
+import type { UpsReport } from "../../protocol/power.ts";
 import type { StatusDocument } from "../types.ts";
 import { AGENT, gauge, type Metrics, type Scope, stateSet } from "./metric.ts";
 

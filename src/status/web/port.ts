@@ -11,7 +11,7 @@
 import { startWorker } from "../../os/process/scheduling.ts";
 import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
-import type { Note } from "../../cluster/protocol/messages.ts";
+import type { Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import {
   type FromStatusPort,

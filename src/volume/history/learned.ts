@@ -1,5 +1,5 @@
 /** Computes what a replica stores from a record of an epoch in which it is not Primary. */
-import type { VolumeRecord } from "../../cluster/protocol/messages.ts";
+import type { VolumeRecord } from "../../protocol/messages.ts";
 import type { VolumeContext } from "../context.ts";
 import type { Superblock } from "../disk/superblock.ts";
 import { adoption } from "./own_writes.ts";

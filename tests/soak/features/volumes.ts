@@ -1,6 +1,6 @@
 /** Volumes with their exports, snapshots and backups, the faults of disks, and their commands. */
 import assert from "node:assert/strict";
-import type { NbdConnection } from "../../../src/demo/nbd_connection.ts";
+import type { NbdConnection } from "../../../src/nbd_client/nbd_connection.ts";
 import { makeCertificates } from "../../dataplane/certificates.ts";
 import { VIRTUAL_ADDRESS } from "../../e2e/cluster.ts";
 import { blocks, Ledger } from "../../e2e/ledger.ts";

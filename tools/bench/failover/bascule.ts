@@ -1,6 +1,6 @@
 /** bascule as a contender: two data nodes, a witness, and a group with an address and a process. */
 import { createKeyFile } from "../../../src/config/secrets/key_file.ts";
-import { request } from "../../../src/status/client.ts";
+import { request } from "../../../src/api/client.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";
 import { basculeExecutable } from "../../../tests/executable.ts";
 import { AGENTS, runProgram, runtimeOf } from "./agents.ts";

@@ -1,0 +1,397 @@
+/**
+ * The agent's HTTP API on a unix socket, used by root and by the command line on the same machine.
+ * The read-only status port for other machines is in `web/`.
+ *
+ * - `api.ts` is the server, and `client.ts` is its client.
+ * - `types.ts` defines the status document. `metrics/`, `health/` and `progress.ts` derive
+ *   the metrics, the warnings and the progress bars from it.
+ * - `timeline/` merges the event logs of all nodes.
+ * - `journal.ts` keeps the event log, and `logging.ts` writes the agent's log.
+ *
+ * The routes are described in docs/reference/api.md. An error is returned as `{error}` with an HTTP
+ * error status. A command that the cluster refuses has status 409.
+ *
+ * @module
+ */
+import type { OperatorCommand } from "../protocol/operator_command.ts";
+import { SHUTDOWN_ACTIONS } from "../protocol/shutdown_plan.ts";
+import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
+import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
+import { COMMAND_TIMEOUT, SOCKET } from "./client.ts";
+import { type SnapshotCommand, snapshotCommand } from "../status/snapshot_command.ts";
+import type { Journal } from "../status/journal.ts";
+import { METRICS_TYPE, metricsText } from "../status/metrics/text.ts";
+import type { ScriptArguments } from "../status/script_arguments.ts";
+import type { MergedLog } from "../status/timeline/types.ts";
+import type { ConfigStatus, StatusDocument } from "../status/types.ts";
+import { afterRunning } from "../os/process/running_time.ts";
+
+export { COMMAND_TIMEOUT, SOCKET };
+
+/** A file in the runtime directory that exists from the start of the first agent after a boot. */
+export const LOCK = "agent.lock";
+/** How often is looked whether the socket is still there, in milliseconds. */
+const LOOK = 2000;
+const MAX_BODY = 64 * 1024;
+/** sun_path is 108 bytes with its NUL, unix(7). */
+const MAX_PATH = 107;
+
+/** What an operator asks of a volume on the node that answers. */
+export interface VolumeCommand {
+  readonly type: "volume";
+  readonly volume: string;
+  readonly what: VolumeOperation;
+}
+
+/** A restart in place: of the agent that answers, or of a group that runs there, from a resource on. */
+export interface RestartCommand {
+  readonly type: "restart";
+  readonly group?: string;
+  readonly resource?: string;
+  /** NBD clients may lose their connections by it. */
+  readonly disconnect?: boolean;
+}
+
+/** Powers another node off through its fence devices. */
+export interface FenceCommand {
+  readonly type: "fence";
+  readonly node: string;
+}
+
+/** All that an agent can be told. */
+export type AgentCommand =
+  | OperatorCommand
+  | VolumeCommand
+  | RestartCommand
+  | FenceCommand
+  | { readonly type: "clearCrashes" }
+  | { readonly type: "notifyTest"; readonly channel: string }
+  | SnapshotCommand;
+
+/** What the agent gives. */
+export interface StatusProvider {
+  /** The document as of now. */
+  status(): StatusDocument;
+  /** Which configuration runs and how the file, read now, differs from it. */
+  config(): ConfigStatus;
+  /** Resolves to null when it is done, else to why it was refused. */
+  command(command: AgentCommand): Promise<string | null>;
+  readonly journal: Pick<Journal, "page" | "last">;
+  readonly secrets?: Pick<ScriptArguments, "restoreIds">;
+  /** The newest events of all nodes, or those that have arrived since the cursor was returned. */
+  allEvents?(cursor: string | null): MergedLog;
+}
+
+/** Explains why the API cannot be served, and how to fix that. */
+export class ApiError extends Error {
+  override readonly name = "ApiError";
+}
+
+/** A running API. */
+export interface StatusApi {
+  /** Path of the socket. */
+  readonly path: string;
+  /** Answers what is under way, then removes the socket. */
+  close(): Promise<void>;
+}
+
+/**
+ * Serves the API in `runtimeDir`, which is created if it is missing. A socket left by an agent that
+ * is gone is replaced; one that somebody removed, as cleaners of /run do, is made anew.
+ *
+ * @throws {ApiError} if another agent serves there, or the path is too long for a socket
+ */
+export function serveApi(
+  runtimeDir: string,
+  provider: StatusProvider,
+  options: { readonly commandTimeout?: number; readonly lookEvery?: number } = {},
+): StatusApi {
+  const path = `${runtimeDir}/${SOCKET}`;
+  if (new TextEncoder().encode(path).length > MAX_PATH) {
+    throw new ApiError(
+      `the socket path ${path} is too long (the limit is ${MAX_PATH} bytes). Choose a ` +
+        "shorter directory with paths.runtime or --runtime-dir",
+    );
+  }
+  const timeout = options.commandTimeout ?? COMMAND_TIMEOUT;
+  const serve = () => serveOnce(runtimeDir, (request) => answer(request, provider, timeout));
+  let serving = serve();
+  let change = Promise.resolve();
+  const renew = async () => {
+    if (isThere(path)) return;
+    await serving.close();
+    try {
+      serving = serve();
+    } catch {
+      // The next look tries again.
+    }
+  };
+  const timer = setInterval(() => change = change.then(renew), options.lookEvery ?? LOOK);
+  return {
+    path,
+    async close() {
+      clearInterval(timer);
+      await change;
+      await serving.close();
+    },
+  };
+}
+
+interface Serving {
+  /** May be called again. */
+  close(): Promise<void>;
+}
+
+function serveOnce(
+  runtimeDir: string,
+  handler: (request: Request) => Promise<Response>,
+): Serving {
+  const path = `${runtimeDir}/${SOCKET}`;
+  // Whom an export names has to get to its socket, whatever the agent's umask is.
+  underUmask(0o022, () => Deno.mkdirSync(runtimeDir, { recursive: true, mode: 0o755 }));
+  const lock = Deno.openSync(`${runtimeDir}/${LOCK}`, { create: true, write: true, mode: 0o600 });
+  try {
+    if (!lock.tryLockSync(true)) {
+      throw new ApiError(
+        `another agent is already listening on ${path}. Stop that agent, or use ` +
+          "--runtime-dir to select a different directory",
+      );
+    }
+    removeStale(path);
+    const server = listenPrivately(path, handler);
+    let closing: Promise<void> | undefined;
+    const close = async () => {
+      await server.shutdown();
+      lock.close();
+    };
+    return { close: () => closing ??= close() };
+  } catch (error) {
+    lock.close();
+    throw error;
+  }
+}
+
+function isThere(path: string): boolean {
+  try {
+    Deno.lstatSync(path);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Whoever held the lock is gone; what it left is no more than a name. */
+function removeStale(path: string): void {
+  try {
+    Deno.removeSync(path);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+}
+
+/** The socket is born with mode 0600: nobody else can connect in between. */
+function listenPrivately(
+  path: string,
+  handler: (request: Request) => Promise<Response>,
+): Deno.HttpServer<Deno.UnixAddr> {
+  return underUmask(0o177, () => Deno.serve({ path, onListen: () => {} }, handler));
+}
+
+/** Calls `make` with a different umask. */
+export function underUmask<T>(mask: number, make: () => T): T {
+  const before = Deno.umask(mask);
+  try {
+    return make();
+  } finally {
+    Deno.umask(before);
+  }
+}
+
+async function answer(
+  request: Request,
+  provider: StatusProvider,
+  commandTimeout: number,
+): Promise<Response> {
+  const url = new URL(request.url);
+  const route = ROUTES.get(url.pathname);
+  if (route === undefined) return refusal(404, `unknown path ${url.pathname}`);
+  if (request.method !== route.method) {
+    return refusal(405, `${url.pathname} requires ${route.method}, not ${request.method}`);
+  }
+  try {
+    return await route.answer({ request, url, provider, commandTimeout });
+  } catch (error) {
+    return refusal(500, error instanceof Error ? error.message : String(error));
+  }
+}
+
+interface Asked {
+  readonly request: Request;
+  readonly url: URL;
+  readonly provider: StatusProvider;
+  readonly commandTimeout: number;
+}
+
+interface Route {
+  readonly method: "GET" | "POST";
+  answer(asked: Asked): Response | Promise<Response>;
+}
+
+/** Only privileged clients reach the socket, and their scripts may compare the full ids. */
+function withIds({ secrets }: StatusProvider, document: unknown): Response {
+  return Response.json(secrets?.restoreIds(document) ?? document);
+}
+
+/** The routes by path. */
+export const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
+  ["/v1/status", { method: "GET", answer: ({ provider }) => withIds(provider, provider.status()) }],
+  ["/v1/metrics", { method: "GET", answer: ({ provider }) => metrics(provider.status()) }],
+  ["/v1/config", { method: "GET", answer: ({ provider }) => withIds(provider, provider.config()) }],
+  ["/v1/events", { method: "GET", answer: answerEvents }],
+  ["/v1/events/all", { method: "GET", answer: answerAllEvents }],
+  ["/v1/command", { method: "POST", answer: answerCommand }],
+]);
+
+function metrics(document: StatusDocument): Response {
+  return new Response(metricsText(document), { headers: { "content-type": METRICS_TYPE } });
+}
+
+async function answerEvents({ url, provider }: Asked): Promise<Response> {
+  const after = url.searchParams.get("after") ?? "0";
+  if (!/^\d{1,15}$/.test(after)) {
+    return refusal(400, `after=${after} is not an event id. Specify a non-negative integer`);
+  }
+  const { journal } = provider;
+  const events = await journal.page(Number(after));
+  return new Response(`{"events":${events},"last":${journal.last}}`, {
+    headers: { "content-type": "application/json" },
+  });
+}
+
+function answerAllEvents({ url, provider }: Asked): Response {
+  const log = provider.allEvents?.(url.searchParams.get("cursor"));
+  return log === undefined ? refusal(404, `unknown path ${url.pathname}`) : Response.json(log);
+}
+
+async function answerCommand({ request, provider, commandTimeout }: Asked): Promise<Response> {
+  const body = await readBody(request);
+  if (body === undefined) {
+    return refusal(413, `the request body exceeds the limit of ${MAX_BODY} bytes`);
+  }
+  let command: AgentCommand;
+  try {
+    command = checkCommand(JSON.parse(body));
+  } catch (error) {
+    if (error instanceof ShapeError) return refusal(400, error.message);
+    if (error instanceof SyntaxError) return refusal(400, "the request body is not valid JSON");
+    throw error;
+  }
+  const late = Promise.withResolvers<undefined>();
+  const cancel = afterRunning(commandTimeout, () => late.resolve(undefined));
+  try {
+    const error = await Promise.race([provider.command(command), late.promise]);
+    if (error === undefined) {
+      const seconds = commandTimeout / 1000;
+      return refusal(
+        504,
+        `the command has not finished after ${seconds} s and is still in progress. To follow ` +
+          'it, run "bascule status"',
+      );
+    }
+    return error === null ? Response.json({}) : refusal(409, error);
+  } finally {
+    cancel();
+  }
+}
+
+const TYPES = oneOf(
+  "standby",
+  "move",
+  "unmove",
+  "cleanup",
+  "clearCrashes",
+  "stop",
+  "start",
+  "maintenance",
+  "push",
+  "shutdown",
+  "fence",
+  "confirmOff",
+  "forceQuorum",
+  "promote",
+  "volume",
+  "snapshot",
+  "restart",
+  "notifyTest",
+);
+const MOVE = { type: oneOf("move"), group: name, to: optional(name), cold: optional(flag) };
+
+/** Checks what an operator asks for. Throws {@linkcode ShapeError}. */
+export function checkCommand(value: unknown): AgentCommand {
+  const { type } = object({ type: TYPES }, "drop")(value, "command");
+  switch (type) {
+    case "standby":
+      return object({ type: oneOf("standby"), node: name, on: flag }, "refuse")(value, "command");
+    case "move":
+      return object(MOVE, "refuse")(value, "command");
+    case "maintenance":
+      return object({ type: oneOf("maintenance"), on: flag, force: optional(flag) }, "refuse")(
+        value,
+        "command",
+      );
+    case "push":
+      return object({ type: oneOf("push"), hash: name }, "refuse")(value, "command");
+    case "volume":
+      return object({
+        type: oneOf("volume"),
+        volume: name,
+        what: oneOf(...VOLUME_OPERATIONS),
+      }, "refuse")(value, "command");
+    case "notifyTest":
+      return object({ type: oneOf(type), channel: name }, "refuse")(value, "command");
+    case "snapshot":
+      return snapshotCommand(value, "command");
+    case "restart":
+      return object({
+        type: oneOf("restart"),
+        group: optional(name),
+        resource: optional(text(1, TEXT_MAX)),
+        disconnect: optional(flag),
+      }, "refuse")(value, "command");
+    case "unmove":
+    case "stop":
+    case "start":
+    case "cleanup":
+      return object({ type: oneOf(type), group: name }, "refuse")(value, "command");
+    case "shutdown":
+      return object(
+        { type: oneOf("shutdown"), all: flag, action: oneOf(...SHUTDOWN_ACTIONS) },
+        "refuse",
+      )(value, "command");
+    case "fence":
+    case "confirmOff":
+      return object({ type: oneOf("fence", "confirmOff"), node: name }, "refuse")(value, "command");
+    case "clearCrashes":
+    case "forceQuorum":
+      return object({ type: oneOf(type) }, "refuse")(value, "command");
+    case "promote":
+      return object({ type: oneOf("promote"), group: name }, "refuse")(value, "command");
+  }
+}
+
+/** The body as text; undefined when it is too large. */
+async function readBody(request: Request): Promise<string | undefined> {
+  const decoder = new TextDecoder();
+  let size = 0;
+  let text = "";
+  for await (const bytes of request.body ?? []) {
+    size += bytes.length;
+    if (size > MAX_BODY) return undefined;
+    text += decoder.decode(bytes, { stream: true });
+  }
+  return text + decoder.decode();
+}
+
+function refusal(status: number, error: string): Response {
+  return Response.json({ error }, { status });
+}

@@ -1,0 +1,33 @@
+/** The messages between the main thread and the Worker of a relay. */
+import type { WorkerInit, WorkerMessage, WorkerOrder } from "../control/messages.ts";
+import type { AttachmentSettings } from "../../attachment/types.ts";
+import type { RelayNews, RelayOrder, RelayStatus } from "../../attachment/relay_types.ts";
+
+/** Everything that the Worker needs. */
+export interface RelayInit extends
+  Pick<
+    WorkerInit,
+    | "cluster"
+    | "encrypt"
+    | "authenticate"
+    | "export"
+    | "device"
+    | "size"
+    | "orders"
+    | "lease"
+    | "stats"
+  > {
+  readonly type: "relay";
+  readonly settings: AttachmentSettings;
+}
+
+/** What goes through the socket pair. `peer` and `keys` precede the assignment of that Primary. */
+export type RelayWorkerOrder =
+  | RelayOrder
+  | Extract<WorkerOrder, { type: "wake" | "keys" | "peer" | "client" | "end" }>;
+
+/** What the Worker posts. */
+export type RelayMessage =
+  | RelayNews
+  | { readonly type: "status"; readonly status: RelayStatus | null }
+  | Extract<WorkerMessage, { type: "note" | "serving" | "ended" | "fatal" }>;

@@ -1,0 +1,99 @@
+/** The Worker of a relay, as the main thread sees it. */
+import { Thread } from "../control/thread.ts";
+import type { RelayInit, RelayMessage, RelayWorkerOrder } from "./messages.ts";
+import { IoStats } from "../memory/io_stats.ts";
+import { LeaseCell } from "../control/lease_cell.ts";
+import { OrderPipe } from "../control/order_pipe.ts";
+import type { ClusterConfig, VolumeConfig } from "../../config/types.ts";
+import { closeQuietly } from "../../os/libc.ts";
+import { attachmentSettings } from "../../attachment/types.ts";
+import { exportInit } from "../control/handle.ts";
+import type { PassedClient } from "../control/messages.ts";
+import { boottimeMs } from "../../os/clock.ts";
+import { every } from "../../os/process/periodic.ts";
+import { Silence } from "../../volume/silence.ts";
+
+/** The interval between two checks of the Worker, in milliseconds. An idle one wakes as often. */
+const CHECK_INTERVAL = 1000;
+/** A busy machine may need this many additional milliseconds to load the Worker. */
+const LOADING_TIME = 30_000;
+
+/** Starts the Worker and carries orders to it. Nothing is heard after `ended` or `fatal`. */
+export class RelayWorker {
+  readonly stats = new IoStats();
+  readonly #lease = new LeaseCell();
+  readonly #pipe: OrderPipe<RelayWorkerOrder>;
+  readonly #ended = Promise.withResolvers<void>();
+  #isOver = false;
+
+  constructor(
+    cluster: ClusterConfig,
+    volume: VolumeConfig,
+    node: string,
+    hear: (message: RelayMessage) => void,
+  ) {
+    const thread = new Thread<RelayInit, RelayMessage>(`attachment ${volume.name}`);
+    const settings = attachmentSettings(cluster, volume, node);
+    const fail = (reason: string) => thread.onMessage({ type: "fatal", reason });
+    const stopWatching = this.#watch(settings.attachTimeout, fail);
+    thread.onMessage = (message) => {
+      if (this.#isOver) return;
+      if (message.type === "ended" || message.type === "fatal") {
+        stopWatching();
+        this.lease(0, 0);
+        this.#isOver = true;
+        for (const { orders } of thread.end()) closeQuietly(orders);
+        this.#pipe.close();
+        this.#ended.resolve();
+      }
+      hear(message);
+    };
+    this.#pipe = new OrderPipe(fail);
+    thread.post({
+      type: "relay",
+      settings,
+      cluster: cluster.name,
+      encrypt: volume.encrypt === true,
+      authenticate: volume.authenticate === true,
+      export: exportInit(volume, false),
+      device: volume.device !== undefined,
+      size: volume.size,
+      orders: this.#pipe.workerEnd,
+      lease: this.#lease.buffer,
+      stats: this.stats.buffer,
+    });
+  }
+
+  /** The main thread keeps renewing the lease of a hung relay, so all instances would wait for it. */
+  #watch(limit: number, hangs: (reason: string) => void): () => void {
+    const silence = new Silence(CHECK_INTERVAL);
+    return every(CHECK_INTERVAL, () => {
+      const { signs } = this.stats;
+      const silentFor = silence.look(boottimeMs(), true, signs);
+      if (silentFor < limit + (signs === 0 ? LOADING_TIME : 0)) return;
+      hangs(`the I/O thread has not responded for ${Math.round(silentFor / 1000)} s`);
+    });
+  }
+
+  /** Orders are carried out in sequence. */
+  send(order: RelayWorkerOrder): void {
+    this.#pipe.send(order);
+  }
+
+  /** Hands over the connection of the kernel's device. */
+  adopt(client: PassedClient): void {
+    if (this.#isOver) closeQuietly(client.fd);
+    else this.send({ type: "client", client });
+  }
+
+  /** Sets the lease of the group that uses the volume, in milliseconds of CLOCK_BOOTTIME. */
+  lease(epoch: number, until: number): void {
+    if (this.#lease.write(epoch, until, boottimeMs())) this.send({ type: "wake" });
+  }
+
+  /** Resolves when the Worker has ended. It never waits for a disk. */
+  close(): Promise<void> {
+    this.send({ type: "end" });
+    return this.#ended.promise;
+  }
+}

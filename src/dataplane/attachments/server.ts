@@ -1,0 +1,80 @@
+/** Connects the admission of a shared volume to the links of the relays and to the replica. */
+import type { ExportHost } from "../clients/export_server.ts";
+import type { Note } from "../../protocol/messages.ts";
+import { MAX_NODES } from "../../config/types.ts";
+import { type AttachmentSettings, WINDOW } from "../../attachment/types.ts";
+import { Admission } from "../../attachment/admission.ts";
+import type { ReplicaLink } from "../peers/replica_link.ts";
+import type { BufferPool } from "../memory/buffers.ts";
+import type { WorkerMessage } from "../control/messages.ts";
+import { NO_HEAD } from "../../wire/replication.ts";
+import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
+
+/** What the server needs from the replica's data plane. */
+export interface AttachmentHost extends Pick<ExportHost, "pool" | "request"> {
+  /** Logs an event. */
+  note(note: Note): void;
+}
+
+/** The payload memory for the windows of all nodes, in bytes. Buffers are rounded up to powers of two. */
+export const ATTACHMENT_BYTES = 2 * MAX_NODES * WINDOW.bytes;
+
+/** The attachments of one replica. */
+export class AttachmentServer {
+  readonly admission: Admission<ReplicaLink>;
+  readonly #pool: BufferPool;
+  readonly #links = new Set<ReplicaLink>();
+
+  constructor(
+    host: AttachmentHost,
+    settings: AttachmentSettings,
+    post: (message: WorkerMessage) => void,
+  ) {
+    const pool = this.#pool = host.pool;
+    this.admission = new Admission({
+      acquire: (length) => pool.acquire(length),
+      release: (buffer) => pool.release(buffer),
+      note: (note) => host.note(note),
+      sendData: (link, header, buffer) => link.sendData(header, buffer, 0, NO_HEAD),
+      sendControl: (link, message) => link.sendControl(message),
+      hangUp: (link) => {
+        this.#links.delete(link);
+        link.close();
+      },
+      submit: ({ id, kind, offset, length, buffer, fua }) =>
+        host.request(id, kind, offset, length, buffer, fua),
+      report: (attachments) => post({ type: "attachments", attachments }),
+    }, settings);
+  }
+
+  /** Takes over the authenticated link of a relay. */
+  readonly accept = (link: ReplicaLink): void => {
+    const { admission } = this;
+    this.#links.add(link);
+    link.listener = {
+      frame: (_peer, header, buffer) => admission.frame(link, header, buffer),
+      control: (_peer, message) => admission.control(link, message),
+      failed: () => admission.disconnected(link),
+    };
+    admission.accepted(link, link.name.slice(RELAY_PREFIX.length));
+  };
+
+  /** See `VolumeIo.answer`. */
+  answer(request: number, errno: number): void {
+    this.admission.answer(request, errno);
+  }
+
+  /** See `VolumeIo.renew`. */
+  renew(request: number): number {
+    return this.admission.renew(request, (buffer) => {
+      this.#pool.lose(buffer);
+      return this.#pool.acquire(this.#pool.size(buffer));
+    });
+  }
+
+  /** Submits the requests and sends the answers of this turn of the loop. */
+  turn(): void {
+    this.admission.turn();
+    for (const link of this.#links) link.flush();
+  }
+}

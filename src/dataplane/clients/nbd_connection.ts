@@ -1,0 +1,506 @@
+/** One NBD client connection: it parses requests, passes them to the volume and sends replies. */
+import {
+  NBD_CMD,
+  NBD_CMD_FLAG,
+  NBD_ERROR,
+  type NbdError,
+  nbdError,
+  type NbdExport,
+  type NbdNegotiated,
+  type NbdRequest,
+  NbdSession,
+  type NbdSink,
+  type NbdTarget,
+  REPLY_BYTES,
+  TlsStage,
+} from "../../nbd/mod.ts";
+import type { Slab } from "../../os/memory.ts";
+import { endSending, hasHungUp, resetAtClose } from "../../os/net/sockets.ts";
+import { RequestKind } from "../../volume/types.ts";
+import { NEVER } from "./client_memory.ts";
+import type { ConnectionHost } from "./connection_host.ts";
+import { IncomingWrite } from "./incoming_write.ts";
+import { LONGEST_RECORD, ReplySender, senderBytes, type SendOwner } from "./reply_sender.ts";
+import { RECEIVE_BYTES, type ReceiveOwner, RequestReceiver } from "./request_receiver.ts";
+import {
+  ClientShare,
+  lateError,
+  partOf,
+  type RequestOwner,
+  RequestPlaces,
+  type RequestSlot,
+  SlotState,
+  volumeRequest,
+} from "./requests.ts";
+
+/** Requests that one client may have under way. */
+export const CONNECTION_SLOTS = 128;
+/** A client has so long for its handshake, TLS included, milliseconds. */
+const HANDSHAKE_PATIENCE = 10_000;
+/** A client that was told to go is waited for so long, milliseconds. */
+const FAREWELL_PATIENCE = 2000;
+/** A client that reads none of its answers for so long gives up its buffers to those that wait; milliseconds. */
+const CROWDED_PATIENCE = 20_000;
+
+/** Bytes of the server's slab that one connection takes. */
+export const CONNECTION_BYTES = RECEIVE_BYTES + senderBytes(CONNECTION_SLOTS);
+
+/** Only the `ExportServer` makes these. */
+export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestOwner {
+  /** Place in the server's table. */
+  readonly index: number;
+  /** Kept by `ClientMemory`. */
+  readonly share = new ClientShare();
+  /** Its requests wait however long the volume is frozen. */
+  patient = false;
+  readonly #server: ConnectionHost;
+  #session: NbdSession;
+  readonly #receiver: RequestReceiver;
+  readonly #replies: ReplySender;
+  readonly #places = new RequestPlaces(this, CONNECTION_SLOTS);
+  readonly #incoming: IncomingWrite;
+  /** Requests whose next part is due. */
+  readonly #parted: RequestSlot[] = [];
+  /** Since when the request that is on offer finds no place, milliseconds; Infinity: none does. */
+  #waitingSince = Infinity;
+  /** A request may wait for its place, and for the volume, for so long; milliseconds. */
+  #patience = Infinity;
+  /** No more requests are taken; close when the last reply is out. */
+  #leaving = false;
+  /** The client has taken its leave. */
+  #goodbye = false;
+  /** All is sent; what the client may still send is read and thrown away until it hangs up. */
+  #farewell = false;
+  #closed = false;
+  /** STARTTLS was granted: TLS begins when the answer is sent. */
+  #tlsDue = false;
+  /** The client is another volume's, and goes there when the answers to its options are sent. */
+  #passing: { readonly negotiated: NbdNegotiated; readonly reply: Uint8Array } | null = null;
+  /** When it came, or was told to go, milliseconds. */
+  #phaseSince: number;
+
+  /** `base`: first of {@linkcode CONNECTION_BYTES} bytes of the slab. */
+  constructor(server: ConnectionHost, index: number, fd: number, slab: Slab, base: number) {
+    this.#server = server;
+    this.index = index;
+    this.#receiver = new RequestReceiver(server, this, slab, base);
+    this.#incoming = new IncomingWrite(server, this);
+    this.#replies = new ReplySender(server, this, fd, slab, base + RECEIVE_BYTES);
+    const tls = server.tls ? TlsStage.Required : TlsStage.None;
+    this.#session = new NbdSession(server.exports, server.limits, this, tls);
+    this.#phaseSince = server.stats.running;
+  }
+
+  /** Greets the client and listens to it. */
+  start(): void {
+    this.#session.start();
+    this.#receive();
+  }
+
+  /** Goes on after a handshake that another one has carried out. */
+  goOn(negotiated: NbdNegotiated, reply: Uint8Array, rest: Uint8Array): void {
+    this.#session = NbdSession.established(this.#server.exports, this, negotiated);
+    this.established(negotiated, reply);
+    this.#receiver.rest = rest;
+    this.#receiver.consume(this.#session);
+    this.#server.touch(this);
+  }
+
+  /** The export has grown. */
+  resize(entry: NbdExport): void {
+    this.#session.resize(entry);
+  }
+
+  /** Has the client been told that it is over? */
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  // The session's calls.
+
+  /** Handshake bytes. A client that leaves a whole ring of them unread is no client. */
+  send(bytes: Uint8Array): void {
+    if (!this.#replies.handshake(bytes)) {
+      return this.close("the client does not read the replies to its options");
+    }
+    this.#server.touch(this);
+  }
+
+  startTls(): void {
+    this.#tlsDue = true;
+    this.#server.touch(this);
+  }
+
+  established(negotiated: NbdNegotiated, reply: Uint8Array): boolean {
+    if (!this.#server.serves(negotiated.export)) {
+      this.#passing = { negotiated, reply };
+      this.#server.touch(this);
+      return false;
+    }
+    this.#replies.style = negotiated.style;
+    this.send(reply);
+    if (this.#server.refusal !== NBD_ERROR.OK) this.refuse(this.#server.refusal);
+    return true;
+  }
+
+  request(request: NbdRequest): boolean {
+    const { type, flags, offset, length } = request;
+    const keep = (flags & NBD_CMD_FLAG.NO_HOLE) !== 0;
+    const mustBeFast = type === NBD_CMD.WRITE_ZEROES && (flags & NBD_CMD_FLAG.FAST_ZERO) !== 0;
+    if (mustBeFast && !this.#server.zeroesFast(offset, length, keep)) {
+      return this.reject(request, NBD_ERROR.ENOTSUP);
+    }
+    // Where the data are not read, a short read asks whether this replica may answer at all.
+    const { gateBytes, memory } = this.#server;
+    let part = length;
+    let read = 0;
+    let reply = REPLY_BYTES;
+    let file = -1;
+    if (type === NBD_CMD.READ) {
+      file = this.#server.lend(offset, length);
+      if (file < 0 && this.#replies.sendsChunks(flags)) part = partOf(offset, length, memory.own);
+      read = file < 0 ? part : gateBytes;
+    } else if (type === NBD_CMD.CACHE) {
+      read = part = partOf(offset, length, memory.own);
+    } else if (type === NBD_CMD.BLOCK_STATUS) {
+      read = Math.min(length, gateBytes);
+      reply = this.#session.negotiated!.contexts.length * LONGEST_RECORD;
+    }
+    const kind = volumeRequest(type, keep);
+    const slot = this.#acquireSlot(request, kind, read, reply);
+    if (slot === null) return false;
+    slot.file = file;
+    slot.part = part;
+    const ranged = type !== NBD_CMD.FLUSH;
+    this.#submit(slot, ranged ? offset : 0, read || (ranged ? length : 0));
+    return true;
+  }
+
+  write(request: NbdRequest, target: NbdTarget): boolean {
+    const part = this.#incoming.firstPart(request);
+    const slot = this.#acquireSlot(request, RequestKind.Write, part);
+    if (slot === null) return false;
+    this.#incoming.receive(slot, part, target);
+    return true;
+  }
+
+  writeOn(target: NbdTarget): boolean {
+    const { failure } = this.#incoming;
+    if (failure !== NBD_ERROR.OK) this.#session.refuseOffered(failure);
+    const isTaken = failure === NBD_ERROR.OK && this.#incoming.receiveNext(target);
+    if (isTaken) this.#waitingSince = Infinity;
+    return isTaken;
+  }
+
+  writeReady(index: number): void {
+    const slot = this.#places.all[index]!;
+    const refusal = this.patient ? NBD_ERROR.OK : this.#server.refusal;
+    if (refusal !== NBD_ERROR.OK) {
+      if (slot.isLast) this.#replies.reply(slot, refusal);
+      else this.#incoming.fail(refusal);
+      return this.release(slot);
+    }
+    if (slot.isLast) this.#incoming.end(slot);
+    this.#submit(slot, slot.offset + slot.progress, slot.part);
+  }
+
+  reject(request: NbdRequest, error: NbdError): boolean {
+    if (!this.#replies.hasRoom(REPLY_BYTES)) return false;
+    // It may have waited for its place. The next one has not.
+    this.#waitingSince = Infinity;
+    this.#replies.reply(request, error);
+    this.#server.touch(this);
+    return true;
+  }
+
+  finish(): void {
+    this.#leaving = true;
+    this.#goodbye = true;
+    this.#server.touch(this);
+  }
+
+  drop(reason: string): void {
+    this.close(reason);
+  }
+
+  // The server's calls.
+
+  /** The volume's answer to a request of this connection. */
+  answered(slot: RequestSlot, errno: number): void {
+    if (slot.state !== SlotState.Submitted) {
+      throw new Error(`request slot ${slot.index} was answered in state ${slot.state}`);
+    }
+    if (this.#closed) return this.release(slot);
+    if (errno === NBD_ERROR.ESHUTDOWN) {
+      this.stop(false);
+      return this.release(slot);
+    }
+    if (slot.type === NBD_CMD.CACHE && errno === 0 && !slot.isLast) return this.#goOnLater(slot);
+    if (this.#incoming.has(slot)) return this.#incoming.partWritten(slot, errno);
+    const bytes = slot.type === NBD_CMD.BLOCK_STATUS ? 0 : slot.length;
+    // Later parts of a READ wait for the client, too.
+    if (slot.type !== NBD_CMD.READ || slot.progress === 0 || errno !== 0) {
+      this.#server.stats.answered(slot.kind, slot.since, bytes, errno !== 0);
+    }
+    if (slot.type === NBD_CMD.READ && errno === 0) {
+      slot.state = SlotState.Sending;
+      return this.#replies.data(slot);
+    }
+    if (slot.type === NBD_CMD.BLOCK_STATUS && errno === 0) {
+      this.#replies.status(slot, this.#session.negotiated!.contexts);
+    } else this.#replies.reply(slot, nbdError(errno, slot.flags));
+    this.release(slot);
+    this.#server.touch(this);
+  }
+
+  /** Answers what waits for the volume, and what comes from here on, with this error; with OK, goes on. */
+  refuse(error: NbdError): void {
+    if (this.#closed || this.patient) return;
+    if (!this.#leaving) this.#session.refuse(error);
+    if (error !== NBD_ERROR.OK) this.#expire(Infinity, error);
+    this.#server.touch(this);
+  }
+
+  /** Now and then. `crowded`: others wait for buffers. Requests may wait so many milliseconds. */
+  tick(crowded: boolean, limit: number): void {
+    const now = this.#server.stats.running;
+    this.#patience = limit;
+    this.#expire(now - limit);
+    if (this.#closed) return;
+    // Whoever does not read its answers waits for itself.
+    if (this.#replies.sends > 0 && this.#session.paused) this.#waitingSince = now;
+    if (now - this.#waitingSince >= limit) this.#server.touch(this);
+    const since = now - this.#phaseSince;
+    if (this.#farewell && since >= FAREWELL_PATIENCE) return this.close(null);
+    const patience = this.#leaving ? FAREWELL_PATIENCE : HANDSHAKE_PATIENCE;
+    if (this.negotiating && since >= patience) {
+      return this.close(`the handshake took more than ${patience / 1000} s`);
+    }
+    if (!crowded || this.patient) return;
+    const { sends, since: sending } = this.#replies;
+    if (sends > 0 && now - sending >= CROWDED_PATIENCE) {
+      this.close("the client does not read its replies, and other clients need the memory");
+    }
+  }
+
+  /** Once a turn, if touched: sends what was gathered, goes on with what waited. */
+  turn(): void {
+    if (this.#parted.length > 0) this.#goOnWithParts();
+    if (this.#closed) return this.#settle();
+    this.#replies.flush();
+    if (this.#tlsDue || this.#passing !== null) this.#handOver();
+    // What came from a client that has broken off, and was not begun, is not: it has sent that again since.
+    if (this.#session.paused && hasHungUp(this.#replies.fd)) this.close(null);
+    else if (this.#session.paused) {
+      if (this.#session.resume()) {
+        this.#server.memory.waitsNoMore(this);
+        this.#receiver.consume(this.#session);
+      }
+      this.#replies.flush();
+    }
+    this.#receive();
+    this.#settle();
+  }
+
+  /**
+   * Refuses options, takes no more requests, and closes when what is under way is answered. `shared`: who
+   * is still negotiating may yet choose another volume.
+   */
+  stop(shared: boolean): void {
+    if (this.#leaving || shared && this.negotiating) return;
+    this.#session.shutdown();
+    this.#server.memory.waitsNoMore(this);
+    this.#leaving = true;
+    this.#phaseSince = this.#server.stats.running;
+    this.#server.touch(this);
+  }
+
+  /** Ends at once; requests under way finish without an answer. */
+  close(reason: string | null): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    if (reason !== null) this.#server.dropped(this, reason);
+    this.#replies.close();
+    this.#server.memory.waitsNoMore(this);
+    this.#server.touch(this);
+  }
+
+  /** Closes the connection by a reset, which reaches a client that reads nothing, too. */
+  reset(): void {
+    if (!this.#closed) resetAtClose(this.#replies.fd);
+    this.close(null);
+  }
+
+  dataSent(index: number): void {
+    const slot = this.#places.all[index]!;
+    if (slot.isLast) this.release(slot);
+    else this.#goOnLater(slot);
+  }
+
+  sent(failed: boolean): void {
+    if (failed) this.close(null);
+    this.#server.touch(this);
+  }
+
+  /** Has the client still to begin with its requests? */
+  get negotiating(): boolean {
+    return this.#session.negotiating || this.#tlsDue || this.#passing !== null;
+  }
+
+  /**
+   * What is sent is sent: TLS begins below this connection, or the client goes to the Worker that
+   * serves it.
+   */
+  #handOver(): void {
+    if (this.#replies.sends > 0) return;
+    const { fd } = this.#replies;
+    this.#server.engine.disown(fd);
+    if (this.#passing !== null) {
+      const { negotiated, reply } = this.#passing;
+      this.#passing = null;
+      this.#server.pass(fd, negotiated, reply, this.#receiver.rest);
+      this.#replies.fd = -1;
+      this.#closed = true;
+      return;
+    }
+    this.#tlsDue = false;
+    this.#replies.fd = this.#server.beginTls(fd);
+    const { exports, limits } = this.#server;
+    this.#session = NbdSession.overTls(exports, limits, this, this.#session.clientFlags);
+    if (this.#leaving) this.#session.shutdown();
+  }
+
+  #receive(): void {
+    if (this.#closed || this.#receiver.busy) return;
+    if (!this.#farewell && (this.#session.paused || this.#session.closed)) return;
+    this.#receiver.receive(this.#replies.fd, this.#session, !this.#farewell);
+  }
+
+  received(result: number): void {
+    if (this.#farewell && result > 0) return this.#server.touch(this);
+    if (this.#closed || this.#session.closed && !this.#farewell) return this.#server.touch(this);
+    // Without a client nobody is left to hear of what is under way.
+    if (result <= 0) return this.close(null);
+    if (!this.#receiver.handle(this.#session, result)) this.close("the client left during a write");
+    this.#server.touch(this);
+  }
+
+  /** A slot with a buffer of `bytes` (0: none), or null: not now, or never. */
+  #acquireSlot(
+    request: NbdRequest,
+    kind: RequestKind,
+    bytes: number,
+    reply = REPLY_BYTES,
+  ): RequestSlot | null {
+    if (!this.#replies.hasRoom(reply)) return null;
+    const { next } = this.#places;
+    const buffer = next && bytes > 0 ? this.#server.memory.acquire(next, kind, bytes) : -1;
+    if (next === undefined || bytes > 0 && buffer < 0) {
+      this.waits(kind, buffer === NEVER);
+      return null;
+    }
+    this.#waitingSince = Infinity;
+    const slot = this.#places.acquire();
+    slot.fill(request, kind, buffer, reply);
+    this.#replies.reserved += reply;
+    return slot;
+  }
+
+  /** See WriteHost. */
+  waits(kind: RequestKind, inVain: boolean): boolean {
+    const now = this.#server.stats.running;
+    this.#waitingSince = Math.min(this.#waitingSince, now);
+    if (!inVain && now - this.#waitingSince < this.#patience) return false;
+    this.#waitingSince = Infinity;
+    this.#server.memory.inVain();
+    this.#session.refuseOffered(lateError(kind, this.#server.full));
+    return true;
+  }
+
+  #submit(slot: RequestSlot, offset: number, length: number): void {
+    const { now, running } = this.#server.stats;
+    slot.state = SlotState.Submitted;
+    slot.movedAt = running;
+    if (slot.progress === 0) slot.since = now;
+    this.#server.submit(slot, offset, length, (slot.flags & NBD_CMD_FLAG.FUA) !== 0);
+  }
+
+  /**
+   * Answers what the volume has had since this time or longer with an error. What the volume does with
+   * it later is nobody's business any more: the client may have the place for another request.
+   */
+  #expire(since: number, error?: NbdError): void {
+    for (const slot of this.#places.all) {
+      if (slot.state !== SlotState.Submitted || slot.movedAt > since) continue;
+      // Who is let go sends it again elsewhere.
+      if (!this.#closed && (this.#goodbye || !this.#leaving)) {
+        this.#server.stats.answered(slot.kind, slot.since, 0, true);
+        const answer = error ?? lateError(slot.kind, this.#server.full);
+        if (this.#incoming.has(slot)) this.#incoming.fail(answer);
+        else this.#replies.reply(slot, answer);
+      }
+      slot.state = SlotState.Overdue;
+      this.#server.overdue(slot);
+      this.#places.leave(slot);
+      this.#forget(slot);
+    }
+  }
+
+  /** See WriteHost. */
+  release(slot: RequestSlot): void {
+    this.#incoming.end(slot);
+    this.#server.memory.release(slot);
+    this.#places.vacate(slot);
+    this.#forget(slot);
+  }
+
+  /** The room for its reply may be had again, and its place. */
+  #forget(slot: RequestSlot): void {
+    this.#replies.reserved -= slot.reserved;
+    slot.reserved = 0;
+    this.#server.touch(this);
+  }
+
+  #goOnLater(slot: RequestSlot): void {
+    slot.state = SlotState.Parted;
+    this.#parted.push(slot);
+    this.#server.touch(this);
+  }
+
+  /** The next parts of long requests; not asked for within an answer of the volume. */
+  #goOnWithParts(): void {
+    for (let slot = this.#parted.pop(); slot !== undefined; slot = this.#parted.pop()) {
+      const refusal = this.patient ? NBD_ERROR.OK : this.#server.refusal;
+      if (this.#closed || refusal !== NBD_ERROR.OK) {
+        if (!this.#closed) this.#replies.reply(slot, refusal);
+        this.release(slot);
+        continue;
+      }
+      slot.goOn(this.#server.memory.own);
+      this.#submit(slot, slot.offset + slot.progress, slot.part);
+    }
+  }
+
+  /** Closes, and tells the server, when nothing is left to be done. */
+  #settle(): void {
+    // In this order: to look at all places takes its time.
+    const mayEnd = this.#leaving && !this.#closed && this.#replies.sends === 0;
+    if (mayEnd && this.#places.idle) this.#endOfService();
+    if (!this.#closed || this.#receiver.busy || this.#replies.sends > 0) return;
+    this.#incoming.abandon();
+    if (this.#places.inUse === 0) this.#server.removed(this);
+  }
+
+  /**
+   * All answers are sent. To close with requests of the client unread would reset the connection and
+   * could take the answers with it; so its end is waited for, unless it has said goodbye.
+   */
+  #endOfService(): void {
+    if (this.#farewell || this.negotiating) return;
+    if (this.#goodbye) return this.close(null);
+    this.#farewell = true;
+    this.#phaseSince = this.#server.stats.running;
+    endSending(this.#replies.fd);
+    this.#receive();
+  }
+}

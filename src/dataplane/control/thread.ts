@@ -1,0 +1,57 @@
+/** Starts the Workers of the data plane, and holds messages back until a Worker can receive them. */
+import { startWorker } from "../../os/process/scheduling.ts";
+import { closeQuietly } from "../../os/libc.ts";
+import { LOADED, type WorkerInit, type WorkerMessage } from "./messages.ts";
+
+/** The message that stands for an uncaught error in a Worker. */
+export type Crash = Extract<WorkerMessage, { type: "fatal" }>;
+
+/** One Worker, which receives `Order`s and posts `Message`s. */
+export class Thread<Order, Message> {
+  onMessage: (message: Message | Crash) => void = () => {};
+  readonly #worker: Worker;
+  #unsent: Order[] | null = [];
+
+  /** The module must call `serveDataPlane` in a Worker. */
+  constructor(name: string, moduleUrl = Deno.mainModule) {
+    this.#worker = startWorker(moduleUrl, name);
+    this.#worker.onmessage = ({ data }) => {
+      if (data !== LOADED) return this.onMessage(data);
+      for (const order of this.#unsent!) this.#worker.postMessage(order);
+      this.#unsent = null;
+    };
+    this.#worker.onerror = (event) => {
+      event.preventDefault();
+      this.onMessage({ type: "fatal", reason: `the I/O thread crashed: ${event.message}` });
+    };
+  }
+
+  /** Whether the Worker has loaded its modules. */
+  get isLoaded(): boolean {
+    return this.#unsent === null;
+  }
+
+  /** Sends an order, now or as soon as the Worker is loaded. */
+  post(order: Order): void {
+    if (this.#unsent === null) this.#worker.postMessage(order);
+    else this.#unsent.push(order);
+  }
+
+  /** Ends the Worker. Returns the orders that were never sent to it. */
+  end(): Order[] {
+    this.#worker.terminate();
+    return this.#unsent?.splice(0) ?? [];
+  }
+}
+
+/** Runs a volume in a Worker of its own. Returns the function that ends the Worker. */
+export function startOwnThread(
+  init: WorkerInit,
+  hear: (message: WorkerMessage) => void,
+  moduleUrl?: string,
+): () => void {
+  const thread = new Thread<WorkerInit, WorkerMessage>(`volume ${init.volume}`, moduleUrl);
+  thread.onMessage = hear;
+  thread.post(init);
+  return () => thread.end().forEach(({ orders }) => closeQuietly(orders));
+}

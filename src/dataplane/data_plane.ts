@@ -1,0 +1,477 @@
+/** Connects one volume to its disk, its clients and its peer, and dispatches its events. */
+import type { Note } from "../protocol/messages.ts";
+import { NBD_STATE, type NbdExport } from "../nbd/mod.ts";
+import { boottimeMs } from "../os/clock.ts";
+import type { EngineChoice } from "../os/io/create_engine.ts";
+import type { Engine } from "../os/io/engine.ts";
+import {
+  RequestKind,
+  type VolumeAsk,
+  type VolumeInit,
+  type VolumeIo,
+  type VolumeReport,
+} from "../volume/types.ts";
+import type { Volume } from "../volume/volume.ts";
+import { type ClientEnds, type ControlMessage, FrameKind } from "../wire/link_frames.ts";
+import { CLIENTS_SINCE, NO_HOLES_SINCE } from "../wire/link_versions.ts";
+import { type DataHeader, NO_HEAD } from "../wire/replication.ts";
+import { allocationOf } from "../disk/disk.ts";
+import type { ReplicaDisk } from "../disk/replica_disk.ts";
+import { blockDigest, blockSums, gatherBlocks } from "./block_sums.ts";
+import { payloadPool } from "./clients/client_memory.ts";
+import { type ExportHost, ExportServer } from "./clients/export_server.ts";
+import { requestOf } from "./clients/requests.ts";
+import { LeaseCell } from "./control/lease_cell.ts";
+import type { PassedClient, WorkerInit, WorkerMessage, WorkerOrder } from "./control/messages.ts";
+import { OrderInlet } from "./control/order_inlet.ts";
+import { DiskIo } from "./disk_io.ts";
+import { DiskWatch } from "./disk_watch.ts";
+import type { BufferPool } from "./memory/buffers.ts";
+import { IoStats } from "./memory/io_stats.ts";
+import { Operations } from "./memory/operations.ts";
+import type { ReplicationEvents } from "./peers/link_events.ts";
+import { Replication } from "./peers/replication.ts";
+import { SnapshotService } from "./snapshots/service.ts";
+import { TurnTimer } from "./turn_timer.ts";
+import { diskPlaces, exportSettings, linkSettings, opened, volumeInit } from "./volume_init.ts";
+import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
+import { FIRST_ATTACHED_REQUEST } from "../attachment/admission_types.ts";
+import { ReplicaNotes } from "./replica_notes.ts";
+
+/** Opens a volume; tests put their own in. */
+export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
+
+/** How often listeners and challenges are looked after, milliseconds. */
+const HOUSEKEEPING = 1000;
+/** The volume may take so long to end in order, milliseconds. */
+const END_PATIENCE = 8000;
+
+/** The data plane of one volume. */
+export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
+  readonly engine: Engine;
+  readonly operations: Operations;
+  readonly pool: BufferPool;
+  readonly stats: IoStats;
+  readonly #init: WorkerInit;
+  readonly #post: (message: WorkerMessage) => void;
+  readonly #lease: LeaseCell;
+  readonly #replica: ReplicaDisk;
+  readonly #notes: ReplicaNotes;
+  readonly #disk: DiskIo;
+  readonly #watch: DiskWatch;
+  readonly #exports: ExportServer;
+  readonly #links: Replication;
+  readonly #orders: OrderInlet;
+  readonly #timer: TurnTimer;
+  readonly #snapshots: SnapshotService | null;
+  readonly #attachments: AttachmentServer | undefined;
+  /** The current epoch serves attachments instead of the export. */
+  #isShared = false;
+  #volume!: Volume;
+  readonly #engineReason: string;
+  #now = boottimeMs();
+  #wakeBy = 0;
+  /** The time was read since the last wait. */
+  #fresh = true;
+  #epoch = 0;
+  #until = 0;
+  #report: VolumeReport | null = null;
+  #buffersFreed = false;
+  #volumeStarved = false;
+  #peerMakesHoles = true;
+  #keptAt = 0;
+  /** Set by an order to end: when patience is over. */
+  #endBy: number | null = null;
+  isOver = false;
+
+  /** After it returns, `stop` closes the listening `sockets`, and `end` the disk and the engine. */
+  constructor(
+    init: WorkerInit,
+    replica: ReplicaDisk,
+    { engine, reason }: EngineChoice,
+    post: (message: WorkerMessage) => void,
+    sockets: readonly number[],
+  ) {
+    this.#init = init;
+    this.#post = post;
+    this.#lease = new LeaseCell(init.lease);
+    this.stats = new IoStats(init.stats);
+    this.stats.now = this.stats.running = this.#now;
+    this.#replica = replica;
+    this.#notes = new ReplicaNotes(replica, init.state, (it) => this.note("error", "state", it));
+    this.#timer = new TurnTimer(init.timeout);
+    this.engine = engine;
+    this.#engineReason = reason;
+    this.operations = new Operations();
+    this.pool = payloadPool(init.export.connections, init.sharing && ATTACHMENT_BYTES);
+    this.pool.onFree = () => void (this.#buffersFreed = true);
+    this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
+    this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
+    const places = diskPlaces(replica, init.io);
+    const done = (tag: number, errno: number) => this.#volume.done(tag, errno);
+    this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
+    this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
+    this.#snapshots = SnapshotService.of(init, this, this.#links, replica.disk.fd);
+    this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
+    this.#orders = new OrderInlet(engine, this.operations, init.orders, {
+      order: (order) => this.#ordered(order),
+      closed: () => this.#ordered({ type: "end" }),
+    });
+  }
+
+  /** Opens the volume. The thread then calls `turn` until `isOver`, and finally `stop` and `end`. */
+  start(open: OpenVolume): void {
+    const init = volumeInit(this.#init, this.#replica, this.#now);
+    open = this.#snapshots?.around(open) ?? open;
+    this.#volume = opened(init.name, () => open(this, init, this.#replica.metadata));
+    this.#links.listen();
+    this.#orders.receive();
+    const [{ port }, { alignment: sector }] = [this.#links, this.#replica.disk];
+    const ready = { engine: this.engine.name, reason: this.#engineReason, port, sector };
+    this.#post({ type: "ready", ready });
+  }
+
+  /** The time of the next turn, unless the engine reports something earlier. */
+  get dueAt(): number {
+    if (this.#buffersFreed) return this.#now;
+    const isWaiting = this.#exports.network.isWaiting || this.#snapshots?.isWaiting === true;
+    return this.#timer.dueAt(this.#now, this.#until, isWaiting);
+  }
+
+  /** Handles what has happened. With `waits`, it first waits for an event or for `dueAt`. */
+  turn(waits: boolean): void {
+    this.#fresh = false;
+    this.#wakeBy = this.dueAt;
+    this.engine.wait(waits ? this.#wakeBy - this.#now : 0, this.#completed);
+    this.#refresh();
+    this.#links.attend(this.stats.running);
+    if (this.#buffersFreed) this.#shareBuffers();
+    this.#exports.turn();
+    this.#attachments?.turn();
+    // Last, so that what clients asked for in this turn leaves in this turn.
+    this.#links.flush();
+    this.stats.giveSign();
+    if (this.#now >= this.#keptAt + HOUSEKEEPING) {
+      this.#keptAt = this.#now;
+      this.#links.tick();
+      this.#volume.silent(this.#watch.look(this.#now));
+      this.#exports.tick(this.#watch.slow);
+    }
+    if (this.#endBy !== null && this.stats.running >= this.#endBy) {
+      this.note("warning", "end-unclean", "the disk was too slow to record a clean shutdown");
+      this.isOver = true;
+    }
+  }
+
+  readonly #completed = (tag: number, result: number): void => {
+    // Before anything else: the wait may have lasted longer than the lease.
+    this.#refresh();
+    this.operations.done(tag, result);
+  };
+
+  #refresh(): void {
+    if (this.#fresh) return;
+    this.#fresh = true;
+    this.#now = boottimeMs();
+    this.stats.woke(this.#now, this.#wakeBy);
+    const { epoch, until } = this.#lease.read();
+    if (epoch !== this.#epoch || until !== this.#until) {
+      this.#epoch = epoch;
+      this.#until = until;
+      this.#volume.lease(epoch, until);
+    }
+    this.#volume.tick(this.#now, this.stats.running);
+    this.#attachments?.admission.tick(this.#now);
+  }
+
+  #shareBuffers(): void {
+    this.#buffersFreed = false;
+    this.#links.bufferFree();
+    if (this.#volumeStarved) {
+      this.#volumeStarved = false;
+      this.#volume.bufferFree();
+    }
+    this.#exports.memory.free();
+  }
+
+  #ordered(message: WorkerOrder): void {
+    this.#timer.activeAt = this.#now;
+    switch (message.type) {
+      case "wake":
+        return;
+      case "store":
+        return this.#snapshots?.store.opened(message.store);
+      case "listen":
+        return this.#exports.listen(message.fd);
+      case "exports":
+        return this.#exports.share(message.exports);
+      case "client":
+        return this.#exports.adopt(message.client);
+      case "vacate":
+        return this.#exports.vacate(message.host);
+      case "occupy":
+        return this.#exports.occupy();
+      case "keys":
+        return this.#links.useKeys(message.active, message.keys);
+      case "peer":
+        return this.#links.usePeer(0, message.peer);
+      case "roster":
+        return this.#attachments?.admission.roster(message.roster);
+      case "order":
+        if (message.order.type === "promote") this.#isShared = message.order.shared === true;
+        if (message.order.type === "demote") this.#exports.leave();
+        return this.#volume.order(message.order);
+      case "end":
+        if (this.#endBy !== null) return;
+        this.#endBy = this.stats.running + END_PATIENCE;
+        this.#exports.leave();
+        this.#volume.order({ type: "close" });
+    }
+  }
+
+  /** Closes all sockets. Operations that end later must be reported to `operations.discard`. */
+  stop(): void {
+    this.#snapshots?.close();
+    this.#exports.close();
+    this.#links.close();
+    this.#orders.close();
+  }
+
+  /** Waits for pending operations for at most `patience` milliseconds, and releases everything. */
+  end(patience: number): void {
+    const stuck = this.engine.destroy(patience, this.operations.discard);
+    this.#replica.close(stuck > 0);
+    // Memory that the kernel may still write to is never given back.
+    if (stuck > 0) return;
+    this.#disk.free();
+    this.#exports.free();
+    this.#links.free();
+    this.pool.free();
+  }
+
+  // VolumeIo: the disk.
+
+  read(tag: number, offset: number, length: number, buffer: number, at: number): void {
+    this.#disk.read(tag, offset, length, buffer, at);
+  }
+
+  write(
+    tag: number,
+    offset: number,
+    length: number,
+    buffer: number,
+    at: number,
+    durable: boolean,
+  ): void {
+    this.#disk.write(tag, offset, length, buffer, at, durable);
+  }
+
+  discard(tag: number, offset: number, length: number): void {
+    this.#disk.discard(tag, offset, length);
+  }
+
+  zero(tag: number, offset: number, length: number, keepAllocated: boolean): void {
+    this.#disk.zero(tag, offset, length, keepAllocated);
+  }
+
+  flush(tag: number): void {
+    this.#disk.flush(tag);
+  }
+
+  writeMeta(tag: number, offset: number, bytes: Uint8Array): void {
+    this.#disk.writeMeta(tag, offset, bytes);
+  }
+
+  room(size: number, metadata: number): string | null {
+    const missing = this.#replica.room(size, metadata);
+    if (missing === null) this.#notes.save("growing", size);
+    return missing;
+  }
+
+  // VolumeIo: the peers.
+
+  dial(peer: number): void {
+    this.#links.dial(peer);
+  }
+
+  hangUp(peer: number): void {
+    this.#links.hangUp(peer);
+  }
+
+  sendData(peer: number, header: DataHeader, buffer = -1, at = 0, head = NO_HEAD): void {
+    const timed = requestOf(header.kind);
+    if (timed !== null) this.stats.sent(timed, header.seq);
+    this.#links.sendData(peer, header, buffer, at, head);
+  }
+
+  sendControl(peer: number, message: ControlMessage): void {
+    this.#links.sendControl(peer, message);
+  }
+
+  acquire(length: number): number {
+    const buffer = this.pool.acquire(length);
+    if (buffer < 0) this.#volumeStarved = true;
+    return buffer;
+  }
+
+  release(buffer: number): void {
+    this.pool.release(buffer);
+  }
+
+  sums(buffer: number, blocks: number): ReturnType<typeof blockSums> {
+    return blockSums(this.pool.slab.bytes, this.pool.offset(buffer), blocks);
+  }
+
+  digest(buffer: number, picks: Uint8Array): Uint8Array {
+    return blockDigest(this.pool.slab.bytes, this.pool.offset(buffer), picks);
+  }
+
+  gather(buffer: number, picks: Uint8Array): void {
+    gatherBlocks(this.pool.slab.bytes, this.pool.offset(buffer), picks);
+  }
+
+  copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
+    this.pool.copy(from, fromOffset, to, toOffset, length);
+  }
+
+  // VolumeIo: clients and cluster.
+
+  began(request: number): void {
+    this.#exports.began(request);
+  }
+
+  renew(request: number): number {
+    return this.#serverOf(request).renew(request);
+  }
+
+  answer(request: number, errno: number): void {
+    this.#timer.answered(this.#now);
+    this.#serverOf(request).answer(request, errno);
+  }
+
+  #serverOf(request: number): ExportServer | AttachmentServer {
+    return request < FIRST_ATTACHED_REQUEST ? this.#exports : this.#attachments!;
+  }
+
+  report(report: VolumeReport): void {
+    this.#notes.reported(this.#report, report);
+    this.#report = report;
+    this.#timer.reported(report, this.#now);
+    if (report.disk === "Diskless") this.#disk.lose();
+    this.#attachments?.admission.follow(report);
+    this.#exports.resize(report.size);
+    if (report.role !== "Primary") this.#exports.leave();
+    this.#exports.state(report.frozen && !this.#isShared, report.full === true);
+    this.#post({ type: "report", report: this.#links.described(report) });
+  }
+
+  ask(ask: VolumeAsk): void {
+    if (ask.type === "promoted" && this.#endBy === null && !this.#isShared) this.#exports.serve();
+    if (ask.type === "demoted") this.#exports.leave();
+    if (ask.type === "closed") {
+      this.isOver = true;
+      this.#notes.closed(this.#report);
+    }
+    // The main thread acts on the answer at once, so it must already know the new role.
+    const leavesPrimary = ask.type === "demoted" && this.#report?.role === "Primary";
+    if (ask.type === "promoted" || leavesPrimary) this.report(this.#volume.report());
+    this.#post({ type: "ask", ask });
+  }
+
+  note(note: Note): void;
+  note(level: Note["level"], rule: Note["rule"], text: string, peer?: string): void;
+  note(noteOrLevel: Note | Note["level"], rule?: Note["rule"], text = "", peer = ""): void {
+    if (typeof noteOrLevel === "object") return this.#post({ type: "note", note: noteOrLevel });
+    const { node, volume } = this.#init;
+    const known = peer === "" ? { volume } : { volume, peer };
+    const said = { rule: rule!, node, text: `volume ${volume}: ${text}`, known };
+    this.#post({ type: "note", note: { level: noteOrLevel, ...said } });
+  }
+
+  // What clients ask for.
+
+  request(
+    request: number,
+    kind: RequestKind,
+    offset: number,
+    length: number,
+    buffer: number,
+    fua: boolean,
+  ): void {
+    this.#timer.requests++;
+    // TRIM is a hint. It is followed by all replicas or by none, so that they stay the same.
+    const makeHoles = this.#disk.makesHoles && this.#peerMakesHoles;
+    if (kind === RequestKind.Trim && !makeHoles) return this.answer(request, 0);
+    this.#volume.request(request, kind, offset, length, fua, buffer, 0);
+  }
+
+  allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
+    // Otherwise the data are elsewhere, and nobody asks what is a hole there.
+    const isHere = this.#report?.disk === "UpToDate" || this.#report?.disk === "Consistent";
+    const hole = NBD_STATE.HOLE | NBD_STATE.ZERO;
+    // A block device has no holes, and asking it would wait for its writes.
+    const { fd, block } = this.#replica.disk;
+    return allocationOf(isHere && !block ? fd : null, offset, length, extents, most, hole);
+  }
+
+  dirty(offset: number, length: number, extents: Uint32Array, most: number): number {
+    return this.#volume.dirty(offset, length, extents, most);
+  }
+
+  zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean {
+    return this.#disk.zeroesFast(offset, length, keepAllocated);
+  }
+
+  lend(offset: number, length: number): number {
+    return this.#disk.lend(offset, length);
+  }
+
+  serving(entry: NbdExport | null): void {
+    this.#post({ type: "serving", export: entry });
+  }
+
+  tellPeer(clients: readonly ClientEnds[]): void {
+    this.#links.sendControl(0, { type: "CLIENTS", clients }, CLIENTS_SINCE);
+  }
+
+  vacated(): void {
+    this.#post({ type: "vacated" });
+  }
+
+  pass(client: PassedClient): void {
+    this.#post({ type: "pass", client });
+  }
+
+  beginTls(fd: number, plain: number): void {
+    this.#post({ type: "tls", fd, plain });
+  }
+
+  // What links tell.
+
+  connected(peer: number, version: number): void {
+    this.#peerMakesHoles = true;
+    this.#volume.connected(peer, version);
+    this.#exports.network.tellAnew();
+  }
+
+  accepted(peer: number): void {
+    if (!this.#disk.makesHoles) this.#links.sendControl(peer, { type: "NO_HOLES" }, NO_HOLES_SINCE);
+    this.#volume.accepted(peer);
+  }
+
+  disconnected(peer: number, why: string): void {
+    this.#volume.disconnected(peer, why);
+  }
+
+  frame(peer: number, header: DataHeader, buffer: number, head: Uint8Array): void {
+    const { kind, seq } = header;
+    if (kind === FrameKind.Wrote || kind === FrameKind.Flushed) this.stats.acknowledged(seq);
+    this.#volume.frame(peer, header, buffer, head);
+  }
+
+  control(peer: number, message: ControlMessage): void {
+    if (message.type === "CLIENTS") this.#exports.network.learn(message.clients);
+    else if (message.type === "NO_HOLES") this.#peerMakesHoles = false;
+    else this.#volume.control(peer, message);
+  }
+}

@@ -1,0 +1,220 @@
+/** The sending side of a replication link. It keeps frames in order and batches short ones. */
+import type { BufferPool } from "../memory/buffers.ts";
+import type { Completion, Operations } from "../memory/operations.ts";
+import { SendRing } from "../memory/send_ring.ts";
+import type { Engine } from "../../os/io/engine.ts";
+import type { Slab } from "../../os/memory.ts";
+import { MAX_HEAD_BYTES } from "../../wire/block_frames.ts";
+import type { FrameProofs } from "../../wire/frame_proofs.ts";
+import type { ControlMessage } from "../../wire/link_frames.ts";
+import { SEAL_BYTES, type Sealer } from "../../wire/link_seal.ts";
+import {
+  carriesData,
+  type DataHeader,
+  encodeControl,
+  encodeHeader,
+  NO_HEAD,
+  payloadChecksum,
+  REPLICATION_HEADER_BYTES,
+} from "../../wire/replication.ts";
+
+/** Longest record in the ring: what is longer goes in pieces. */
+const RECORD_BYTES = 4096;
+
+/** What frames are sent with. */
+export interface SenderHost {
+  readonly engine: Engine;
+  readonly operations: Operations;
+  readonly pool: BufferPool;
+}
+
+interface Send {
+  freed: number;
+  buffer: number;
+}
+
+/** What did not fit into the ring, in order. */
+interface Waiting {
+  readonly bytes: Uint8Array;
+  /** Payload that follows, or -1. */
+  readonly buffer: number;
+  readonly from: number;
+  readonly length: number;
+}
+
+/**
+ * Headers and control frames are gathered in a ring; a payload is sent from its buffer, which is held
+ * until then. What the ring cannot take waits here: how much that can be is bounded by the requests
+ * under way, not by this class.
+ */
+export class FrameSender implements Completion {
+  readonly #host: SenderHost;
+  readonly #fd: number;
+  readonly #ring: SendRing;
+  readonly #ended: (result: number) => void;
+  readonly #sends: Send[] = [];
+  readonly #free: number[] = [];
+  readonly #scratch = new Uint8Array(REPLICATION_HEADER_BYTES + MAX_HEAD_BYTES);
+  readonly #scratchView = new DataView(this.#scratch.buffer);
+  readonly #bare = this.#scratch.subarray(0, REPLICATION_HEADER_BYTES);
+  #waiting: Waiting[] = [];
+  #sealer: Sealer | null = null;
+  #proofs: FrameProofs | null = null;
+  #busy = 0;
+  #closed = false;
+  /** Payload of the flush under way. */
+  #buffer = -1;
+  #from = 0;
+  #length = 0;
+
+  /** `ended` hears the result of every send, after its memory was given back. */
+  constructor(
+    host: SenderHost,
+    fd: number,
+    slab: Slab,
+    base: number,
+    size: number,
+    ended: (result: number) => void,
+  ) {
+    this.#host = host;
+    this.#fd = fd;
+    this.#ended = ended;
+    this.#ring = new SendRing(slab, base, size, this.#start);
+  }
+
+  /** The engine still has sends of this link. */
+  get busy(): boolean {
+    return this.#busy > 0;
+  }
+
+  /** From now on everything is sealed. */
+  encrypt(sealer: Sealer): void {
+    this.#sealer = sealer;
+  }
+
+  /** From now on each frame has a proof. */
+  authenticate(proofs: FrameProofs): void {
+    this.#proofs = proofs;
+  }
+
+  /** A data frame; if its kind carries data, they are at `at` of this buffer. */
+  frame(header: DataHeader, buffer: number, at: number, head: Uint8Array): void {
+    const { pool } = this.#host;
+    const hasData = carriesData(header.kind);
+    const from = hasData ? pool.offset(buffer) + at : 0;
+    const data = hasData ? pool.views.at(from, header.length) : NO_HEAD;
+    // A proof shows all that a checksum would.
+    const crc = this.#proofs === null ? payloadChecksum(data, head) : 0;
+    encodeHeader(this.#scratchView, 0, header, head.length + data.length, crc);
+    this.#proofs?.prove(this.#scratch, head, data);
+    if (this.#sealer !== null) {
+      this.bytes(this.#headed(head));
+      return this.bytes(data);
+    }
+    if (hasData) pool.retain(buffer);
+    this.#append(this.#headed(head), hasData ? buffer : -1, from, data.length);
+  }
+
+  /** A control frame. */
+  control(message: ControlMessage): void {
+    const frame = encodeControl(message);
+    this.#proofs?.prove(frame, frame.subarray(REPLICATION_HEADER_BYTES), NO_HEAD);
+    this.bytes(frame);
+  }
+
+  #headed(head: Uint8Array): Uint8Array {
+    if (head.length === 0) return this.#bare;
+    this.#scratch.set(head, REPLICATION_HEADER_BYTES);
+    return this.#scratch.subarray(0, REPLICATION_HEADER_BYTES + head.length);
+  }
+
+  /** Any bytes, such as the challenge. */
+  bytes(bytes: Uint8Array): void {
+    const sealer = this.#sealer;
+    if (sealer === null) return this.#pieces(bytes);
+    if (this.#closed) return;
+    for (let at = 0; at < bytes.length; at += SEAL_BYTES) {
+      this.#pieces(sealer.seal(bytes.subarray(at, at + SEAL_BYTES)));
+    }
+  }
+
+  #pieces(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length; at += RECORD_BYTES) {
+      this.#append(bytes.subarray(at, at + RECORD_BYTES), -1, 0, 0);
+    }
+  }
+
+  /** Hands what was gathered to the kernel. */
+  flush(): void {
+    this.#ring.flush();
+  }
+
+  /** The descriptor is closed: nothing more is started, what waits is dropped. */
+  close(): void {
+    this.#closed = true;
+    for (const { buffer } of this.#waiting) if (buffer >= 0) this.#host.pool.release(buffer);
+    this.#waiting = [];
+  }
+
+  completed(what: number, result: number): void {
+    const send = this.#sends[what]!;
+    this.#busy--;
+    this.#free.push(what);
+    this.#ring.release(send.freed);
+    if (send.buffer >= 0) this.#host.pool.release(send.buffer);
+    send.buffer = -1;
+    if (!this.#closed && this.#waiting.length > 0 && result >= 0) this.#refill();
+    this.#ended(result);
+  }
+
+  #append(bytes: Uint8Array, buffer: number, from: number, length: number): void {
+    if (this.#closed) {
+      if (buffer >= 0) this.#host.pool.release(buffer);
+    } else if (this.#waiting.length > 0 || !this.#ring.hasRoom(bytes.length, RECORD_BYTES)) {
+      // What was gathered must be under way, or nothing would ever make room.
+      this.#ring.flush();
+      this.#waiting.push({ bytes: bytes.slice(), buffer, from, length });
+    } else {
+      this.#put(bytes, buffer, from, length);
+    }
+  }
+
+  #put(bytes: Uint8Array, buffer: number, from: number, length: number): void {
+    const at = this.#ring.reserve(bytes.length);
+    this.#ring.slab.bytes.set(bytes, at);
+    this.#ring.commit(bytes.length);
+    if (buffer < 0) return;
+    this.#buffer = buffer;
+    this.#from = from;
+    this.#length = length;
+    this.#ring.flush();
+  }
+
+  #refill(): void {
+    let taken = 0;
+    for (const { bytes, buffer, from, length } of this.#waiting) {
+      if (!this.#ring.hasRoom(bytes.length, RECORD_BYTES)) break;
+      this.#put(bytes, buffer, from, length);
+      taken++;
+    }
+    this.#waiting.splice(0, taken);
+    this.#ring.flush();
+  }
+
+  readonly #start = (slab: Slab, offset: number, length: number, freed: number): void => {
+    const { engine, operations, pool } = this.#host;
+    const index = this.#free.pop() ?? this.#sends.push({ freed: 0, buffer: -1 }) - 1;
+    const send = this.#sends[index]!;
+    send.freed = freed;
+    send.buffer = this.#buffer;
+    this.#busy++;
+    const tag = operations.begin(this, index);
+    if (this.#buffer < 0) {
+      engine.send(this.#fd, slab, offset, length, tag);
+    } else {
+      this.#buffer = -1;
+      const { slab: data } = pool;
+      engine.sendTwo(this.#fd, slab, offset, length, data, this.#from, this.#length, tag);
+    }
+  };
+}

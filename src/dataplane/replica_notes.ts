@@ -1,0 +1,38 @@
+/** Saves the changes of a replica's state outside its disk, for the next start. */
+import type { ReplicaDisk } from "../disk/replica_disk.ts";
+import type { VolumeReport } from "../volume/types.ts";
+
+/** A failure is only reported, because the volume can serve without these notes. */
+export class ReplicaNotes {
+  readonly #replica: ReplicaDisk;
+  readonly #directory: string;
+  readonly #complain: (text: string) => void;
+
+  constructor(replica: ReplicaDisk, directory: string, complain: (text: string) => void) {
+    this.#replica = replica;
+    this.#directory = directory;
+    this.#complain = complain;
+  }
+
+  /** Saves what is new in a report. */
+  reported(before: VolumeReport | null, { cacheLost, disk, size }: VolumeReport): void {
+    if (cacheLost && !before?.cacheLost) this.save("cacheLost", size);
+    // The content of a disk that has failed is not known to be durable.
+    else if (before === null && disk !== "Diskless") this.save("opened", size);
+    else if (before !== null && before.size !== size) this.save("grown", size);
+  }
+
+  /** The replica has been closed after this report. */
+  closed(last: VolumeReport | null): void {
+    if (last !== null && last.disk !== "Diskless") this.save("closed", last.size);
+  }
+
+  /** Saves one event of a replica that has `size` bytes. */
+  save(event: "opened" | "growing" | "grown" | "cacheLost" | "closed", size: number): void {
+    try {
+      this.#replica[event](size);
+    } catch (error) {
+      this.#complain(`cannot save the replica's state in ${this.#directory}: ${error}`);
+    }
+  }
+}

@@ -1,0 +1,132 @@
+/** The snapshots in a data plane: the store, the layer, and the socket that exports them. */
+import { snapshotSocket } from "../../config/sections/snapshots.ts";
+import { BASIC_EXPORT, type ExportTable, type NbdExport } from "../../nbd/mod.ts";
+import { closeQuietly } from "../../os/libc.ts";
+import { listenUnix } from "../../os/net/sockets.ts";
+import { CHUNK_BYTES } from "../../snapshot/format.ts";
+import { SnapshotLayer } from "../../snapshot/layer.ts";
+import { CHANGED_CONTEXT, isCopyKind } from "../../snapshot/names.ts";
+import type { VolumeIo } from "../../volume/types.ts";
+import type { openVolume } from "../../volume/volume.ts";
+import type { WorkerInit } from "../control/messages.ts";
+import type { Replication } from "../peers/replication.ts";
+import { MAX_READ, SnapshotConnection } from "./connection.ts";
+import { type PlaneParts, StoreFile } from "./store_io.ts";
+
+const MAX_CLIENTS = 16;
+const MAX_CONTEXTS = 4;
+
+const READ_ONLY = {
+  ...BASIC_EXPORT,
+  readOnly: true,
+  multiConn: true,
+  preferredBlock: CHUNK_BYTES,
+  maximumPayload: MAX_READ,
+} as const;
+
+/** The volume itself, as the restore of a backup sees it. */
+const RESTORE = { ...READ_ONLY, readOnly: false, flush: true, minimumBlock: 4096, contexts: [] };
+
+/** Serves the snapshots of one replica, in any role and without a lease. */
+export class SnapshotService implements ExportTable {
+  readonly #init: WorkerInit;
+  readonly #plane: PlaneParts & VolumeIo;
+  readonly store: StoreFile;
+  readonly #clients = new Set<SnapshotConnection>();
+  #layer: SnapshotLayer | null = null;
+  #listener = -1;
+
+  /** Returns null if the replica has no store. */
+  static of(
+    init: WorkerInit,
+    plane: PlaneParts & VolumeIo,
+    links: Replication,
+    dataFd: number,
+  ): SnapshotService | null {
+    if (init.store === undefined) return null;
+    return new SnapshotService(init, plane, new StoreFile(init, plane, links, dataFd));
+  }
+
+  private constructor(init: WorkerInit, plane: PlaneParts & VolumeIo, store: StoreFile) {
+    this.#init = init;
+    this.#plane = plane;
+    this.store = store;
+  }
+
+  /** See `SnapshotLayer.isWaiting`. */
+  get isWaiting(): boolean {
+    return this.#layer?.isWaiting === true;
+  }
+
+  /** Returns a function that opens the volume like `open`, but inside the snapshot layer. */
+  around(open: typeof openVolume): typeof openVolume {
+    return (io, init, metadata) => {
+      this.#layer = new SnapshotLayer(io, this.store, init, (io) => open(io, init, metadata));
+      try {
+        this.#listener = listenUnix(snapshotSocket(this.#init.runtime, init.name));
+        this.#accept();
+      } catch (error) {
+        this.#complain((error as Error).message);
+      }
+      return this.#layer;
+    };
+  }
+
+  list(): NbdExport[] {
+    const { snapshots } = this.#layer!;
+    const contexts = snapshots.filter(({ kind }) => isCopyKind(kind)).slice(-MAX_CONTEXTS)
+      .map(({ id }) => CHANGED_CONTEXT + id);
+    return snapshots.map(({ id, name, size }) => (
+      { ...READ_ONLY, name: `${this.#init.volume}@${name}`, description: id, size, contexts }
+    ));
+  }
+
+  find(name: string): NbdExport | undefined {
+    const grant = this.#layer!.restoreGrant;
+    if (grant !== null && name === `${this.#init.volume}@${grant.mark}`) {
+      return { ...RESTORE, name, description: grant.id, size: grant.size };
+    }
+    return this.list().find((entry) => entry.name === name);
+  }
+
+  /** Disconnects all clients and closes the store. */
+  close(): void {
+    this.#stopListening();
+    for (const client of this.#clients) client.close();
+    this.#layer?.close();
+    this.store.close();
+  }
+
+  #accept(): void {
+    const { engine, operations } = this.#plane;
+    engine.accept(
+      this.#listener,
+      operations.begin({ completed: (_, fd) => this.#accepted(fd) }, 0),
+    );
+  }
+
+  #accepted(fd: number): void {
+    if (fd >= 0 && this.#listener >= 0 && this.#clients.size < MAX_CLIENTS) {
+      const onEnd = (): void => void this.#clients.delete(client);
+      const client = new SnapshotConnection(fd, this.#plane, this.#layer!, this, onEnd);
+      this.#clients.add(client);
+    } else if (fd >= 0) closeQuietly(fd);
+    else if (this.#listener >= 0) {
+      // An immediate retry would fail in the same way, and would keep the thread busy.
+      this.#complain(`accepting a connection failed with errno ${-fd}`);
+      this.#stopListening();
+    }
+    if (this.#listener >= 0) this.#accept();
+  }
+
+  #stopListening(): void {
+    if (this.#listener >= 0) this.#plane.engine.close(this.#listener);
+    this.#listener = -1;
+  }
+
+  #complain(why: string): void {
+    const { volume, node } = this.#init;
+    const text = `volume ${volume}: the snapshots on ${node} cannot be exported: ${why}`;
+    this.#plane.note({ level: "warning", rule: "snapshot-export", node, text, known: { volume } });
+  }
+}

@@ -1,0 +1,149 @@
+/** Carries out the operations of the snapshot layer, without ever waiting for the store. */
+import { randomBytes } from "node:crypto";
+import type { OpenedDisk } from "../../os/disk/open_aside.ts";
+import { ERRNO } from "../../os/errno.ts";
+import { DiskAside, type DiskCalls } from "../../os/io/disk_aside.ts";
+import type { Engine } from "../../os/io/engine.ts";
+import { Slab } from "../../os/memory.ts";
+import { type Done, MEMORY_BYTES, type StoreIo } from "../../snapshot/types.ts";
+import { SNAPSHOTS_SINCE } from "../../wire/link_versions.ts";
+import type { SnapshotMessage } from "../../wire/snapshot_frames.ts";
+import type { WorkerInit } from "../control/messages.ts";
+import type { BufferPool } from "../memory/buffers.ts";
+import type { Operations } from "../memory/operations.ts";
+import type { Replication } from "../peers/replication.ts";
+
+/**
+ * Each operation on a hung store may occupy one of the kernel's threads for io_uring, of which there
+ * may be only four. The volume needs the others, not least to remove the store's token.
+ */
+const AT_ONCE = 3;
+
+/** The parts of a data plane that its snapshots use. */
+export interface PlaneParts {
+  readonly engine: Engine;
+  readonly operations: Operations;
+  readonly pool: BufferPool;
+}
+
+/** The open store of one replica. */
+export class StoreFile implements StoreIo {
+  readonly beforeResync: boolean;
+  bytes = 0;
+  unusable: string | null = null;
+  readonly #slab = Slab.allocate(MEMORY_BYTES);
+  readonly memory = this.#slab.bytes;
+  readonly #plane: PlaneParts;
+  readonly #disk: DiskCalls;
+  readonly #links: Replication;
+  readonly #dataFd: number;
+  #fd = -1;
+  #pending = 0;
+  #atStore = 0;
+  readonly #queue: (() => void)[] = [];
+  #isClosed = false;
+  #onOpened: Done | undefined;
+
+  constructor(init: WorkerInit, plane: PlaneParts, links: Replication, dataFd: number) {
+    this.beforeResync = init.snapshotBeforeResync === true;
+    this.#plane = plane;
+    this.#links = links;
+    this.#dataFd = dataFd;
+    // The other engine performs disk I/O synchronously, so a hung store would stop the volume.
+    this.#disk = plane.engine.name === "io_uring"
+      ? plane.engine
+      : new DiskAside(plane.engine, plane.operations);
+  }
+
+  /** The main thread has opened the store, or has failed to. */
+  opened(store: OpenedDisk): void {
+    if ("fd" in store) ({ fd: this.#fd, bytes: this.bytes } = store);
+    else this.unusable ??= store.problem;
+    if (this.unusable !== null) this.reject(this.unusable);
+    this.#onOpened?.(0);
+  }
+
+  whenOpened(done: Done): void {
+    if (this.#fd < 0 && this.unusable === null) this.#onOpened = done;
+    else done(0);
+  }
+
+  readData(offset: number, length: number, at: number, done: Done): void {
+    this.#plane.engine.read(this.#dataFd, this.#slab, at, length, offset, this.#tag(length, done));
+  }
+
+  read(offset: number, length: number, at: number, done: Done): void {
+    this.#enqueue(
+      length,
+      done,
+      (tag) => this.#disk.read(this.#fd, this.#slab, at, length, offset, tag),
+    );
+  }
+
+  write(offset: number, length: number, at: number, done: Done): void {
+    this.#enqueue(
+      length,
+      done,
+      (tag) => this.#disk.write(this.#fd, this.#slab, at, length, offset, true, tag),
+    );
+  }
+
+  flush(done: Done): void {
+    this.#enqueue(0, done, (tag) => this.#disk.flush(this.#fd, tag));
+  }
+
+  reject(why: string): void {
+    this.unusable = why;
+    if (this.#fd >= 0) this.#disk.close(this.#fd);
+    this.#fd = -1;
+  }
+
+  retain(buffer: number): number {
+    this.#plane.pool.retain(buffer);
+    return buffer;
+  }
+
+  fill(buffer: number, bytes: Uint8Array): void {
+    const { pool } = this.#plane;
+    pool.slab.bytes.set(bytes, pool.offset(buffer));
+  }
+
+  send(message: SnapshotMessage): void {
+    this.#links.sendControl(0, message, SNAPSHOTS_SINCE);
+  }
+
+  randomId(): string {
+    return randomBytes(8).toString("hex");
+  }
+
+  /** The lock and the memory are released when the kernel has finished all operations. */
+  close(): void {
+    this.#isClosed = true;
+    this.reject("the replica is closed");
+    if (this.#pending === 0) this.#slab.free();
+  }
+
+  #enqueue(expected: number, done: Done, submit: (tag: number) => void): void {
+    const start = () =>
+      submit(this.#tag(expected, (errno) => {
+        const next = this.#queue.shift();
+        if (next === undefined) this.#atStore--;
+        else next();
+        done(errno);
+      }));
+    if (this.#atStore === AT_ONCE) return void this.#queue.push(start);
+    this.#atStore++;
+    start();
+  }
+
+  #tag(expected: number, done: Done): number {
+    this.#pending++;
+    return this.#plane.operations.begin({
+      completed: (_what, result) => {
+        this.#pending--;
+        if (!this.#isClosed) done(result < 0 ? -result : result === expected ? 0 : ERRNO.EIO);
+        else if (this.#pending === 0) this.#slab.free();
+      },
+    }, 0);
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Decides how long a data plane may sleep. A working volume has many short timeouts and is told the
+ * time often. An idle one only has to ping its peer and to notice the end of its lease.
+ */
+import { PING_PART } from "../volume/source/source_link.ts";
+import type { VolumeReport } from "../volume/types.ts";
+
+/** The longest sleep of a working and of an idle volume, in milliseconds. */
+const LONGEST = { working: 40, idle: 1000 } as const;
+/** A volume counts as working for this long after its last activity, which it may yet have to report. */
+const LINGER = 300;
+/** Added to the interval of pings, so that the jitter of a timer does not skip one. */
+const SLACK = 20;
+
+/** The sleep of one data plane. All times are milliseconds. */
+export class TurnTimer {
+  /** The number of client requests that have no answer yet. */
+  requests = 0;
+  /** The time of the last order, answer or change of state. */
+  activeAt = 0;
+  readonly #idlePeriod: number;
+  #isSettled = false;
+
+  /** `timeout` is the volume's setting of that name. */
+  constructor(timeout: number) {
+    const ping = timeout / PING_PART + SLACK;
+    this.#idlePeriod = Math.ceil(ping / Math.ceil(ping / LONGEST.idle));
+  }
+
+  /** A client request has been answered. */
+  answered(now: number): void {
+    this.requests--;
+    this.activeAt = now;
+  }
+
+  /** The state of the volume has changed. */
+  reported({ role, disk, growth, peers }: VolumeReport, now: number): void {
+    this.activeAt = now;
+    // A Secondary only reacts. Dialling, copying and growing are the work of the Primary.
+    this.#isSettled = role === "Secondary" || disk !== "Diskless" && growth === undefined &&
+        peers.every(({ connection }) => connection === "Connected");
+  }
+
+  /** Returns the end of a sleep that begins now. `isWaiting`: the caller has a short timeout itself. */
+  dueAt(now: number, leaseUntil: number, isWaiting: boolean): number {
+    const isIdle = this.#isSettled && !isWaiting && this.requests === 0 &&
+      now - this.activeAt >= LINGER;
+    const period = isIdle ? this.#idlePeriod : LONGEST.working;
+    // Multiples of the period let the volumes of a thread wake together.
+    const next = (Math.floor(now / period) + 1) * period;
+    return leaseUntil > now ? Math.min(next, leaseUntil) : next;
+  }
+}

@@ -1,0 +1,110 @@
+/** Opens the volume of a data plane. */
+import { randomBytes } from "node:crypto";
+import { ChangeDetector } from "../disk/change_detector.ts";
+import { DiskError } from "../disk/disk.ts";
+import type { ReplicaDisk } from "../disk/replica_disk.ts";
+import { ReplicaMemory } from "../disk/replica_memory.ts";
+import type { ReplicationAddress } from "../config/types.ts";
+import { closeQuietly } from "../os/libc.ts";
+import { listenTcp } from "../os/net/sockets.ts";
+import type { VolumeInit } from "../volume/types.ts";
+import type { Volume } from "../volume/volume.ts";
+import type { ExportSettings } from "./clients/export_server.ts";
+import type { WorkerInit } from "./control/messages.ts";
+import type { DiskPlaces } from "./disk_io.ts";
+import type { ReplicationSettings } from "./peers/settings.ts";
+import type { AttachmentServer } from "./attachments/server.ts";
+
+/** What this node stores about a replica outside its disk. */
+export function recordsOf(init: WorkerInit): [ReplicaMemory, ChangeDetector] {
+  return [new ReplicaMemory(init.state, init, init.peers.length > 0), new ChangeDetector(init)];
+}
+
+/** Describes a problem that an administrator can fix in one line, and a bug with its location. */
+export function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  if (error.name === "DiskError" || error.name === "OsError") return error.message;
+  return error.stack ?? error.message;
+}
+
+/** Listens where peers connect. Throws an OsError that names the address. */
+export function listenForPeers(addresses: readonly ReplicationAddress[]): number[] {
+  const listeners: number[] = [];
+  try {
+    // An address may come later, with its card or the other end of its cable: the disk serves without.
+    for (const { host, port } of addresses) {
+      listeners.push(listenTcp(host, port, { foreign: true }));
+    }
+    return listeners;
+  } catch (error) {
+    for (const fd of listeners) closeQuietly(fd);
+    throw error;
+  }
+}
+
+/** What the replication links begin with. */
+export function linkSettings(
+  init: WorkerInit,
+  listeners: readonly number[],
+  attachments: AttachmentServer | undefined,
+): ReplicationSettings {
+  const { cluster, node, volume, peers, encrypt, authenticate, timeout } = init;
+  const keys = { active: init.activeKey, keys: init.keys };
+  const relay = attachments?.accept;
+  return { cluster, node, volume, keys, peers, listeners, encrypt, authenticate, timeout, relay };
+}
+
+/** What the export begins with. */
+export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): ExportSettings {
+  const replicated = init.peers.length > 0;
+  return { ...init.export, name: init.volume, size, replicated, rotational: disk.rotational };
+}
+
+/** What the disk half of the volume's I/O works on. */
+export function diskPlaces(replica: ReplicaDisk, io: "direct" | "buffered"): DiskPlaces {
+  const { disk, metaFd, metaStart, sectors, superblocks } = replica;
+  const { fd: dataFd, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
+  const buffered = io === "buffered";
+  const zeroing = { fastZero, fastZeroAllocated, zeroUnit };
+  return { dataFd, buffered, alignment, metaFd, metaStart, sectors, superblocks, ...zeroing };
+}
+
+/** The volume's own refusals are for operators, as those of the disk are: without its name before them. */
+export function opened(volume: string, open: () => Volume): Volume {
+  try {
+    return open();
+  } catch (error) {
+    const message = error instanceof Error ? error.message : String(error);
+    const prefix = `volume ${volume}: `;
+    const reason = message.startsWith(prefix) ? message.slice(prefix.length) : message;
+    throw new DiskError(reason, { cause: error });
+  }
+}
+
+/** What the volume needs to know at the start. */
+export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number): VolumeInit {
+  return {
+    name: init.volume,
+    node: init.node,
+    size: init.size,
+    internalMetadata: init.metaDisk === "internal",
+    protocol: init.protocol,
+    soleBoot: init.soleBoot,
+    timeout: init.timeout,
+    resync: init.resync,
+    verify: init.verify,
+    afterSplitBrain: init.afterSplitBrain,
+    survivor: init.survivor === true,
+    wallClock: Date.now(),
+    onIoError: init.onIoError,
+    diskTimeout: init.diskTimeout,
+    peers: init.peers.map((peer) => peer.node),
+    bootId: init.bootId,
+    volatileCache: replica.disk.volatileCache,
+    cacheLost: replica.lostCache,
+    ...replica.verdict,
+    freshStorage: randomBytes(8).toString("hex"),
+    sessionSeed: randomBytes(4).readUInt32BE() >>> 1,
+    now,
+  };
+}

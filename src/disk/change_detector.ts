@@ -1,0 +1,185 @@
+/**
+ * Finds out whether another program has used a replica's disk while no agent had it open.
+ *
+ * | evidence | available |
+ * | --- | --- |
+ * | the agent found the disk mounted or held | always, once it has seen that |
+ * | a digest of the places where file systems begin | after a clean close |
+ * | the device's write counter, or the file's modification time | after a clean close |
+ * | the device's write counter is above zero | at the first open after a boot |
+ * | checksums of superblock sectors, see `sector_watch.ts` | after a crash of the agent |
+ *
+ * Missing evidence is never an alarm: older programs leave none, and a power loss destroys some.
+ */
+import { createHash, randomBytes } from "node:crypto";
+import { replaceFile, syncDirectory } from "../os/disk/durable_file.ts";
+import type { Superblock } from "../volume/disk/superblock.ts";
+import { count, object, optional, text } from "../wire/shape.ts";
+import { type WriteStamp, writeStamp } from "./block_device.ts";
+import { contentStarts } from "./content_starts.ts";
+import { readAt } from "./disk_content.ts";
+import { SectorWatch } from "./sector_watch.ts";
+
+/** Bytes from each start that the digest covers. They include the superblock of btrfs. */
+const DIGESTED = 68 * 1024;
+
+/** The disk, and where evidence about it is kept. */
+export interface DetectorInit {
+  readonly volume: string;
+  readonly disk: string;
+  /** The agent's state directory. */
+  readonly state: string;
+  /** The agent's runtime directory. */
+  readonly runtime: string;
+  readonly bootId: string;
+}
+
+/** The newest copy of a replica's superblock. */
+export interface FoundSuperblock {
+  readonly superblock: Superblock;
+  readonly sequence: number;
+}
+
+/** What the volume is told when it is opened; see `VolumeInit`. */
+export interface Verdict {
+  readonly changed?: string;
+  readonly watch?: string;
+}
+
+/** The format of the state file `disk-VOLUME.json`. */
+export const evidenceShape = object({
+  replicaId: text(1, 128),
+  /** A change that the superblock may not record yet. */
+  changed: optional(text(1, 65536)),
+  /** The disk at a clean close. It is void once the superblock has another sequence number. */
+  closed: optional(object({
+    sequence: count,
+    digest: text(1, 128),
+    device: text(0, 512),
+    writes: count,
+  }, "drop")),
+}, "drop");
+type Evidence = ReturnType<typeof evidenceShape>;
+
+/** The evidence about one replica's disk. */
+export class ChangeDetector {
+  /** Must be told of every write to the disk. */
+  readonly sectors: SectorWatch;
+  readonly #init: DetectorInit;
+  readonly #name: string;
+  readonly #watchPath: string;
+  readonly #stampOf: (path: string, bootId: string) => WriteStamp;
+
+  /** `stampOf` is replaced by tests, which cannot reboot the machine. */
+  constructor(init: DetectorInit, stampOf = writeStamp) {
+    this.#init = init;
+    this.#stampOf = stampOf;
+    this.#name = `disk-${init.volume}.json`;
+    this.#watchPath = `${init.runtime}/${init.volume}.sectors`;
+    this.sectors = new SectorWatch(this.#watchPath, init.disk, init.bootId);
+  }
+
+  /** Records durably that another program has used this replica's disk. */
+  suspect({ replicaId }: Superblock, reason: string): void {
+    const known = this.#read();
+    if (known?.replicaId === replicaId && known.changed !== undefined) return;
+    this.#write({ replicaId, changed: reason });
+  }
+
+  /**
+   * Judges the locked disk before the agent writes to it, and starts watching it. `lostCache`: the
+   * disk may have dropped writes of the agent, so its content proves nothing.
+   */
+  open(found: FoundSuperblock, lostCache: boolean): Verdict {
+    const { superblock } = found;
+    const changed = this.#judge(found, lostCache);
+    const verdict = changed === null ? {} : { changed };
+    const watch = superblock.watch ?? randomBytes(8).toString("hex");
+    try {
+      // Watching replaces the evidence, and this start may fail before the superblock is written.
+      if (changed !== null) this.suspect(superblock, changed);
+      this.sectors.begin(watch, superblock.size);
+      return { ...verdict, watch };
+    } catch {
+      // A full directory must not keep the volume closed. Without `watch`, old checksums are void.
+      return verdict;
+    }
+  }
+
+  /** The superblock now records the verdict, durably. */
+  opened(): void {
+    if (this.#read()?.changed === undefined) return;
+    Deno.removeSync(`${this.#init.state}/${this.#name}`);
+    syncDirectory(this.#init.state);
+  }
+
+  /** Records the state of the disk after a clean close, when no write is in flight any more. */
+  seal({ superblock, sequence }: FoundSuperblock): void {
+    const { disk, bootId } = this.#init;
+    using file = Deno.openSync(disk);
+    // A page that is written back later would raise the counter.
+    file.syncDataSync();
+    const { device, writes } = this.#stampOf(disk, bootId);
+    const closed = { sequence, digest: this.#digest(superblock.size), device, writes };
+    this.#write({ replicaId: superblock.replicaId, closed });
+    Deno.removeSync(this.#watchPath);
+  }
+
+  #judge({ superblock, sequence }: FoundSuperblock, lostCache: boolean): string | null {
+    const { disk, bootId } = this.#init;
+    const stored = this.#read();
+    const known = stored?.replicaId === superblock.replicaId ? stored : null;
+    if (known?.changed !== undefined) return known.changed;
+    const closed = known?.closed?.sequence === sequence ? known.closed : undefined;
+    // Otherwise the counter includes the agent's own writes.
+    if (!this.sectors.wasLeftOpen) {
+      const { device, writes, sinceBoot } = this.#stampOf(disk, bootId);
+      if (closed?.device === device && writes > closed.writes) {
+        return `${disk} was written after the agent had closed it`;
+      }
+      if (sinceBoot && writes > 0 && superblock.bootId !== bootId) {
+        return `${disk} was written between the boot and the start of the agent`;
+      }
+    }
+    return lostCache ? null : this.#judgeContent(superblock, closed?.digest);
+  }
+
+  #judgeContent({ size, watch }: Superblock, digest: string | undefined): string | null {
+    const { disk } = this.#init;
+    try {
+      if (digest !== undefined && digest !== this.#digest(size)) {
+        return `the content of ${disk} has changed since the agent closed it`;
+      }
+      return this.sectors.differs(watch)
+        ? `a file system's superblock on ${disk} has changed since the agent last ran`
+        : null;
+    } catch {
+      // An unreadable block is no evidence, and the volume can repair it from the other replica.
+      return null;
+    }
+  }
+
+  #digest(size: number): string {
+    const { disk } = this.#init;
+    const hash = createHash("sha256");
+    for (const start of contentStarts(disk, size)) {
+      hash.update(readAt(disk, start, Math.min(DIGESTED, size - start)));
+    }
+    return hash.digest("hex");
+  }
+
+  #write(evidence: Evidence): void {
+    const bytes = new TextEncoder().encode(JSON.stringify(evidence));
+    replaceFile(this.#init.state, this.#name, bytes).close();
+  }
+
+  #read(): Evidence | null {
+    try {
+      const stored = Deno.readTextFileSync(`${this.#init.state}/${this.#name}`);
+      return evidenceShape(JSON.parse(stored), this.#name);
+    } catch {
+      // A missing or damaged file is no evidence.
+      return null;
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/** Finds the users of a block device, and waits until it is unused. */
+import { isClaimed } from "../os/disk/claimed.ts";
+import { nameUsers, usersOf } from "../resource/mount/file_users.ts";
+import { foreignMounts, type Mount, mountTable } from "../resource/mount/mount_table.ts";
+import { pause } from "../resource/process/process_group.ts";
+import { readAttribute } from "./block_device.ts";
+import { runningMs } from "../os/process/running_time.ts";
+
+/** A file system that is only written back, out of sight, is waited for so long, in milliseconds. */
+export const BUSY_PATIENCE = 25_000;
+/** Who looks at all devices in passing, as udev and LVM do, is waited for so long, in milliseconds. */
+const PASSING_PATIENCE = 2_000;
+/** udev probes a device after every change and always closes it again, but late on a busy machine. */
+const UDEV = /\((udev-worker|systemd-udevd)\)/;
+const RETRY = 100;
+
+/** Takes a line for the log. */
+type Complain = (text: string) => void;
+
+/** Resolves when nobody uses the device `/dev/NAME`. Rejects if somebody goes on to, and says who. */
+export async function whenUnused(path: string, complain: Complain): Promise<void> {
+  const began = runningMs();
+  const since = () => runningMs() - began;
+  for (;;) {
+    const users = await usersInWords(path, complain);
+    if (users === "") break;
+    const patience = UDEV.test(users) ? BUSY_PATIENCE : PASSING_PATIENCE;
+    if (since() > patience) throw new Error(`${path} is still open: ${users}`);
+    await pause(RETRY);
+  }
+  while (await isClaimed(path)) {
+    if (since() > BUSY_PATIENCE) {
+      throw new Error(`${path} is still open: ${await openedBy(path, complain)}`);
+    }
+    await pause(RETRY);
+  }
+}
+
+/** Who has the device `/dev/NAME` open, in words. */
+export async function openedBy(path: string, complain: Complain): Promise<string> {
+  return await usersInWords(path, complain) ||
+    "no process was found that uses it, so a lazily unmounted file system may still hold it";
+}
+
+/** The users of a device, by process or by the devices above it; empty: none could be found. */
+async function usersInWords(path: string, complain: Complain): Promise<string> {
+  const sysfs = `/sys/block/${path.slice("/dev/".length)}`;
+  const number = readAttribute(sysfs, "dev");
+  const isOurs = ({ device, source }: Mount) => device === number || source === path;
+  const mounts = (await mountTable()).filter(isOurs);
+  const foreign = (await foreignMounts(isOurs)).filter(isOurs);
+  const holders = [...Deno.readDirSync(`${sysfs}/holders`)].map(({ name }) => `/dev/${name}`);
+  const users = await usersOf([{ path }], complain);
+  return [
+    ...mounts.map((mount) => `it is mounted on ${mount.path}`),
+    ...foreign.map((mount) =>
+      `process ${mount.pid} has it mounted on ${mount.path} in another ` +
+      "mount namespace, such as a container"
+    ),
+    ...holders.map((name) => `${name} is stacked on it`),
+    ...(users.length > 0 ? [nameUsers(users)] : []),
+  ].join(", ");
+}

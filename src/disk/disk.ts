@@ -1,0 +1,252 @@
+/** Opens the backing file or block device of a replica for exclusive use. */
+import { ERRNO, errnoText } from "../os/errno.ts";
+import { diskSize, extentAt, openDisk, sectorSize } from "../os/disk/files.ts";
+import { closeQuietly, lastErrno, libc, OsError } from "../os/libc.ts";
+import { BLOCK_BYTES, metadataSize } from "../volume/disk/layout.ts";
+import { queueDirectory, readAttribute } from "./block_device.ts";
+
+const LOCK_EXCLUSIVE_NOW = 2 | 4;
+const FALLOC_KEEP_SIZE = 1;
+const FALLOC_PUNCH_HOLE = 2;
+const FALLOC_ZERO_RANGE = 16;
+const ROUND_EXTENT = 65536;
+const LONGEST_EXTENT = 2 ** 32 - ROUND_EXTENT;
+/** udev holds a device for a moment when somebody closed it after writing. Tries, 50 ms apart. */
+const LOCK_TRIES = 40;
+
+/** A disk that cannot be used: what, where, the mend. */
+export class DiskError extends Error {
+  override readonly name = "DiskError";
+}
+
+/** An open and locked disk. */
+export interface Disk {
+  readonly path: string;
+  readonly fd: number;
+  /** Bytes. */
+  readonly size: number;
+  readonly block: boolean;
+  /** Reads and writes take multiples of so many bytes: 1 through the page cache. */
+  readonly alignment: number;
+  /** Discarding and zeroing take multiples of so many bytes. */
+  readonly zeroUnit: number;
+  /** Completed writes may be lost at a power loss until they are flushed. */
+  readonly volatileCache: boolean;
+  readonly rotational: boolean;
+  /** Zeroing is quicker than writing zeroes. */
+  readonly fastZero: boolean;
+  /** It is so, too, when the range must stay allocated. */
+  readonly fastZeroAllocated: boolean;
+}
+
+/** Where a replica's data and metadata are. */
+export interface ReplicaPlaces {
+  readonly volume: string;
+  /** Bytes, as in the configuration. */
+  readonly size: number;
+  readonly alExtents: number | "auto";
+  readonly disk: string;
+  /** `internal` or a path. */
+  readonly metaDisk: string;
+}
+
+/**
+ * Opens a disk for reading and writing and locks it: flock(2), which other bascule processes obey,
+ * and for a block device O_EXCL, which the kernel's own users (mounts, md, LVM) obey.
+ *
+ * @throws {DiskError}
+ */
+export function lockDisk(path: string, options: { readonly direct: boolean }): Disk {
+  const { block, device } = statDisk(path);
+  const fd = open(path, { direct: options.direct, exclusive: block });
+  try {
+    lock(fd, path);
+    const size = diskSize(fd, path);
+    const queue = block ? queueDirectory(device) : undefined;
+    const deviceZeroes = Number(readAttribute(queue, "write_zeroes_max_bytes") ?? 0) > 0;
+    const sector = sectorSize(fd);
+    const alignment = options.direct ? sector : 1;
+    if (alignment > BLOCK_BYTES) {
+      // The last sector of the data would be the first one of the metadata, too.
+      throw new DiskError(
+        `${path} has sectors of ${sector} bytes, which are too large for direct I/O. Set io ` +
+          '= "buffered" for this volume',
+      );
+    }
+    const writeThrough = readAttribute(queue, "write_cache") === "write through";
+    return {
+      path,
+      fd,
+      size,
+      block,
+      alignment,
+      zeroUnit: block ? sector : alignment,
+      // What a file's file system keeps back is not for us to know.
+      volatileCache: !(options.direct && writeThrough),
+      rotational: readAttribute(queue, "rotational") === "1",
+      ...block
+        ? { fastZero: deviceZeroes, fastZeroAllocated: deviceZeroes }
+        : fileZeroing(path, fd, size),
+    };
+  } catch (error) {
+    closeQuietly(fd);
+    throw error;
+  }
+}
+
+/** Cuts a file off, or lengthens it by a hole. The path may be a symbolic link. */
+export function setFileSize(path: string, bytes: number): void {
+  const file = Deno.openSync(path, { write: true });
+  try {
+    file.truncateSync(bytes);
+  } finally {
+    file.close();
+  }
+}
+
+/** A second descriptor of a disk that is locked already, through the page cache. */
+export function openBuffered(path: string): number {
+  return open(path, { direct: false, exclusive: false });
+}
+
+/** Closes a descriptor, and with that of {@linkcode lockDisk} the lock. */
+export function releaseDisk(fd: number): void {
+  closeQuietly(fd);
+}
+
+/** Is it a block device, and its number. Throws a {@linkcode DiskError} for what is no disk. */
+export function statDisk(path: string): { block: boolean; device: number } {
+  let info: Deno.FileInfo;
+  try {
+    info = Deno.statSync(path);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) {
+      throw new DiskError(
+        path.startsWith("/dev/")
+          ? `the device ${path} does not exist. Create it, or correct the disk in the ` +
+            "configuration file"
+          : `${path} does not exist. Create it with "bascule volume create", or correct the ` +
+            "disk in the configuration file",
+      );
+    }
+    throw new DiskError(
+      `cannot access ${path}: ${error instanceof Error ? error.message : String(error)}`,
+    );
+  }
+  if (!info.isFile && info.isBlockDevice !== true) {
+    throw new DiskError(
+      `${path} is neither a regular file nor a block device. Correct the disk in the ` +
+        "configuration file",
+    );
+  }
+  return { block: info.isBlockDevice === true, device: info.rdev ?? 0 };
+}
+
+/** Throws a {@linkcode DiskError} if the disk is too small for the volume. */
+export function checkSize(disk: { path: string; size: number }, places: ReplicaPlaces): void {
+  const { volume, size, alExtents, metaDisk } = places;
+  const needed = size + (metaDisk === "internal" ? metadataSize(size, alExtents) : 0);
+  if (disk.size >= needed) return;
+  const what = metaDisk === "internal"
+    ? `${size} of data and ${needed - size} of metadata`
+    : `${size} of data`;
+  throw new DiskError(
+    `${disk.path} has ${disk.size} bytes, but volume ${volume} needs ${needed} (${what}). ` +
+      "Enlarge the disk, or reduce size in the configuration file on every node",
+  );
+}
+
+/**
+ * What of `[offset, offset + length)` is allocated: pairs (length, `hole` or 0), at most `most`, from
+ * `offset` on without gaps. Returns how many. Without a descriptor all counts as allocated.
+ */
+export function allocationOf(
+  fd: number | null,
+  offset: number,
+  length: number,
+  extents: Uint32Array,
+  most: number,
+  hole: number,
+): number {
+  const end = offset + length;
+  let count = 0;
+  for (let at = offset; at < end && count < most; count++) {
+    const extent = fd === null ? { hole: false, end } : extentAt(fd, at, end);
+    // A length has 32 bits. Whatever the offset, the next extent begins at a whole block.
+    const stop = Math.min(extent.end, at - at % ROUND_EXTENT + LONGEST_EXTENT);
+    extents[2 * count] = stop - at;
+    extents[2 * count + 1] = extent.hole ? hole : 0;
+    at = stop;
+  }
+  return count;
+}
+
+function open(path: string, options: { direct: boolean; exclusive: boolean }): number {
+  try {
+    return openDisk(path, options);
+  } catch (error) {
+    if (!(error instanceof OsError)) throw error;
+    throw new DiskError(openProblem(path, error.errno, options.direct));
+  }
+}
+
+function openProblem(path: string, errno: number, direct: boolean): string {
+  if (errno === ERRNO.EBUSY) {
+    return `${path} is in use: it is mounted, or part of a RAID array or volume group. Find its ` +
+      "user with findmnt and lsblk, and release the disk";
+  }
+  if (errno === ERRNO.EINVAL && direct) {
+    return `${path} does not support direct I/O. Set io = "buffered" for this volume`;
+  }
+  if (errno === ERRNO.EACCES || errno === ERRNO.EPERM) {
+    return `permission to open ${path} was denied. Run bascule as root, or change the ` +
+      "permissions of the disk";
+  }
+  if (errno === ERRNO.EROFS) return `${path} is read-only. Make it writable`;
+  return `cannot open ${path}: ${errnoText(errno)}`;
+}
+
+function lock(fd: number, path: string): void {
+  for (let tries = 0; libc.flock(fd, LOCK_EXCLUSIVE_NOW) < 0; tries++) {
+    const errno = lastErrno();
+    if (errno !== ERRNO.EAGAIN && errno !== ERRNO.EINTR) throw new OsError("flock", errno, path);
+    if (tries >= LOCK_TRIES) {
+      throw new DiskError(
+        `${path} is in use by another process or another volume. Find the process with ` +
+          `"fuser ${path}" and stop it, or give each volume its own disk. If no process is ` +
+          "listed, the disk hangs and has not completed the I/O of the previous agent process",
+      );
+    }
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+  }
+}
+
+/** The probes set the modification time, by which writes of other programs are detected. */
+function fileZeroing(
+  path: string,
+  fd: number,
+  size: number,
+): Pick<Disk, "fastZero" | "fastZeroAllocated"> {
+  const { atime, mtime } = Deno.statSync(path);
+  const found = { fastZero: canPunch(fd, size), fastZeroAllocated: canZeroRange(fd, size) };
+  try {
+    Deno.utimeSync(path, atime!, mtime!);
+  } catch {
+    // Only the file's owner may do this. `writeStamp` ignores the time of other files.
+  }
+  return found;
+}
+
+/** Does this file system punch holes? Asked behind the end, where there is nothing to lose. */
+function canPunch(fd: number, size: number): boolean {
+  const beyond = Math.ceil(size / 4096) * 4096;
+  return libc.fallocate(fd, FALLOC_KEEP_SIZE | FALLOC_PUNCH_HOLE, beyond, 4096) === 0;
+}
+
+/** Does it zero ranges that stay allocated? Asked behind the end, too, and given back. */
+function canZeroRange(fd: number, size: number): boolean {
+  const beyond = Math.ceil(size / 4096) * 4096;
+  const can = libc.fallocate(fd, FALLOC_KEEP_SIZE | FALLOC_ZERO_RANGE, beyond, 4096) === 0;
+  if (can) libc.fallocate(fd, FALLOC_KEEP_SIZE | FALLOC_PUNCH_HOLE, beyond, 4096);
+  return can;
+}

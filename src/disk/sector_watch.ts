@@ -1,0 +1,142 @@
+/**
+ * Checksums of the sectors in which file systems keep their superblocks, updated before each write
+ * of the agent to one of them. After a crash of the agent, a sector with other content proves that
+ * another program has written to the disk.
+ *
+ * The file is in the runtime directory and is never synced, so it is valid in one boot only. It holds
+ * 64-bit floats: the checksums of the boot id and of the superblock's `watch`, then for each sector
+ * its offset and its checksums before and after the latest write.
+ */
+import { crc32 } from "node:zlib";
+import { writeAt } from "../os/disk/durable_file.ts";
+import { contentStarts } from "./content_starts.ts";
+import { readAt } from "./disk_content.ts";
+
+const SECTOR = 512;
+/** From the start of a file system: the superblocks of XFS, of ext2 to ext4, and of btrfs. */
+const SUPERBLOCKS = [0, 1024, 65536];
+const HEADER = 2;
+const ROW = 3;
+/** In place of a checksum: the sector may hold anything. */
+const UNKNOWN = -1;
+
+/** The sectors of one replica's disk. */
+export class SectorWatch {
+  readonly #path: string;
+  readonly #disk: string;
+  readonly #boot: number;
+  #table: Float64Array = new Float64Array(0);
+  #file: Deno.FsFile | null = null;
+
+  /** `path`: of the file with the checksums. */
+  constructor(path: string, disk: string, bootId: string) {
+    this.#path = path;
+    this.#disk = disk;
+    this.#boot = crc32(bootId);
+  }
+
+  /** Whether an agent has opened the disk in this boot and has not closed it cleanly. */
+  get wasLeftOpen(): boolean {
+    return this.#read()[0] === this.#boot;
+  }
+
+  /** Whether a sector differs from what the agent left in it. `id`: the superblock's `watch`. */
+  differs(id: string | undefined): boolean {
+    const table = this.#read();
+    if (id === undefined || table[0] !== this.#boot || table[1] !== crc32(id)) return false;
+    for (let row = HEADER; row + ROW <= table.length; row += ROW) {
+      const sums = table.subarray(row + 1, row + ROW);
+      if (!sums.includes(UNKNOWN) && !sums.includes(this.#sumAt(table[row]!))) return true;
+    }
+    return false;
+  }
+
+  /** Starts from the present content of a volume of `size` bytes. Throws if that fails. */
+  begin(id: string, size: number): void {
+    const offsets = contentStarts(this.#disk, size)
+      .flatMap((start) => SUPERBLOCKS.map((at) => start + at))
+      .filter((offset) => offset + SECTOR <= size).sort((one, other) => one - other);
+    const rows = offsets.flatMap((offset) => {
+      const sum = this.#sumAt(offset);
+      return [offset, sum, sum];
+    });
+    const table = Float64Array.from([this.#boot, crc32(id), ...rows]);
+    this.#file = Deno.openSync(this.#path, {
+      write: true,
+      create: true,
+      truncate: true,
+      mode: 0o600,
+    });
+    writeAt(this.#file, 0, new Uint8Array(table.buffer));
+    this.#table = table;
+  }
+
+  /** Continues a watch that was begun and closed before any write. Returns whether that succeeded. */
+  resume(): boolean {
+    try {
+      this.#file = Deno.openSync(this.#path, { write: true });
+    } catch {
+      return false;
+    }
+    this.#table = this.#read();
+    return this.#table.length > 0;
+  }
+
+  /** The agent is about to write `bytes` from index `at` on; null: to discard or zero the range. */
+  writing(offset: number, length: number, bytes: Uint8Array | null, at: number): void {
+    const table = this.#table;
+    const end = offset + length;
+    for (let row = HEADER; row < table.length && table[row]! < end; row += ROW) {
+      const sector = table[row]!;
+      if (sector + SECTOR <= offset) continue;
+      const from = at + sector - offset;
+      const isWhole = bytes !== null && sector >= offset && sector + SECTOR <= end;
+      const sum = isWhole ? crc32(bytes.subarray(from, from + SECTOR)) : UNKNOWN;
+      // Writes to one sector never overlap, so the previous one has reached the disk.
+      table[row + 1] = table[row + 2]!;
+      table[row + 2] = sum;
+      this.#store(row);
+    }
+  }
+
+  /** A write has failed, so the content of the sectors is no longer known. */
+  abandon(): void {
+    if (this.#table.length === 0) return;
+    this.#table = new Float64Array(0);
+    try {
+      this.#file!.truncateSync(HEADER * Float64Array.BYTES_PER_ELEMENT);
+    } catch {
+      // The volume must keep running. At worst, the disk is compared needlessly after a crash.
+    }
+  }
+
+  /** Stops watching. The file stays for the next start of the agent. */
+  close(): void {
+    this.#table = new Float64Array(0);
+    this.#file?.close();
+    this.#file = null;
+  }
+
+  #store(row: number): void {
+    if (this.#table.length === 0) return;
+    const { buffer, byteOffset, byteLength } = this.#table.subarray(row, row + ROW);
+    try {
+      writeAt(this.#file!, byteOffset, new Uint8Array(buffer, byteOffset, byteLength));
+    } catch {
+      this.abandon();
+    }
+  }
+
+  #sumAt(offset: number): number {
+    return crc32(readAt(this.#disk, offset, SECTOR));
+  }
+
+  #read(): Float64Array {
+    try {
+      const { buffer, length } = Deno.readFileSync(this.#path);
+      return new Float64Array(buffer, 0, Math.floor(length / Float64Array.BYTES_PER_ELEMENT));
+    } catch {
+      return new Float64Array(0);
+    }
+  }
+}

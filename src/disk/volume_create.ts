@@ -1,0 +1,289 @@
+/**
+ * Creates a replica: it creates the file or checks the device, then writes the metadata. Existing
+ * data on the disk is never destroyed unless the operator requests it.
+ *
+ * @module
+ */
+import { randomBytes } from "node:crypto";
+import { dirname } from "node:path";
+import type { VolumeConfig } from "../config/types.ts";
+import { bootId } from "../os/clock.ts";
+import { syncDirectory } from "../os/disk/files.ts";
+import { OsError } from "../os/libc.ts";
+import { formatMetadata, type MetadataChunk } from "../volume/disk/format.ts";
+import {
+  autoLogExtents,
+  internalMetadataOffset,
+  META_PAGE_BYTES,
+  metadataSize,
+  SUPERBLOCK_OFFSETS,
+} from "../volume/disk/layout.ts";
+import { newestSuperblock, type Superblock } from "../volume/disk/superblock.ts";
+import { foreignReplica } from "../volume/history/belonging.ts";
+import { checkAdoption, type OffsiteImage } from "./adoption.ts";
+import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
+import { contentOf, readAt, readsAsZeroes } from "./disk_content.ts";
+
+/** How to make a replica. */
+export interface CreateOptions {
+  /** Take a disk whatever is on it. */
+  readonly force: boolean;
+  /** The volume begins with what the disk holds; a copy of the other replica's disk is brought up to date. */
+  readonly keepData: boolean;
+  /** Finds out whether a disk is the image of an off-site copy. */
+  readonly offsiteImageAt?: (disk: string) => OffsiteImage | null;
+}
+
+/** What was made. */
+export interface CreatedReplica {
+  readonly disk: string;
+  /** The file was not there before. */
+  readonly newFile: boolean;
+  /** Path of what holds the metadata, and their place in it, in bytes. */
+  readonly metaDisk: string;
+  readonly metaStart: number;
+  readonly metaBytes: number;
+  readonly replicaId: string;
+  readonly blank: "zero" | "unknown" | "no";
+  /** The disk held a copy of another node's replica: what it lacks comes from there. */
+  readonly copied: boolean;
+}
+
+/** Where data and metadata go. */
+interface Plan {
+  readonly volume: VolumeConfig;
+  /** Slots of the activity log. */
+  readonly logExtents: number;
+  readonly disk: string;
+  readonly metaDisk: string;
+  readonly internal: boolean;
+  readonly metaStart: number;
+  readonly metaBytes: number;
+  readonly options: CreateOptions;
+  /** See {@linkcode CreatedReplica.copied}. */
+  readonly copied: boolean;
+  /** The disk is a newly finished off-site copy, so any metadata is left over from an earlier use. */
+  readonly renewed: boolean;
+}
+
+/**
+ * Makes the replica of a volume on a node, durably. The agent may run, but must not have the disk open.
+ *
+ * @throws {DiskError} what stands against it, and the mend; then nothing was changed
+ */
+export function createReplica(
+  volume: VolumeConfig,
+  node: string,
+  options: CreateOptions,
+): CreatedReplica {
+  const planned = planReplica(volume, node, options);
+  const offsite = options.keepData ? options.offsiteImageAt?.(planned.disk) : null;
+  const renewed = offsite?.unused === true;
+  const copied = options.keepData && !options.force && !renewed && isCopy(planned, node);
+  const plan = { ...planned, copied, renewed };
+  const made: string[] = [];
+  const locked: Disk[] = [];
+  try {
+    if (!options.keepData) makeIfMissing(plan.disk, made);
+    if (!plan.internal) makeIfMissing(plan.metaDisk, made);
+    const disk = lock(plan.disk, locked);
+    const meta = plan.internal ? disk : lock(plan.metaDisk, locked);
+    const earlier = replicaAt(plan);
+    const replaces = options.force || copied || renewed && earlier?.volume === volume.name;
+    if (earlier !== undefined && !replaces) refuseReplica(plan, earlier);
+    // Data that is followed by its own metadata has already been a volume of this size.
+    const fits = copied || plan.internal && earlier !== undefined && !renewed;
+    if (options.keepData && !fits) checkAdoption(disk, volume, options.force, offsite);
+    prepareData(plan, disk);
+    if (!plan.internal) prepareMetaDisk(plan, meta, replaces);
+    const replicaId = randomHex();
+    const blank = options.keepData ? "no" : disk.block ? "unknown" : "zero";
+    writeChunks(
+      plan.metaDisk,
+      plan.metaStart,
+      formatMetadata({
+        volume: volume.name,
+        size: volume.size,
+        alExtents: plan.logExtents,
+        replicaId,
+        storage: randomHex(),
+        generation: randomHex(),
+        blank,
+        // No blank replica may pass for newer.
+        inconsistent: copied,
+        bootId: bootId(),
+        node,
+      }),
+    );
+    for (const path of made) syncDirectory(dirname(path));
+    if (renewed) offsite.markUsed();
+    const { metaDisk, metaStart, metaBytes } = plan;
+    const newFile = made.includes(plan.disk);
+    return { disk: plan.disk, newFile, metaDisk, metaStart, metaBytes, replicaId, blank, copied };
+  } catch (error) {
+    for (const path of made) Deno.removeSync(path);
+    throw error instanceof OsError ? new DiskError(error.message, { cause: error }) : error;
+  } finally {
+    for (const disk of locked) releaseDisk(disk.fd);
+  }
+}
+
+function planReplica(volume: VolumeConfig, node: string, options: CreateOptions): Plan {
+  const replica = volume.replicas.find((candidate) => candidate.node === node);
+  if (replica === undefined) {
+    const nodes = volume.replicas.map((candidate) => candidate.node).join(" and ");
+    throw new DiskError(
+      `volume ${volume.name} has no replica on ${node}. Run this command on ${nodes}`,
+    );
+  }
+  const internal = replica.metaDisk === "internal";
+  const logExtents = volume.alExtents === "auto"
+    ? autoLogExtents(volume.size, volume.resync.rateMax)
+    : volume.alExtents;
+  return {
+    volume,
+    logExtents,
+    disk: replica.disk,
+    metaDisk: internal ? replica.disk : replica.metaDisk,
+    internal,
+    metaStart: internal ? internalMetadataOffset(volume.size) : 0,
+    metaBytes: metadataSize(volume.size, logExtents),
+    options,
+    copied: false,
+    renewed: false,
+  };
+}
+
+/** A new, empty file, unless something is there. Devices are never made. */
+export function makeIfMissing(path: string, made: string[]): void {
+  if (path.startsWith("/dev/")) return;
+  try {
+    Deno.openSync(path, { write: true, createNew: true, mode: 0o600 }).close();
+  } catch (error) {
+    if (error instanceof Deno.errors.AlreadyExists) return;
+    if (error instanceof Deno.errors.NotFound) {
+      throw new DiskError(
+        `cannot create ${path}, because its directory does not exist. Run "mkdir -p ` +
+          `${dirname(path)}"`,
+      );
+    }
+    throw new DiskError(
+      `cannot create ${path}: ${error instanceof Error ? error.message : String(error)}`,
+    );
+  }
+  made.push(path);
+}
+
+function lock(path: string, locked: Disk[]): Disk {
+  const disk = lockDisk(path, { direct: false });
+  locked.push(disk);
+  return disk;
+}
+
+function replicaAt({ metaDisk, metaStart }: Plan): Superblock | undefined {
+  const beginning = SUPERBLOCK_OFFSETS[1] + META_PAGE_BYTES;
+  return newestSuperblock(readAt(metaDisk, metaStart, beginning)).superblock;
+}
+
+/** Whether a replica of this volume is there that belongs to another node, or nobody knows to whom. */
+function isCopy(plan: Plan, node: string): boolean {
+  const { name, replicas } = plan.volume;
+  const peers = replicas.map((replica) => replica.node).filter((each) => each !== node);
+  try {
+    const found = replicaAt(plan);
+    return found?.volume === name && foreignReplica(found, { name, node, peers }) !== null;
+  } catch (error) {
+    // Whoever needs it says that it is missing.
+    if (error instanceof Deno.errors.NotFound) return false;
+    throw error;
+  }
+}
+
+function refuseReplica({ metaDisk, options }: Plan, superblock: Superblock): never {
+  const effect = options.keepData
+    ? "replace its metadata and keep the data"
+    : "DESTROY that replica and its data";
+  const { volume, size, epoch, replicaId } = superblock;
+  throw new DiskError(
+    `${metaDisk} already holds a replica of volume ${volume} (id ${replicaId}, ${size} ` +
+      `bytes, epoch ${epoch}). To ${effect}, add --force`,
+  );
+}
+
+/** Makes the disk ready for the data, or says what stands against it. */
+function prepareData(plan: Plan, disk: Disk): void {
+  const { volume, internal, metaStart, metaBytes, options, copied } = plan;
+  const needed = volume.size + (internal ? metaBytes : 0);
+  const content = contentOf(disk);
+  if (content !== null && !options.force && !options.keepData) {
+    throw new DiskError(
+      `${disk.path} holds ${content}. Configure a different disk, add --keep-data to keep ` +
+        "this data as the content of the volume, or add --force to DESTROY it",
+    );
+  }
+  if (disk.block && disk.size < needed) {
+    const fix = options.keepData && internal
+      ? "Set meta_disk to store the metadata on another disk"
+      : `Set size to at most ${largestVolume(disk.size, plan)} on every node`;
+    throw new DiskError(
+      `${disk.path} has ${disk.size} bytes, but volume ${volume.name} needs ${needed}. ${fix}`,
+    );
+  }
+  if (options.keepData && internal && !options.force && !copied && !plan.renewed) {
+    // The rest of a device may hold anything, but all data in a file belongs to its content.
+    const end = disk.block ? metaStart + metaBytes : disk.size;
+    if (!readsAsZeroes(disk.path, metaStart, end)) {
+      throw new DiskError(
+        `${disk.path} has data at or after byte ${metaStart}, which the metadata would ` +
+          "overwrite. Set meta_disk to store the metadata on another disk, or increase size",
+      );
+    }
+  }
+  if (disk.block) return;
+  if (content !== null && !options.keepData) setFileSize(disk.path, 0);
+  if (Deno.statSync(disk.path).size < needed) setFileSize(disk.path, needed);
+}
+
+function prepareMetaDisk({ metaBytes }: Plan, meta: Disk, replaces: boolean): void {
+  const content = contentOf(meta);
+  if (content !== null && !replaces) {
+    throw new DiskError(
+      `the meta_disk ${meta.path} holds ${content}. Configure a different meta_disk, or add ` +
+        "--force to DESTROY its content",
+    );
+  }
+  if (meta.size >= metaBytes) return;
+  if (meta.block) {
+    throw new DiskError(
+      `the meta_disk ${meta.path} has ${meta.size} bytes but needs ${metaBytes}. Enlarge it`,
+    );
+  }
+  setFileSize(meta.path, metaBytes);
+}
+
+/** The largest size, in whole MiB, that fits on so many bytes. */
+function largestVolume(bytes: number, { logExtents, internal }: Plan): number {
+  const mib = 1 << 20;
+  let size = Math.floor(bytes / mib) * mib;
+  while (internal && size > mib && size + metadataSize(size, logExtents) > bytes) size -= mib;
+  return size;
+}
+
+/** Writes the region; superblocks only after everything before them is durable. */
+function writeChunks(path: string, start: number, chunks: Iterable<MetadataChunk>): void {
+  const file = Deno.openSync(path, { write: true });
+  try {
+    for (const { offset, bytes } of chunks) {
+      if (SUPERBLOCK_OFFSETS.includes(offset)) file.syncSync();
+      file.seekSync(start + offset, Deno.SeekMode.Start);
+      for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
+    }
+    file.syncSync();
+  } finally {
+    file.close();
+  }
+}
+
+function randomHex(): string {
+  return randomBytes(8).toString("hex");
+}

@@ -1,0 +1,36 @@
+/** Digests by which nodes with different configuration files recognize the same resource. */
+import { createHash } from "node:crypto";
+import type { Config, ResourceConfig } from "../config/types.ts";
+import type { Layout } from "./config_hints.ts";
+import { providesVolume } from "../config/ties/shared.ts";
+
+/** A configuration never changes, and its layout is needed for every grant. */
+const LAYOUTS = new WeakMap<Config, Layout>();
+
+/** The resources of each group of a configuration. */
+export function layoutOf(config: Config): Layout {
+  let layout = LAYOUTS.get(config);
+  if (layout === undefined) {
+    const groups = config.groups.map(({ name, resources }) => [name, resources.flatMap(digestsOf)]);
+    LAYOUTS.set(config, layout = Object.fromEntries(groups) as Layout);
+  }
+  return layout;
+}
+
+/** A file that has a link-local address only once knows it without its interface. */
+function digestsOf(resource: ResourceConfig): string[] {
+  if (resource.kind !== "ip" || !resource.id.includes("%")) return [digestOf(resource)];
+  return [resource, { ...resource, id: `ip:${resource.address}` }].map(digestOf);
+}
+
+/** Part of the protocol: other releases compare it with their own. */
+export function digestOf(resource: ResourceConfig): string {
+  return createHash("sha256").update(identityOf(resource)).digest("hex").slice(0, 8);
+}
+
+/** A resource stays the same when its prefix changes, or when another kind starts it. */
+function identityOf({ kind, id }: ResourceConfig): string {
+  const name = id.slice(id.indexOf(":") + 1);
+  if (kind === "ip") return `ip:${name.split("/")[0]}`;
+  return kind === "mount" || providesVolume(kind) ? id : `service:${name}`;
+}

@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { createStore } from "../../src/disk/store_file.ts";
+import { closeAside, openAside } from "../../src/os/disk/open_aside.ts";
+import { configOf, SAMPLE } from "../config/sample.ts";
+
+Deno.test("creating a store destroys nothing unless it is forced", async () => {
+  const volume = { ...configOf(SAMPLE).volumes[0]!, size: 8 << 20 };
+  const path = Deno.makeTempFileSync();
+  try {
+    Deno.writeTextFileSync(path, "precious");
+    assert.throws(() => createStore(volume, path, false), /holds data/);
+    assert.equal(Deno.readTextFileSync(path), "precious");
+    assert.equal(createStore(volume, path, true), 2 << 20);
+    assert.equal(createStore(volume, path, false), null);
+    assert.throws(() => createStore({ ...volume, name: "b" }, path, false), /of volume data/);
+    const store = await openAside(path, 0);
+    assert.ok("fd" in store && store.bytes === 2 << 20);
+    assert.match(JSON.stringify(await openAside(path, 1)), /is in use/);
+    await closeAside(store.fd);
+  } finally {
+    Deno.removeSync(path);
+  }
+  assert.deepEqual(await openAside(path, 0), { problem: `${path} does not exist` });
+});

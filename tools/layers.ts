@@ -1,0 +1,112 @@
+/**
+ * The layers of the source code. The lint plugin, `tests/tidy_test.ts` and the table on the
+ * architecture page all follow this definition.
+ */
+
+/** The folders of `src` from the lowest to the highest, each with the folders that it may import. */
+const IMPORTS = {
+  base: "",
+  journal: "",
+  os: "",
+  config: "journal os",
+  protocol: "journal config",
+  cluster: "journal config protocol",
+  wire: "config protocol",
+  nbd: "wire",
+  nbd_client: "os nbd",
+  volume: "journal config protocol wire",
+  snapshot: "wire volume",
+  attachment: "config protocol wire volume",
+  resource: "journal os config protocol nbd nbd_client",
+  disk: "os config protocol wire volume snapshot resource",
+  dataplane: "journal os config protocol wire nbd volume snapshot attachment resource disk",
+  status: "journal os config protocol cluster wire volume snapshot attachment resource",
+  api: "os protocol wire volume status",
+  import: "config",
+  agent: "journal os config protocol cluster wire nbd volume snapshot attachment resource disk " +
+    "dataplane status api",
+  backup: "os wire nbd resource disk agent",
+  sim: "journal config protocol cluster wire volume snapshot attachment resource",
+  demo: "os config nbd_client resource status api agent",
+  cli: "journal os config protocol cluster wire nbd nbd_client volume snapshot resource disk " +
+    "status api import agent backup sim demo",
+};
+
+/** The folders that each folder of `src` may import, in addition to `base`. */
+export const LAYERS: ReadonlyMap<string, readonly string[]> = new Map(
+  Object.entries(IMPORTS).map(([folder, imports]) => [folder, imports.match(/\w+/g) ?? []]),
+);
+
+/** The folders whose code must depend only on its inputs. */
+export const PURE_FOLDERS: readonly string[] = [
+  "base",
+  "journal",
+  "config/ties",
+  "protocol",
+  "cluster",
+  "wire",
+  "nbd",
+  "volume",
+  "snapshot",
+  "attachment",
+];
+
+/** Matches the files of the pure folders, and the files that declare the configuration's types. */
+export const PURE_PATHS: RegExp = new RegExp(
+  `(^|/)src/((${PURE_FOLDERS.join("|")})/|config/(\\w+_)?types\\.ts$)`,
+);
+
+/** The folder of `src` that contains a path, "main" for `main.ts`, and otherwise "". */
+export function layerOf(path: string): string {
+  return /^src\/([^/]+)\//.exec(path)?.[1] ?? (path === "main.ts" ? "main" : "");
+}
+
+/**
+ * The order within some folders, from the lowest to the highest. Each entry may import only the
+ * entries before it. Files that are not listed are above all listed ones.
+ */
+export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
+  "src": [...LAYERS.keys()],
+  "src/cluster": [
+    "power",
+    "ownership",
+    "state",
+    "other_self.ts",
+    "liveness.ts",
+    "register",
+    "groups",
+    "voters",
+    "operator",
+  ],
+  "src/volume": [
+    "layer_types.ts",
+    "types.ts",
+    "join_state.ts",
+    "last_flush.ts",
+    "pace.ts",
+    "tags.ts",
+    "task_queue.ts",
+    "disk",
+    "split_text.ts",
+    "parting.ts",
+    "context.ts",
+    "history",
+    "requests",
+    "size",
+    "copying",
+    "target",
+    "source",
+    "roles",
+  ],
+  "src/agent": [
+    "tls",
+    "links",
+    "self.ts",
+    "agent_error.ts",
+    "state",
+    "snapshots",
+    "volumes",
+  ],
+  "src/dataplane": ["memory", "control", "peers", "clients", "attachments"],
+  "src/sim": ["ground", "hardware", "machine", "checks", "world.ts", "faults"],
+};
