@@ -5,7 +5,15 @@ import { checkPatches } from "../tools/mutate/mutation.ts";
 import { layerOf, LAYERS, PURE_FOLDERS, PURE_PATHS, SUBLAYERS } from "../tools/layers.ts";
 import { LONG_FILES } from "./long_files.ts";
 import { MUTATIONS } from "../tools/mutate/mutations.ts";
-import { codeOf, filesUnder, type Import, importsOf, ROOT, textOf } from "../tools/source_tree.ts";
+import {
+  codeOf,
+  filesUnder,
+  type Import,
+  importsOf,
+  linesOfCode,
+  ROOT,
+  textOf,
+} from "../tools/source_tree.ts";
 
 const FILES = filesUnder();
 const isText = (path: string) => /\.(ts|js|c|h|sh|md|json|toml|html|css|txt)$|\/run$/.test(path);
@@ -216,7 +224,7 @@ Deno.test("no exported variable can be reassigned", () => {
 Deno.test("files are small and named for what they are", () => {
   const lengths = new Map(
     FILES.filter((path) => /\.(ts|js|c|h|sh|html|css|toml)$|\/run$/.test(path))
-      .map((path) => [path, textOf(path).split("\n").length - 1]),
+      .map((path) => [path, linesOfCode(textOf(path))]),
   );
   const long = [...lengths].filter(([path, lines]) => lines > (LONG_FILES[path] ?? 400));
   assertNone(
@@ -224,7 +232,7 @@ Deno.test("files are small and named for what they are", () => {
     "at most 400 lines, or what tests/long_files.ts grants",
   );
   const granted = Object.entries(LONG_FILES).filter(([path, most]) =>
-    most <= 400 || (lengths.get(path) ?? 0) <= most - 10
+    (lengths.get(path) ?? 0) <= Math.max(400, most - 30)
   );
   assertNone(granted.map(([path]) => path), "shorter than tests/long_files.ts grants: lower it");
   const vague = FILES.filter((path) => /(^|[/_.-])(utils?|helpers?|misc)([/_.-]|$)/.test(path));

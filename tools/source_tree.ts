@@ -73,17 +73,26 @@ export interface Import {
   readonly to: string;
   /** Whether it vanishes when types are erased. */
   readonly typeOnly: boolean;
+  /** The names in braces, as the imported file exports them. */
+  readonly names?: readonly string[];
 }
 
 /** The static imports and re-exports of a TypeScript file. */
 export function importsOf(path: string): Import[] {
   const statement =
     /^\s*(?:import|export)\s+(type\s+)?(?:[\w*$\s{},]+?\s+from\s+)?["']([^"'\n]+)["']/gm;
-  return [...textOf(path).matchAll(statement)].map(([, type, specifier = ""]) => ({
+  return [...textOf(path).matchAll(statement)].map(([text, type, specifier = ""]) => ({
     from: path,
     to: specifier.startsWith(".")
       ? new URL(specifier, `file:///${path}`).pathname.slice(1)
       : specifier,
     typeOnly: type !== undefined,
+    names: [...text.matchAll(/[{,]\s*(?:type\s+)?(\w+)/g)].map(([, name]) => name!),
   }));
+}
+
+/** Counts the lines of a source text, except those that contain only a comment. */
+export function linesOfCode(source: string): number {
+  const comments = /^[ \t]*(\/\/.*|\/\*(?:[^*]|\*(?!\/))*\*\/)\n/gm;
+  return source.replace(comments, "").trimEnd().split("\n").length;
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { findGaps } from "../../tools/doc_lint.ts";
+import { findGaps, sharedSymbols } from "../../tools/doc_lint.ts";
+import { linesOfCode } from "../../tools/source_tree.ts";
 
 const FIXTURES = new URL("fixtures/", import.meta.url);
 
@@ -9,19 +10,37 @@ Deno.test("the documentation check finds exactly the symbols nobody explains", (
     stdin: "null",
   }).outputSync();
   assert.ok(success);
-  const gaps = findGaps(JSON.parse(new TextDecoder().decode(stdout)), FIXTURES.href);
+  const gaps = findGaps(
+    JSON.parse(new TextDecoder().decode(stdout)),
+    FIXTURES.href,
+    (_, name) => name !== "Alias",
+  );
   assert.deepEqual(gaps.map((gap) => gap.what).sort(), [
     "exported function silent has no docstring",
     "exported interface Undocumented has no docstring",
-    "exported typeAlias Alias has no docstring",
     "exported variable unknown has no docstring",
-    "method Documented.bare has no docstring",
-    "method Standing.loud has no docstring",
   ]);
   const silent = gaps.find((gap) => gap.what.includes("silent"));
   assert.equal(silent?.where, "documentation.ts:13");
 });
 
 Deno.test("an unknown format of deno doc is refused rather than misread", () => {
-  assert.throws(() => findGaps({ version: 3, nodes: {} }, "file:///"), /version 3/);
+  assert.throws(() => findGaps({ version: 3, nodes: {} }, "file:///", () => true), /version 3/);
+});
+
+Deno.test("only a symbol that another top-level folder imports needs a docstring", () => {
+  const isShared = sharedSymbols([
+    { from: "src/agent/a.ts", to: "src/nbd/b.ts", typeOnly: false, names: ["direct"] },
+    { from: "src/agent/a.ts", to: "src/nbd/mod.ts", typeOnly: true, names: ["Indirect"] },
+    { from: "src/nbd/c.ts", to: "src/nbd/b.ts", typeOnly: false, names: ["internal"] },
+  ]);
+  const names = ["direct", "Indirect", "internal"];
+  assert.deepEqual(names.filter((name) => isShared("src/nbd/b.ts", name)), ["direct", "Indirect"]);
+});
+
+Deno.test("the length limits count code and blank lines, but not comments", () => {
+  assert.equal(
+    linesOfCode("/**\n * A.\n */\na(); // B.\n\n  // C.\n/* D. */ b();\n/** E. */\n"),
+    3,
+  );
 });

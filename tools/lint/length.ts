@@ -1,10 +1,11 @@
 /**
  * The rule `bascule/length` limits functions of the program and its tools to 69 lines, so that a
  * reader can see a whole function at once. Tests are exempt, because each describes a complete
- * scenario.
+ * scenario. Comments are not counted.
  *
  * @module
  */
+import { linesOfCode } from "../source_tree.ts";
 
 /** Lines of the longest function, from its first line to its last. */
 export const MOST_LINES = 69;
@@ -17,12 +18,13 @@ export const lengthRule: Deno.lint.Rule = {
   create(ctx) {
     if (!PROGRAM.test(ctx.filename) || TESTS.test(ctx.filename)) return {};
     const measure = ({ range: [start, end] }: { readonly range: [number, number] }) => {
-      const lines = ctx.sourceCode.text.slice(start, end).split("\n");
-      if (lines.length <= MOST_LINES) return;
+      const text = ctx.sourceCode.text.slice(start, end);
+      const lines = linesOfCode(text);
+      if (lines <= MOST_LINES) return;
       ctx.report({
         // All of it would fill the screen.
-        range: [start, start + lines[0]!.length],
-        message: `function of ${lines.length} lines; ${MOST_LINES} are the most`,
+        range: [start, start + text.indexOf("\n")],
+        message: `function of ${lines} lines; ${MOST_LINES} are the most`,
         hint: "find the part that has a name of its own, and make it a function of that name",
       });
     };
