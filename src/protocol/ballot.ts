@@ -1,25 +1,28 @@
 /** The order of ballots, and the comparison of the agent processes that they name. */
 import type { Ballot, NodeRun } from "./messages.ts";
 
-/** Orders by n, then node name, then incarnation. Negative: `a` is lower. */
+/**
+ * Compares ballots by number, then by node name, then by incarnation. The result is negative if `a`
+ * is lower.
+ */
 export function compareBallots(a: Ballot, b: Ballot): number {
   if (a.n !== b.n) return a.n - b.n;
   if (a.node !== b.node) return a.node < b.node ? -1 : 1;
   return a.incarnation - b.incarnation;
 }
 
-/** Whether two ballots, or two absences of one, are the same. */
+/** Whether two ballots are equal. Two absent ballots count as equal. */
 export function sameBallot(a: Ballot | null | undefined, b: Ballot | null | undefined): boolean {
   if (!a || !b) return !a && !b;
   return compareBallots(a, b) === 0;
 }
 
-/** Whether both name the same run of the same node. */
+/** Whether both values identify the same agent process. */
 export function sameRun(a: NodeRun | null | undefined, b: NodeRun | null | undefined): boolean {
   return !!a && !!b && a.node === b.node && a.incarnation === b.incarnation;
 }
 
-/** For notes: `n.node.incarnation`. */
+/** Formats a ballot for the event log. */
 export function formatBallot(ballot: Ballot): string {
   return `${ballot.n}.${ballot.node}.${ballot.incarnation}`;
 }
