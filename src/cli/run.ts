@@ -20,7 +20,7 @@ import { CommandError, EXIT } from "./base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { fitLine } from "../agent/restart/program.ts";
-import { SPOKEN } from "../protocol/versions.ts";
+import { SUPPORTED_PROTOCOLS } from "../protocol/versions.ts";
 
 /** The command `run`. */
 export const runCommand = defineCommand(
@@ -72,7 +72,7 @@ export async function runRun(options: RunOptions): Promise<number> {
   }
   checkTrust(config);
   if (options.dryRun) {
-    printLine(fitLine(SPOKEN));
+    printLine(fitLine(SUPPORTED_PROTOCOLS));
     return EXIT.done;
   }
   try {

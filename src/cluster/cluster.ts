@@ -45,7 +45,7 @@ import { handlePause } from "./pause.ts";
 import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
 import type { Frame, Message, RegisterName } from "../protocol/messages.ts";
 import { createRandom, nextBetween } from "../protocol/random.ts";
-import { SPOKEN, unfitFor, UnfitProgram } from "../protocol/versions.ts";
+import { SUPPORTED_PROTOCOLS, unfitFor, UnfitProgram } from "../protocol/versions.ts";
 import { createAcceptor, handleAccept, handlePrepare } from "./register/acceptor.ts";
 import { handleMigration } from "./groups/migration_target.ts";
 import { listen } from "./register/listening.ts";
@@ -106,7 +106,7 @@ export function createCluster(init: ClusterInit): ClusterState {
   const { keepalive, warntime, deadtime, initdead, shrinkAfter } = config.cluster;
   checkNodeName(init);
   const random = createRandom(init.seed);
-  const speaks = init.speaks ?? SPOKEN;
+  const speaks = init.speaks ?? SUPPORTED_PROTOCOLS;
   const acceptor = createAcceptor(init.log, init.voterId, now + Math.max(deadtime, hold), hold > 0);
   acceptor.reservations =
     init.files?.reservations.map((reservation) => ({ ...reservation, until: 0 })) ?? [];

@@ -5,7 +5,7 @@
  * keeps running meanwhile. Effects that depend on no vote are not held back: signs of life, forced
  * stops on this node, the leases of its groups, and the effects of groups that no waiting vote concerns.
  */
-import { sameRun } from "../protocol/ballot.ts";
+import { sameIncarnation } from "../protocol/ballot.ts";
 import type { ClusterEffect } from "../protocol/events.ts";
 import type { Heartbeat, RegisterName, VoterLogRecord } from "../protocol/messages.ts";
 import { ownEra } from "./register/era.ts";
@@ -207,7 +207,7 @@ export class EffectQueue {
     if (effect === this.#unsent) this.#unsent = null;
     if (effect.type === "record") {
       const { group, record: { owner, epoch } } = effect;
-      if (sameRun(owner, this.#state.self)) this.#owned.set(group, epoch);
+      if (sameIncarnation(owner, this.#state.self)) this.#owned.set(group, epoch);
       else this.#owned.delete(group);
     }
     if (!this.#replaced.has(effect)) this.#ports.carryOut(effect);

@@ -13,7 +13,7 @@ import { hearLaterEpochs } from "./groups/superseded.ts";
 import { statedPush } from "./groups/missed_push.ts";
 import { statedVolumeUses } from "./groups/volume_uses.ts";
 import { statedGroups } from "./groups/whereabouts.ts";
-import type { Ballot, Heartbeat, NodeRun, RegisterName } from "../protocol/messages.ts";
+import type { Ballot, Heartbeat, NodeIncarnation, RegisterName } from "../protocol/messages.ts";
 import { statedMigrations } from "./groups/migration_hints.ts";
 import { nextBetween } from "../protocol/random.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
@@ -136,7 +136,7 @@ export function handleHeartbeat(
   heartbeat: Heartbeat,
 ): void {
   if (seq !== peer.heartbeatSeq) return;
-  const run: NodeRun = { node: peer.node, incarnation: peer.incarnation };
+  const run: NodeIncarnation = { node: peer.node, incarnation: peer.incarnation };
   hearVotes(state, peer, heartbeat);
   seeMembers(state, heartbeat);
   hearShutdown(state, heartbeat);

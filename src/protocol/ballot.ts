@@ -1,5 +1,5 @@
 /** The order of ballots, and the comparison of the agent processes that they name. */
-import type { Ballot, NodeRun } from "./messages.ts";
+import type { Ballot, NodeIncarnation } from "./messages.ts";
 
 /**
  * Compares ballots by number, then by node name, then by incarnation. The result is negative if `a`
@@ -18,7 +18,10 @@ export function sameBallot(a: Ballot | null | undefined, b: Ballot | null | unde
 }
 
 /** Whether both values identify the same agent process. */
-export function sameRun(a: NodeRun | null | undefined, b: NodeRun | null | undefined): boolean {
+export function sameIncarnation(
+  a: NodeIncarnation | null | undefined,
+  b: NodeIncarnation | null | undefined,
+): boolean {
   return !!a && !!b && a.node === b.node && a.incarnation === b.incarnation;
 }
 

@@ -15,13 +15,13 @@ import type { StatedNetwork } from "./client_network.ts";
 import type { EndpointReports } from "./endpoint_reports.ts";
 
 /** One run of an agent: incarnation is durable and raised at each start. */
-export interface NodeRun {
+export interface NodeIncarnation {
   readonly node: string;
   readonly incarnation: number;
 }
 
 /** Never used twice. Ordered by n, then node, then incarnation. */
-export interface Ballot extends NodeRun {
+export interface Ballot extends NodeIncarnation {
   readonly n: number;
 }
 
@@ -46,7 +46,7 @@ export interface VolumeRecord {
 export interface GroupRecord {
   readonly version: number;
   readonly epoch: number;
-  readonly owner: NodeRun | null;
+  readonly owner: NodeIncarnation | null;
   readonly volumes: Readonly<Record<string, VolumeRecord>>;
   /** Where an operator moved the group: goes before `prefer`, and nothing fails back from it. */
   readonly wanted?: string;
@@ -98,7 +98,7 @@ export interface ClusterRecord {
 }
 
 /** The owner that a value removes; stored with the value, so every ACCEPT of it is subject to refusal. */
-export interface Takes extends NodeRun {
+export interface Takes extends NodeIncarnation {
   readonly epoch: number;
 }
 
@@ -117,7 +117,7 @@ export interface Proposal {
 }
 
 /** A voter's statement that it will not let anybody take `group` from this run for deadtime. */
-export interface Grant extends NodeRun {
+export interface Grant extends NodeIncarnation {
   readonly epoch: number;
   /** Sequence number of the owner's heartbeat that is granted. */
   readonly seq: number;
@@ -311,7 +311,7 @@ export interface Refused {
 export type Message = Heartbeat | Prepare | PromiseMessage | Accept | Accepted | Refused;
 
 /** An authenticated frame. The codec is in `wire`, replay and incarnation checks are in the core. */
-export interface Frame extends NodeRun {
+export interface Frame extends NodeIncarnation {
   /** Grows by one with every frame of this run, whatever its type and addressee. */
   readonly seq: number;
   /** Version of the protocol that the body is written in: the one in force at its sender. */

@@ -15,7 +15,7 @@ export class UnfitProgram extends Error {
 }
 
 /** What this program speaks. */
-export const SPOKEN: ProtocolRange = { least: 1, newest: 2 };
+export const SUPPORTED_PROTOCOLS: ProtocolRange = { least: 1, newest: 2 };
 
 /**
  * The version whose records can say that a group is stopped. It brings nothing else, so the first stop raises it and

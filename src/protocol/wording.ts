@@ -1,5 +1,5 @@
 /** Phrases that several messages of the cluster core share. */
-import type { GroupFailure, NodeRun } from "./messages.ts";
+import type { GroupFailure, NodeIncarnation } from "./messages.ts";
 import type { OperatorCommand } from "./operator_command.ts";
 
 /**
@@ -20,7 +20,7 @@ export function seconds(milliseconds: number): string {
 }
 
 /** Completes the sentence "The group has …". */
-export function activeNodeText(owner: NodeRun | null): string {
+export function activeNodeText(owner: NodeIncarnation | null): string {
   return owner === null ? "no active node" : `${owner.node} as its active node`;
 }
 

@@ -6,14 +6,14 @@
 
 import { BLOCK_BYTES } from "../volume/disk/layout.ts";
 import { RequestKind } from "../volume/types.ts";
-import type { Chance } from "./ground/chance.ts";
+import type { SeededRandom } from "./ground/seeded_random.ts";
 import type { DataPlane } from "./machine/data_plane.ts";
 import type { World } from "./world.ts";
 
 /** One client that reads and writes a simulated volume. */
 export class Client {
   readonly #world: World;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   readonly #name: string;
   readonly #volume: string;
   /** Shared by all clients of the volume. */
@@ -23,7 +23,7 @@ export class Client {
 
   constructor(
     world: World,
-    chance: Chance,
+    chance: SeededRandom,
     name: string,
     volume: string,
     blocks: number[],

@@ -7,7 +7,7 @@ import { stopTimeOf } from "../config/ties/resource_times.ts";
 import type { Config } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
 import { ownerOf, planesOf } from "./checks/health.ts";
-import { Chance } from "./ground/chance.ts";
+import { SeededRandom } from "./ground/seeded_random.ts";
 import { Violation } from "./ground/violation.ts";
 import { EIO } from "./hardware/disk.ts";
 import type { DataPlane } from "./machine/data_plane.ts";
@@ -31,14 +31,14 @@ const LATER_ENDINGS: readonly Ending[] = [losesLongFrames, diesAmongSlowVoters, 
 export function endWorld(world: World): void {
   const { seed, mode } = world.options;
   const endings = mode === "majority" ? ENDINGS : ENDINGS_OF_PAIRS;
-  const returns = Chance.named(seed, "the owner returns").is(0.2);
-  const later = Chance.named(seed, "a later ending");
+  const returns = SeededRandom.named(seed, "the owner returns").is(0.2);
+  const later = SeededRandom.named(seed, "a later ending");
   const ending = returns
     ? returnsAlone
     : later.is(0.25)
     ? later.pick(LATER_ENDINGS)
-    : Chance.named(seed, "ending").pick(endings);
-  const isDisk = ending === dies && Chance.named(seed, "a disk dies").is(0.35);
+    : SeededRandom.named(seed, "ending").pick(endings);
+  const isDisk = ending === dies && SeededRandom.named(seed, "a disk dies").is(0.35);
   (isDisk ? losesItsDisk : ending)(world, ownerOf(world, world.config.groups[0]!.name)!);
 }
 
@@ -80,7 +80,7 @@ const VOTES = 20;
 /** The witnesses keep their state on SD cards, and a takeover needs their votes. */
 function diesAmongSlowVoters(world: World, owner: Machine): void {
   const { seed, deadtime } = world.options;
-  const vote = deadtime * Chance.named(seed, "the last votes").between(0.3, 1.4);
+  const vote = deadtime * SeededRandom.named(seed, "the last votes").between(0.3, 1.4);
   for (const each of world.machines) if (each.witness) each.voteDisk.latency = [vote, vote];
   owner.kill(false);
   const limit = slow(world, deadtime) + fencing(world) + VOTES * vote;
@@ -122,7 +122,7 @@ function losesItsDisk(world: World, owner: Machine): void {
   const [volume] = owner.agent!.volumes.values();
   if (!volume?.plane?.serving) return dies(world, owner);
   const { config, plane: { disk } } = volume;
-  const chance = Chance.named(seed, "how the disk dies");
+  const chance = SeededRandom.named(seed, "how the disk dies");
   const value = disk.cache[0]!;
   if (diskTimeout > 0 && chance.is(0.5)) disk.hangs = true;
   else disk.failing = EIO;

@@ -4,7 +4,7 @@
  * those of the others stand still. The locks of a dead or replaced mount are broken.
  */
 import type { World } from "./world.ts";
-import type { Chance } from "./ground/chance.ts";
+import type { SeededRandom } from "./ground/seeded_random.ts";
 import type { Mount } from "./machine/mount.ts";
 import { isInstance } from "../config/ties/instances.ts";
 import type { Operation } from "./checks/history.ts";
@@ -18,14 +18,14 @@ const DEPTH = 12;
 /** Reads and writes through all mounts of one volume. */
 export class SharedClient {
   readonly #world: World;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   readonly #volume: string;
   readonly #blocks: readonly number[];
   readonly #locks = new Map<number, Mount>();
   readonly #beating = new Set<Mount>();
   #isStopped = false;
 
-  constructor(world: World, chance: Chance, volume: string, blocks: readonly number[]) {
+  constructor(world: World, chance: SeededRandom, volume: string, blocks: readonly number[]) {
     this.#world = world;
     this.#chance = chance;
     this.#volume = volume;

@@ -57,7 +57,7 @@ import type { TimedFault } from "./faults/faults.ts";
 import { Injector, REPAIR_TIME } from "./faults/injector.ts";
 import { drawLastFaults, LAST_FAULTS_TIME } from "./faults/last_faults.ts";
 import { giveUpOneSide, giveUpWhatHoldsUp, Person } from "./faults/person.ts";
-import { Chance } from "./ground/chance.ts";
+import { SeededRandom } from "./ground/seeded_random.ts";
 import { simulatedConfig } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";
 import { QUIET_START } from "./ground/themes.ts";
@@ -153,8 +153,8 @@ export function simulate(
 /** Machines that are off, a whole network, empty disks. */
 export function buildWorld(options: Options, config: Config, trace: Trace | null): World {
   const { seed } = options;
-  const world = new World(options, config, Chance.named(seed, "world"), trace);
-  world.network = new Network(world, Chance.named(seed, "network"));
+  const world = new World(options, config, SeededRandom.named(seed, "world"), trace);
+  world.network = new Network(world, SeededRandom.named(seed, "network"));
   for (const { name, protocol } of config.volumes) {
     const forgives = protocol === "A" ? "takeover" : options.power === "many" ? "power" : "nothing";
     world.histories.set(name, new History(forgives));
@@ -164,10 +164,10 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
   world.fences = new Fences(world);
   if (apart) world.survivors = new Survivors(world);
   // One slow clock among fast ones stretches a lease most against the refusal of the others.
-  const clocks = Chance.named(seed, "clocks");
+  const clocks = SeededRandom.named(seed, "clocks");
   const odd = clocks.is(0.3) ? clocks.below(Math.min(2, config.nodes.length)) : -1;
   world.nodes.forEach(({ name }, index) => {
-    const chance = Chance.named(seed, `machine ${name}`);
+    const chance = SeededRandom.named(seed, `machine ${name}`);
     const drift = options.drift * (
       odd >= 0
         ? (index === odd ? -1 : 1)
@@ -193,7 +193,7 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
 }
 
 /** Blocks that clients touch: neighbours, and some far away. */
-function hotBlocks(count: number, size: number, chance: Chance): number[] {
+function hotBlocks(count: number, size: number, chance: SeededRandom): number[] {
   const blocks = new Set<number>();
   while (blocks.size < Math.min(count, size / 4096)) blocks.add(chance.below(size / 4096));
   return [...blocks];
@@ -210,7 +210,7 @@ interface VolumeClients {
 export function buildClients(world: World): VolumeClients[] {
   const { config, options } = world;
   return config.volumes.map(({ name, size, shared }) => {
-    const chance = Chance.named(options.seed, `clients of ${name}`);
+    const chance = SeededRandom.named(options.seed, `clients of ${name}`);
     const blocks = hotBlocks(options.hotBlocks, size, chance);
     if (shared) return { name, blocks, clients: [new SharedClient(world, chance, name, blocks)] };
     const clients = Array.from(
@@ -224,9 +224,9 @@ export function buildClients(world: World): VolumeClients[] {
 /** Both phases. Gives how long it took until all was well. */
 function live(world: World, injector: Injector, faults: readonly TimedFault[] | null): number {
   const { schedule, machines, options } = world;
-  const chance = Chance.named(options.seed, "start");
+  const chance = SeededRandom.named(options.seed, "start");
   const adversaries = new Adversaries(world, injector);
-  const person = new Person(world, Chance.named(options.seed, "person"), injector);
+  const person = new Person(world, SeededRandom.named(options.seed, "person"), injector);
   const volumes = buildClients(world);
   const clients = volumes.flatMap((each) => each.clients);
   for (const machine of machines) {
@@ -303,7 +303,7 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
 /** At random moments: what if everything stopped now? */
 function lookNowAndThen(world: World): void {
   const { schedule, options } = world;
-  const chance = Chance.named(options.seed, "looks");
+  const chance = SeededRandom.named(options.seed, "looks");
   const later = () => {
     schedule.after(chance.around(options.duration / LOOKS), () => {
       checkDurable(world, world.bearers);

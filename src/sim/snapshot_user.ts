@@ -7,7 +7,7 @@ import { BEFORE_RESYNC } from "../snapshot/names.ts";
 import type { SnapshotOrder } from "../volume/layer_types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { planesOf } from "./checks/health.ts";
-import { Chance } from "./ground/chance.ts";
+import { SeededRandom } from "./ground/seeded_random.ts";
 import { Violation } from "./ground/violation.ts";
 import type { DataPlane } from "./machine/data_plane.ts";
 import type { World } from "./world.ts";
@@ -22,7 +22,7 @@ const READ_CHUNKS = 8;
 /** Uses the snapshots of all volumes that have stores. */
 export class SnapshotUser {
   readonly #world: World;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   /** The share of the actions that create a snapshot. */
   readonly #creates: number;
   /** Snapshots are deleted while a node has more than this. */
@@ -32,7 +32,7 @@ export class SnapshotUser {
 
   constructor(world: World) {
     this.#world = world;
-    this.#chance = Chance.named(world.options.seed, "snapshots");
+    this.#chance = SeededRandom.named(world.options.seed, "snapshots");
     this.#creates = this.#chance.pick([0.05, 0.2, 0.5]);
     this.#keeps = this.#chance.pick([0, 2, 5]);
   }

@@ -7,7 +7,7 @@ import type { Config, GroupConfig } from "../config/types.ts";
 import { complaint, ownerOf } from "./checks/health.ts";
 import type { TimedFault } from "./faults/faults.ts";
 import { Injector } from "./faults/injector.ts";
-import { Chance } from "./ground/chance.ts";
+import { SeededRandom } from "./ground/seeded_random.ts";
 import { type Options, PLAIN } from "./ground/options.ts";
 import { Violation } from "./ground/violation.ts";
 import { buildClients, buildWorld } from "./simulation.ts";
@@ -118,7 +118,7 @@ function optionsFor({ cluster, nodes, volumes }: Config, { seed }: Script): Opti
 /** Starts every agent, and clients, and waits until all is well. */
 function boot(world: World): void {
   const { schedule, machines, config: { cluster } } = world;
-  const chance = Chance.named(world.options.seed, "start");
+  const chance = SeededRandom.named(world.options.seed, "start");
   for (const machine of machines) {
     schedule.after(chance.between(0, cluster.keepalive), () => machine.start());
   }

@@ -12,7 +12,7 @@ import { ReplicaWatch } from "./checks/replica_watch.ts";
 import { checkResourcesRunOnce } from "./checks/resource_watch.ts";
 import type { Guest } from "./machine/guests.ts";
 import type { Survivors } from "./checks/survivors.ts";
-import { Chance } from "./ground/chance.ts";
+import { SeededRandom } from "./ground/seeded_random.ts";
 import { fileOf, variantsOf } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";
 import { Schedule } from "./ground/schedule.ts";
@@ -45,7 +45,7 @@ export class World {
   readonly nodes: NodeConfig[];
   readonly machines: Machine[] = [];
   /** Draws of network, disks and other latencies. */
-  readonly chance: Chance;
+  readonly chance: SeededRandom;
   readonly trace: Trace | null;
   network!: Network;
   /** By volume: what its clients saw. */
@@ -86,7 +86,7 @@ export class World {
   /** Told of every line of the timeline that is no note; null: nobody listens. */
   onSaid: ((who: string, text: string) => void) | null = null;
 
-  constructor(options: Options, config: Config, chance: Chance, trace: Trace | null) {
+  constructor(options: Options, config: Config, chance: SeededRandom, trace: Trace | null) {
     this.options = options;
     this.config = config;
     this.variants = variantsOf(config, options);

@@ -24,7 +24,7 @@
 import { Buffer } from "node:buffer";
 import { createCipheriv, createDecipheriv } from "node:crypto";
 import { hmacOf } from "./sha256.ts";
-import type { NodeRun } from "../protocol/messages.ts";
+import type { NodeIncarnation } from "../protocol/messages.ts";
 
 /** The version of the exchange, which an agent announces in its heartbeats. */
 export const EXCHANGE_VERSION = 1;
@@ -53,8 +53,8 @@ export interface Fragment {
 /** One direction between two agent processes. */
 export interface Direction {
   readonly cluster: string;
-  readonly from: NodeRun;
-  readonly to: NodeRun;
+  readonly from: NodeIncarnation;
+  readonly to: NodeIncarnation;
 }
 
 /** Whether a datagram belongs to the exchange. */

@@ -1,7 +1,7 @@
 /** `bascule quorum force`: a new era in which no replica is promoted. */
 import assert from "node:assert/strict";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
-import { SPOKEN } from "../../src/protocol/versions.ts";
+import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { reason, runsAndStays, started, submit } from "./operator.ts";
 import { leaveAlone, members, settled } from "./promoted_world.ts";
@@ -19,7 +19,7 @@ function ask(world: World, node: string, command: OperatorCommand): string | nul
 
 function withoutVolume(shape: Shape = {}): World {
   const world = new World({ config: makeConfig({ ...shape, volume: false }) });
-  for (const node of world.nodes.values()) node.speaks = SPOKEN;
+  for (const node of world.nodes.values()) node.speaks = SUPPORTED_PROTOCOLS;
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
   world.run(DEADTIME);

@@ -1,6 +1,6 @@
 /** What an operator does to a simulated cluster, and what they can observe. */
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
-import { SPOKEN } from "../../src/protocol/versions.ts";
+import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import type { Config, GroupConfig, QuorumMode } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, type Shape } from "./configs.ts";
@@ -21,7 +21,7 @@ export const CHECKED: Pick<WorldOptions, "wire"> = {
 /** A cluster whose nodes have all been started and have had time to settle. */
 export function started(config: Config, options: Partial<WorldOptions> = {}): World {
   const world = new World({ config, ...options });
-  for (const node of world.nodes.values()) node.speaks = SPOKEN;
+  for (const node of world.nodes.values()) node.speaks = SUPPORTED_PROTOCOLS;
   world.startAll();
   world.run(1.5 * DEADTIME);
   return world;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { Frame } from "../../src/protocol/messages.ts";
 import type { Config } from "../../src/config/types.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { createReplica } from "../../src/sim/hardware/replica.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
@@ -52,7 +52,7 @@ export class PartedPair {
     world.mayLose();
     for (const volume of config.volumes.slice(1)) {
       for (const name of NODES) {
-        const disk = createReplica(volume, name, 1, false, true, new Chance(seed));
+        const disk = createReplica(volume, name, 1, false, true, new SeededRandom(seed));
         world.node(name).disks.set(volume.name, disk);
       }
     }

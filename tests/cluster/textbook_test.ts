@@ -9,7 +9,7 @@ import {
   createAttempt,
   type Found,
 } from "../../src/cluster/state/register_state.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import fc from "../property.ts";
 
 const MAJORITY: Strategy = {
@@ -31,7 +31,7 @@ const MAJORITY: Strategy = {
 
 /** Voters that keep the rules of Paxos, and proposers that know nothing of each other. */
 class Register {
-  readonly random: Chance;
+  readonly random: SeededRandom;
   readonly voters: { promised: Ballot | null; accepted: Found }[];
   /** What a majority accepted at one ballot, by version. */
   readonly chosen = new Map<number, string>();
@@ -39,7 +39,7 @@ class Register {
   #n = 0;
 
   constructor(seed: number, voters: number) {
-    this.random = new Chance(seed);
+    this.random = new SeededRandom(seed);
     this.voters = Array.from({ length: voters }, () => ({ promised: null, accepted: null }));
   }
 

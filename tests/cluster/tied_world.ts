@@ -1,6 +1,6 @@
 /** Worlds with several groups, for tests of stops and ties. */
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
-import { SPOKEN } from "../../src/protocol/versions.ts";
+import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import type { Config, GroupConfig } from "../../src/config/types.ts";
 import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
@@ -21,7 +21,9 @@ export function settled(config: Config, old: readonly string[] = []): World {
     config,
     wire: (frame) => ({ ...frame, body: checkMessage(frame.body) }),
   });
-  for (const node of world.nodes.values()) if (!old.includes(node.name)) node.speaks = SPOKEN;
+  for (const node of world.nodes.values()) {
+    if (!old.includes(node.name)) node.speaks = SUPPORTED_PROTOCOLS;
+  }
   world.startAll();
   world.run(5 * DEADTIME);
   return world;

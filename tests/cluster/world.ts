@@ -6,7 +6,7 @@
 import type { ClusterEvent } from "../../src/protocol/events.ts";
 import { type ClusterView, view } from "../../src/cluster/view.ts";
 import type { Config } from "../../src/config/types.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { Client } from "../../src/sim/client.ts";
 import { History } from "../../src/sim/checks/history.ts";
 import { PLAIN } from "../../src/sim/ground/options.ts";
@@ -52,7 +52,7 @@ export class World extends Conditions {
     this.config = config;
     const { keepalive, deadtime, quorum: mode } = config.cluster;
     const options = { ...PLAIN, seed, keepalive, deadtime, mode, guards, think: 200, writes: 1 };
-    const world = this.#world = new Simulated(options, config, new Chance(seed), null);
+    const world = this.#world = new Simulated(options, config, new SeededRandom(seed), null);
     world.network = new ScriptedNetwork(world, this, wire);
     world.fences = new ScriptedFences(world, this);
     world.registers = new RegisterWatch(config.nodes.length, mode === "survivor");

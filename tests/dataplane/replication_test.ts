@@ -1,7 +1,7 @@
 /** Two data planes that replicate over loopback. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { SEED } from "../seed.ts";
 import {
   ENGINES,
@@ -26,7 +26,7 @@ async function withClient(replica: Replica, use: (client: NbdConnection) => Prom
 
 /** All sorts of requests, many at once, at random places. */
 async function churn(client: NbdConnection, size: number, rounds: number): Promise<void> {
-  const random = new Chance(SEED);
+  const random = new SeededRandom(SEED);
   for (let round = 0; round < rounds; round++) {
     const jobs: Promise<unknown>[] = [];
     for (let n = 0; n < 24; n++) {

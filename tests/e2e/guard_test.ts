@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { type Cgroup, makeCgroup, removeCgroup } from "../../src/os/process/cgroup.ts";
 import { pause } from "../../src/resource/process/process_group.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { lives } from "../resource/fixtures.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -185,7 +185,7 @@ e2eTest(`${COUNT} faults of the owner's agent: two copies never run`, [
   "bash",
 ], async () => {
   // Breaks when anything that a group started runs beyond its lease.
-  const chance = new Chance(Number(Deno.env.get("BASCULE_SEED") ?? 1));
+  const chance = new SeededRandom(Number(Deno.env.get("BASCULE_SEED") ?? 1));
   const cgroup = ownCgroup();
   try {
     await withCluster({ sizeMiB: 8, group: [`failback = "never"`] }, async (cluster) => {

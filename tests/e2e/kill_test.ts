@@ -6,7 +6,7 @@
  * `BASCULE_KILLS` says how many rounds, `BASCULE_SEED` which.
  */
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { SEED } from "../seed.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -70,7 +70,11 @@ function sleep(milliseconds: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
-async function round(cluster: Cluster, random: Chance, load: OverlappingLoad): Promise<string> {
+async function round(
+  cluster: Cluster,
+  random: SeededRandom,
+  load: OverlappingLoad,
+): Promise<string> {
   const owner = await cluster.waitForAnyOwner();
   const other = cluster.other(owner);
   const epoch = await cluster.epoch(owner);
@@ -129,7 +133,7 @@ e2eTest(
     withCluster({ sizeMiB: 2 * HALF / MIB }, async (cluster) => {
       // Breaks when a crash leaves the replicas different, or an acknowledged write is lost.
       assert.ok(ROUNDS > 0, "BASCULE_KILLS is no number");
-      const random = new Chance(SEED);
+      const random = new SeededRandom(SEED);
       const load = new OverlappingLoad(0, HALF, () => random.below(1 << 30) / (1 << 30));
       await cluster.start();
       await must(fio(cluster.alpha, "--rw=write", "--iodepth=8", "--do_verify=0"));

@@ -8,7 +8,7 @@
  * seed, the moments at which they fall do not.
  */
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { SEED } from "../seed.ts";
 import type { Answers } from "./address_poll.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
@@ -132,7 +132,7 @@ interface Fault {
   end(): Promise<void>;
 }
 
-function fault(cluster: Cluster, node: Node, random: Chance): Fault {
+function fault(cluster: Cluster, node: Node, random: SeededRandom): Fault {
   const { network } = cluster;
   const others = cluster.nodes.filter((each) => each !== node).map(({ name }) => name);
   const lot = random.below(100);
@@ -167,7 +167,7 @@ function fault(cluster: Cluster, node: Node, random: Chance): Fault {
 }
 
 /** Faults one after the other, some of them two at a time at different nodes. */
-async function wreak(cluster: Cluster, random: Chance, story: string[]): Promise<void> {
+async function wreak(cluster: Cluster, random: SeededRandom, story: string[]): Promise<void> {
   const end = performance.now() + SECONDS * 1000;
   const begun = Date.now();
   const say = (text: string) =>
@@ -205,7 +205,7 @@ async function live(cluster: Cluster, story: string[]): Promise<void> {
   const writer = new Writer();
   const writing = writer.run(cluster);
   try {
-    await Promise.race([wreak(cluster, new Chance(SEED), story), writing]);
+    await Promise.race([wreak(cluster, new SeededRandom(SEED), story), writing]);
     // Everything is mended: it all comes back by itself.
     const owner = await cluster.waitForAnyOwner();
     await cluster.waitInSync(owner);

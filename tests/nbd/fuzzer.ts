@@ -22,7 +22,7 @@ import {
   type NbdTarget,
   TlsStage,
 } from "../../src/nbd/mod.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { bytes, contextData, DATA, infoData, LIMITS, option, text } from "./fixtures.ts";
 
 /** What a run saw; a throw is what it is there to find. */
@@ -117,13 +117,13 @@ class CheckingSink implements NbdSink {
   requests = 0;
   rejections = 0;
   drops = 0;
-  readonly #random: Chance;
+  readonly #random: SeededRandom;
   readonly #lent = new Map<number, { length: number; buffer: Uint8Array }>();
   #slots = 0;
   /** Bytes of the present payload that are still to be lent for. */
   #later = 0;
 
-  constructor(random: Chance) {
+  constructor(random: SeededRandom) {
     this.#random = random;
   }
 
@@ -250,7 +250,7 @@ interface Speech {
   readonly starts: readonly number[];
 }
 
-function speech(random: Chance, extended: boolean): Speech {
+function speech(random: SeededRandom, extended: boolean): Speech {
   const parts: Uint8Array[] = [bytes(random.pick(CLIENT_FLAGS))];
   const options = random.pick([0, 0, 1, 2, 4]);
   for (let i = 0; i < options; i++) {
@@ -282,7 +282,7 @@ function speech(random: Chance, extended: boolean): Speech {
   return { stream: whole.subarray(0, end), starts };
 }
 
-function request(random: Chance, extended: boolean): Uint8Array {
+function request(random: SeededRandom, extended: boolean): Uint8Array {
   const type = random.is(1 / 60)
     ? NBD_CMD.DISC
     : random.pick([0, 1, 1, 3, 4, 5, 6, 7, 7, 8, 0xffff]);
@@ -310,7 +310,7 @@ function request(random: Chance, extended: boolean): Uint8Array {
   return carries ? bytes(header, payload(random, Math.min(length, 5000))) : header;
 }
 
-function payload(random: Chance, length: number): Uint8Array {
+function payload(random: SeededRandom, length: number): Uint8Array {
   const data = new Uint8Array(length);
   const view = new DataView(data.buffer);
   // Something like a list of contexts, where it is one.
@@ -321,12 +321,12 @@ function payload(random: Chance, length: number): Uint8Array {
 
 /** Streams without end, for servers behind a socket. */
 export function* fuzzStreams(seed: number): Generator<Uint8Array> {
-  for (const random = new Chance(seed);;) yield speech(random, random.is(1 / 2)).stream;
+  for (const random = new SeededRandom(seed);;) yield speech(random, random.is(1 / 2)).stream;
 }
 
 /** Runs until it has fed so many messages. */
 export function fuzz(seed: number, messages: number): FuzzTally {
-  const random = new Chance(seed);
+  const random = new SeededRandom(seed);
   const tally: FuzzTally = {
     streams: 0,
     messages: 0,
@@ -349,7 +349,7 @@ export function fuzz(seed: number, messages: number): FuzzTally {
 }
 
 /** Returns how many bytes were taken until the session was over. */
-function feed(random: Chance, input: Uint8Array, tls: TlsStage, tally: FuzzTally): number {
+function feed(random: SeededRandom, input: Uint8Array, tls: TlsStage, tally: FuzzTally): number {
   let sink = new CheckingSink(random);
   let session = new NbdSession(EXPORTS, LIMITS, sink, tls);
   session.start();

@@ -5,7 +5,7 @@
 import type { Note } from "../../src/protocol/messages.ts";
 import { type Config, devicesOf } from "../../src/config/types.ts";
 import type { Agent } from "../../src/sim/machine/agent.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import type { DataPlane } from "../../src/sim/machine/data_plane.ts";
 import type { Disk } from "../../src/sim/hardware/disk.ts";
 import { Fences } from "../../src/sim/machine/fences.ts";
@@ -18,7 +18,7 @@ import { createReplica } from "../../src/sim/hardware/replica.ts";
 import { World } from "../../src/sim/world.ts";
 
 /** Chance without surprises: the middle of everything, and seeds that differ. */
-class Middle extends Chance {
+class Middle extends SeededRandom {
   #seeds = 0;
 
   constructor() {
@@ -33,7 +33,7 @@ class Middle extends Chance {
     return n < 2 ** 24 ? Math.floor(n / 2) : ++this.#seeds * 7919;
   }
 
-  override fork(): Chance {
+  override fork(): SeededRandom {
     return this;
   }
 }

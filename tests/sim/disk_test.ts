@@ -1,7 +1,7 @@
 /** The simulated disk is as bad as it says: what a crash may take it takes, and nothing else. */
 
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { Disk, EIO, ENOSPC } from "../../src/sim/hardware/disk.ts";
 import { MetadataPlace } from "../../src/sim/hardware/metadata_place.ts";
 
@@ -9,7 +9,7 @@ const SECTOR = 512;
 
 function disk(seed: number, volatileCache = true): Disk {
   const place = new MetadataPlace(new Uint8Array(8 * SECTOR), "data", 8 * 4096, false);
-  return new Disk("replica", 8, place, volatileCache, new Chance(seed));
+  return new Disk("replica", 8, place, volatileCache, new SeededRandom(seed));
 }
 
 /** What became of something in many runs. */

@@ -1,5 +1,5 @@
 /** Draws the plan of a round. The seed determines the plan, but not the timing of its effects. */
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { ACTIONS } from "./features/table.ts";
 import type { Settings } from "./settings.ts";
 
@@ -43,7 +43,7 @@ export function drawPlan(
   { seed, mode, keepAgents, only }: Pick<Settings, "seed" | "mode" | "keepAgents" | "only">,
   round: number,
 ): Plan {
-  const random = Chance.named(seed, `round ${round}`);
+  const random = SeededRandom.named(seed, `round ${round}`);
   // With fencing, a partition ends an agent. With "survivor", it suspends most of the checks.
   const mayPartition = { majority: true, fencing: !keepAgents, survivor: random.is(0.3) }[mode];
   const names = Object.entries(ACTIONS).filter(([name, { endsAgent, partitions }]) =>

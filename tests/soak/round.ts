@@ -1,5 +1,5 @@
 /** Plays the faults and commands of one round. */
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { readyGroups, testForecast } from "./checkers/forecast.ts";
 import { isHealthy } from "./checkers/remedies.ts";
 import { ACTIONS } from "./features/table.ts";
@@ -36,7 +36,7 @@ export async function play(site: Site, { entries, cutsPower }: Plan): Promise<vo
 }
 
 function turnOf(site: Site, { seed, interrupt }: Entry): Turn {
-  const random = new Chance(seed);
+  const random = new SeededRandom(seed);
   const server = random.pick(site.servers);
   const machine = random.is(0.2) ? site.machines[2] ?? server : server;
   const bascule = async (words: string, on = machine) =>

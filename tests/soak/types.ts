@@ -1,12 +1,12 @@
 /** The entries of the soak test's tables: features, actions and checkers. */
-import type { Chance } from "../../src/sim/ground/chance.ts";
+import type { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import type { Machine } from "./machine.ts";
 import type { Site } from "./site.ts";
 
 /** The random choices for one action. */
 export interface Turn {
   readonly site: Site;
-  readonly random: Chance;
+  readonly random: SeededRandom;
   /** A machine that has replicas. */
   readonly server: Machine;
   /** Any machine, including the witness. */

@@ -1,6 +1,6 @@
 /** A disk in memory with a volatile cache, and the chance that decides what a power loss takes. */
 
-import type { Chance } from "../../src/sim/ground/chance.ts";
+import type { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { EXTENT_BYTES, LOG_OFFSET } from "../../src/volume/disk/layout.ts";
 import { locateRegion } from "../../src/volume/disk/locate.ts";
 import type { WorldOptions } from "./world_types.ts";
@@ -94,7 +94,7 @@ export class FakeDisk {
     if (durable || !this.volatileCache) this.stable.set(block, value);
   }
   /** Loses some of what was not stable: true if anything was lost. */
-  losePower(random: Chance): boolean {
+  losePower(random: SeededRandom): boolean {
     let lost = false;
     for (const [block, value] of this.cache) {
       if ((this.stable.get(block) ?? 0) === value) continue;

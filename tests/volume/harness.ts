@@ -4,7 +4,7 @@
  */
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import { gatherValues, valueDigest, valueSums } from "../../src/sim/hardware/block_values.ts";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { type Geometry, geometry } from "../../src/volume/disk/layout.ts";
 import {
@@ -34,7 +34,7 @@ export type { Request, WorldOptions };
 
 /** The two replicas, their disks and what connects them. */
 export class World {
-  readonly random: Chance;
+  readonly random: SeededRandom;
   readonly nodes: readonly [FakeNode, FakeNode];
   readonly layout: Geometry;
   readonly options: WorldOptions;
@@ -59,7 +59,7 @@ export class World {
 
   constructor(options: WorldOptions = {}) {
     this.options = options;
-    this.random = new Chance(options.seed ?? 1);
+    this.random = new SeededRandom(options.seed ?? 1);
     const size = (options.extents ?? 16) * 4 * 1024 * 1024;
     this.layout = geometry(size, options.logSlots ?? 12);
     const disk = (index: number) => new FakeDisk(this.format(index), size, options);

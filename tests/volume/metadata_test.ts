@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Chance } from "../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
 import {
   dayZeroGeneration,
@@ -152,7 +152,7 @@ Deno.test("whatever writes are torn, run after run, what was relied upon is foun
   const runs = fc.array(fc.array(fc.constantFrom("done", "torn", "lost"), { maxLength: 6 }));
   fc.assert(fc.property(runs, fc.integer(), (lives, seed) => {
     const bytes = blank.slice(0, other + 4096);
-    const random = new Chance(seed);
+    const random = new SeededRandom(seed);
     const found = () => readSuperblocks(bytes).newest;
     let relied = 0;
     for (const life of lives) {
@@ -208,7 +208,7 @@ Deno.test("the log names its extents after any number of turns of the ring", () 
 });
 
 Deno.test("a torn last transaction was never answered: the log stands without it", () => {
-  const random = new Chance(5);
+  const random = new SeededRandom(5);
   for (let round = 0; round < 50; round++) {
     const bytes = region();
     const table = new Int32Array(16).fill(LOG_EMPTY);

@@ -18,7 +18,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     world: ONLY_THE_WITNESS_RETURNS,
     patches: [{
       file: ACCEPTOR,
-      before: "record?.epoch === epoch && sameRun(record.owner, run)",
+      before: "record?.epoch === epoch && sameIncarnation(record.owner, run)",
       after: "record !== null",
     }],
   },

@@ -57,7 +57,11 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
         before: "set(owner.node, end)",
         after: "set(owner.node + owner.incarnation, end)",
       },
-      { file: WINDOWS, before: "{ node }: NodeRun", after: "{ node, incarnation }: NodeRun" },
+      {
+        file: WINDOWS,
+        before: "{ node }: NodeIncarnation",
+        after: "{ node, incarnation }: NodeIncarnation",
+      },
       { file: WINDOWS, before: "?.get(node)", after: "?.get(node + incarnation)" },
     ],
   },

@@ -151,16 +151,16 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       file: GROUP,
       before: `  const record = knownGroup(state, group);
   if (record === null) return;
-  const mine = sameRun(record.owner, state.self);
+  const mine = sameIncarnation(record.owner, state.self);
   const ownEpoch`,
       after: `  const known = knownGroup(state, group);
   const own = state.acceptor.accepted.get(group.register)?.proposal.value as typeof known;
   const record = own && known && own.version > known.version && own.epoch === known.epoch &&
-      sameRun(own.owner, state.self)
+      sameIncarnation(own.owner, state.self)
     ? own
     : known;
   if (record === null) return;
-  const mine = sameRun(record.owner, state.self);
+  const mine = sameIncarnation(record.owner, state.self);
   const ownEpoch`,
     }],
   },

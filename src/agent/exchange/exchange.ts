@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { NodeRun } from "../../protocol/messages.ts";
+import type { NodeIncarnation } from "../../protocol/messages.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import { isAlive, type Peer } from "../../cluster/state/peer_state.ts";
 import type { Journal } from "../../status/journal.ts";
@@ -50,7 +50,10 @@ export class Exchange {
   readonly #clock = new SteadyClock();
   readonly #host: SessionHost;
   readonly #copies: Map<string, NodeLog>;
-  readonly #sessions = new Map<string, { readonly run: NodeRun; readonly session: Session }>();
+  readonly #sessions = new Map<
+    string,
+    { readonly run: NodeIncarnation; readonly session: Session }
+  >();
   readonly #file: LazyFile;
   #arrivals = 0;
   /** The highest arrival number that the file contains. */
@@ -196,7 +199,7 @@ export class Exchange {
     );
   }
 
-  #send(to: NodeRun, fragment: Fragment): void {
+  #send(to: NodeIncarnation, fragment: Fragment): void {
     const { state: { self, config }, keys, links } = this.#parts;
     const { active, keys: all } = keys.keysFor(to.node);
     const direction = { cluster: config.cluster.name, from: self, to };
@@ -205,7 +208,7 @@ export class Exchange {
     links.sendAside(to.node, sealFragment(key, direction, nonce, fragment));
   }
 
-  #sessionWith({ node, incarnation }: NodeRun): Session {
+  #sessionWith({ node, incarnation }: NodeIncarnation): Session {
     const known = this.#sessions.get(node);
     if (known?.run.incarnation === incarnation) return known.session;
     const session = new Session(this.#host, this.#copyOf(node));

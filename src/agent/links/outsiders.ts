@@ -4,8 +4,8 @@
  * consider all others down. It is sent a reply that explains the situation. The reply is
  * informational only: its sequence number is 0, which the cluster core never accepts.
  */
-import { sameRun } from "../../protocol/ballot.ts";
-import type { Frame, Heartbeat, NodeRun, Note } from "../../protocol/messages.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
+import type { Frame, Heartbeat, NodeIncarnation, Note } from "../../protocol/messages.ts";
 import { type ClusterState, protocolInForce } from "../../cluster/state/cluster_state.ts";
 
 /** Between two answers to one node, milliseconds. */
@@ -33,7 +33,7 @@ export class Outsiders {
     if (body.type !== "HEARTBEAT") return true;
     const { self, membership: { peers } } = this.#state;
     if (body.outsider !== undefined) {
-      if (!sameRun(body.outsider, self)) return false;
+      if (!sameIncarnation(body.outsider, self)) return false;
       if (this.#told.size === 0) this.#say(self.node, outsideText(self.node, [node]));
       this.#told.set(node, now);
       return false;
@@ -65,7 +65,7 @@ export class Outsiders {
   }
 }
 
-function answerTo(outsider: NodeRun, { timing, speaks, phase }: ClusterState): Heartbeat {
+function answerTo(outsider: NodeIncarnation, { timing, speaks, phase }: ClusterState): Heartbeat {
   return {
     type: "HEARTBEAT",
     outsider,

@@ -1,6 +1,6 @@
 /** Applies the record of a group to the local replicas of its volumes. */
 import { lineageOf } from "../../cluster/groups/facts.ts";
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import { againstPromotion } from "./rollback_guard.ts";
@@ -9,7 +9,7 @@ import type { Volumes } from "./volumes.ts";
 /** Passes each volume its part of a record that is known to be chosen. */
 export function passRecord({ self }: ClusterState, volumes: Volumes, record: GroupRecord): void {
   const { epoch, version } = record;
-  const mine = sameRun(record.owner, self);
+  const mine = sameIncarnation(record.owner, self);
   for (const [volume, entry] of Object.entries(record.volumes)) {
     volumes.order(volume, { type: "record", epoch, version, mine, record: entry });
   }

@@ -3,7 +3,7 @@
  * this process takes the group directly from the epoch in which they were started. After any other
  * epoch, another node may have written to the volumes, so a mounted file system would be stale.
  */
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import { HOLD } from "../register/windows.ts";
 import { type ClusterState, emit, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
@@ -23,7 +23,7 @@ function againstAdoption(state: ClusterState, group: Group): string | null {
   if (state.registers.get(group.register)!.known === null) return null;
   const record = knownGroup(state, group);
   if (record === null) return "the group is not in the cluster state";
-  if (sameRun(record.owner, state.self)) return null;
+  if (sameIncarnation(record.owner, state.self)) return null;
   const epoch = highestEpoch(state, group, record);
   if (record.owner?.node === state.self.node && epoch === group.left) return null;
   return `the resources were started in epoch ${group.left}, but the group is now in epoch ` +

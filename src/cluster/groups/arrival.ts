@@ -2,7 +2,7 @@
  * The message that announces a running group: a failover, a switchover or a plain start. It is the
  * summary of the alert. Only text is produced here, and no decision depends on it.
  */
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { factsOf } from "../ownership/candidates.ts";
@@ -14,7 +14,9 @@ import { whyLessConnected } from "../ownership/lost_network.ts";
 /** Takes the record after `followed`, and composes the message if this node has become the owner. */
 export function watchArrival(state: ClusterState, group: Group, record: GroupRecord): void {
   const isNewEpoch = group.followed?.epoch !== record.epoch;
-  if (isNewEpoch && sameRun(record.owner, state.self)) group.announcement = describe(state, group);
+  if (isNewEpoch && sameIncarnation(record.owner, state.self)) {
+    group.announcement = describe(state, group);
+  }
   // A released record does not name its last owner. After a missed epoch, that owner is unknown.
   group.lastOwner = record.owner?.node ?? (isNewEpoch ? null : group.lastOwner);
 }

@@ -10,7 +10,7 @@
  * A vote that states its window lasts 0.8 × that window. Only such votes **keep** resources running
  * after this agent process has exited.
  */
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import { WITHDRAWN } from "../../protocol/events.ts";
 import type { GroupRecord, Heartbeat, Voter } from "../../protocol/messages.ts";
 import { grant } from "../register/acceptor.ts";
@@ -74,10 +74,10 @@ export function handleGrants(state: ClusterState, peer: Peer, heartbeat: Heartbe
     if (!group) continue;
     const { epoch, seq } = given;
     const seen = group.seenGrants.get(peer.node)?.grant;
-    if (!seen || !sameRun(seen, given) || seen.epoch !== epoch || seen.seq < seq) {
+    if (!seen || !sameIncarnation(seen, given) || seen.epoch !== epoch || seen.seq < seq) {
       group.seenGrants.set(peer.node, { grant: given, at: state.now });
     }
-    if (!sameRun(given, state.self) || epoch !== group.epoch || !isServing(group)) continue;
+    if (!sameIncarnation(given, state.self) || epoch !== group.epoch || !isServing(group)) continue;
     const sent = sendingTime(state, seq);
     if (sent === null) continue;
     addVote(state, group, peer.node, sent, heartbeat.votersVersion ?? 0, given.window);
@@ -296,7 +296,7 @@ export function ownerLostAt(state: ClusterState, group: Group, record: GroupReco
   if (peer === undefined || peer.lastHeard === null) return state.startedAt + deadtime;
   if (peer.incarnation > owner.incarnation) {
     // Remembered when first seen: later runs of a crash loop must not move it on.
-    if (!sameRun(group.endedRun?.run, owner)) {
+    if (!sameIncarnation(group.endedRun?.run, owner)) {
       group.endedRun = { run: owner, at: peer.formerHeard ?? state.startedAt };
     }
     return group.endedRun!.at + deadtime;
@@ -306,7 +306,7 @@ export function ownerLostAt(state: ClusterState, group: Group, record: GroupReco
   const voters = knownCluster(state)?.voters ?? [];
   const own = state.acceptor.granted.get(group.config.name);
   const asks = peer.heartbeat?.asks[group.config.name] === record.epoch;
-  const grantedHere = own && sameRun(own.grant, owner) ? own.at : undefined;
+  const grantedHere = own && sameIncarnation(own.grant, owner) ? own.at : undefined;
   const granted = majorityTime(voters, (node) => {
     if (node === state.self.node) return grantedHere;
     if (node === owner.node) {
@@ -314,7 +314,7 @@ export function ownerLostAt(state: ClusterState, group: Group, record: GroupReco
       return asks && peer.lastHeard !== null ? peer.lastHeard : undefined;
     }
     const seen = group.seenGrants.get(node);
-    return seen && sameRun(seen.grant, owner) && seen.grant.epoch === record.epoch
+    return seen && sameIncarnation(seen.grant, owner) && seen.grant.epoch === record.epoch
       ? seen.at
       : undefined;
   });

@@ -2,7 +2,7 @@
  * The lifecycle of one group on this node. It is driven only by the record that is known to be
  * chosen. Heartbeats and requests merely prompt the node to check that record.
  */
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Decision } from "../../protocol/decision.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
@@ -196,7 +196,7 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
 function followRecord(state: ClusterState, group: Group): void {
   const record = knownGroup(state, group);
   if (record === null) return;
-  const mine = sameRun(record.owner, state.self);
+  const mine = sameIncarnation(record.owner, state.self);
   const ownEpoch = record.epoch === group.epoch;
   // The volumes serve in the epoch of an earlier run, and would take its record for a stranger's.
   if (ownEpoch && group.underMark && record.owner?.node === state.self.node) return;
@@ -364,7 +364,10 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
   if (failure !== null) {
     const isRefused = phase === "accept" && (failure === "granted" || failure === "restarted");
     const from = isRefused && proposal?.takes;
-    if (from && sameRun(from, state.self) && (group.frozenSince !== null || isSole(state, group))) {
+    if (
+      from && sameIncarnation(from, state.self) &&
+      (group.frozenSince !== null || isSole(state, group))
+    ) {
       // A take from this run is half made and cannot be completed while the own voter holds it off;
       // without it no voter grants. Giving way ends the deadlock: the lease is lost anyway, or needs
       // no votes, and then a person has forced that take.

@@ -5,7 +5,7 @@
 import { factsOf, lostNetworks, nodeObjection } from "../ownership/candidates.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
 import { type Claim, place, type Places } from "../../config/ties/placement.ts";
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
@@ -74,7 +74,7 @@ function claimOf(state: ClusterState, group: Group): GroupClaim {
   }
   const facts = factsOf(input, at);
   // Its node would not come to the same result, or has yet to adopt it.
-  if (!facts?.alive || !facts.sameConfig || !sameRun(record?.owner, facts)) {
+  if (!facts?.alive || !facts.sameConfig || !sameIncarnation(record?.owner, facts)) {
     return { ...claim, nodes: [at], at, isFixed: true };
   }
   const leaves = says(state, at, "leaving", group);

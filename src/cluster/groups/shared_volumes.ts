@@ -18,7 +18,7 @@ import { endByForce } from "./ending.ts";
 import { evictIfLost } from "./eviction.ts";
 import { failureMended, markFailed } from "./failures.ts";
 import { says } from "./whereabouts.ts";
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import { emptyVersion } from "../register/era.ts";
 import type { Register } from "../state/register_state.ts";
 import { holdsLease } from "./lease.ts";
@@ -103,7 +103,7 @@ function assignmentOf(
 ): Assignment {
   const [served, own] = [knownGroup(state, primary), knownGroup(state, user)];
   const { config: { name: group }, epoch } = user;
-  const ticket = isServing(user) && own?.epoch === epoch && sameRun(own.owner, state.self)
+  const ticket = isServing(user) && own?.epoch === epoch && sameIncarnation(own.owner, state.self)
     ? { group, epoch, incarnation: state.self.incarnation, version: own.version }
     : null;
   // All others wait for an instance, so it also gives up in maintenance mode, and if it has a quorum but
@@ -135,7 +135,8 @@ function mayBeWaiting(state: ClusterState, primary: Group): boolean {
   return [state.acceptor.granted.get(primary.config.name), ...primary.seenGrants.values()].some((
     seen,
   ) =>
-    seen !== undefined && sameRun(seen.grant, owner) && state.now - seen.at < state.timing.deadtime
+    seen !== undefined && sameIncarnation(seen.grant, owner) &&
+    state.now - seen.at < state.timing.deadtime
   );
 }
 

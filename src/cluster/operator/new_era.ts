@@ -21,7 +21,7 @@ import { createHash } from "node:crypto";
 import { ownReplicas } from "../groups/facts.ts";
 import { isSole } from "../groups/lease.ts";
 import { highestEpoch } from "../groups/record_changes.ts";
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import type {
   Ballot,
   ClusterRecord,
@@ -115,7 +115,7 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
   };
   for (const each of records) {
     accept(each.group.register, { value: each.value });
-    if (sameRun(each.value.owner, self)) each.group.supersededIn = 0;
+    if (sameIncarnation(each.value.owner, self)) each.group.supersededIn = 0;
   }
   accept("cluster", { value });
   // The record is chosen as soon as it is durable. Reading it back would take further votes, and the
@@ -143,7 +143,7 @@ function openingRecord(
   const known = knownGroup(state, group);
   const isServedAlone = isServing(group) && isSole(state, group) && !group.underMark &&
     group.supersededIn !== group.epoch && known?.epoch === group.epoch &&
-    sameRun(known.owner, state.self);
+    sameIncarnation(known.owner, state.self);
   // No other node can have taken it, so it continues in its epoch.
   if (isServedAlone) return known;
   const last = newestAtHand(state, group);

@@ -8,11 +8,11 @@
  *
  * @module
  */
-import { sameRun } from "../../protocol/ballot.ts";
-import type { GroupRecord, NodeRun, ReplicaHealth } from "../../protocol/messages.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
+import type { GroupRecord, NodeIncarnation, ReplicaHealth } from "../../protocol/messages.ts";
 
 /** What is known of the replicas of one node. */
-interface Holder extends NodeRun {
+interface Holder extends NodeIncarnation {
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
 }
 
@@ -38,6 +38,6 @@ export function twinOf(
 }
 
 /** Whether this run of a node owns the group. */
-export function serves(record: GroupRecord | null, run: NodeRun): boolean {
-  return record !== null && sameRun(record.owner, run);
+export function serves(record: GroupRecord | null, run: NodeIncarnation): boolean {
+  return record !== null && sameIncarnation(record.owner, run);
 }

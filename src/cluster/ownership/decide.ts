@@ -4,7 +4,7 @@
  * result. The first candidate takes the group immediately and the others wait a little, so that two
  * candidates do not compete.
  */
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Decision, Reason } from "../../protocol/decision.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import {
@@ -52,7 +52,7 @@ export function decide(input: OwnershipInput): Decision {
 
 /** Whether the record names this run, and it serves the group. */
 export function isOwner({ record, self, serving }: Standing): boolean {
-  return serving && record !== null && sameRun(record.owner, self);
+  return serving && record !== null && sameIncarnation(record.owner, self);
 }
 
 /** The decision where it does not matter how the nodes are, as mostly; null: it does. */

@@ -4,7 +4,7 @@ import type {
   AgentPhase,
   GroupFailure,
   GroupRecord,
-  NodeRun,
+  NodeIncarnation,
   ReplicaHealth,
 } from "../../protocol/messages.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
@@ -77,7 +77,7 @@ export interface OwnershipInput extends Standing {
 export interface Standing {
   readonly group: GroupConfig;
   readonly volumes: readonly VolumeConfig[];
-  readonly self: NodeRun;
+  readonly self: NodeIncarnation;
   /** Known chosen; null: the register is empty. */
   readonly record: GroupRecord | null;
   readonly quorum: boolean;

@@ -7,14 +7,14 @@
  * based on what the message states (`takes`), not on this voter's older record. It is checked at
  * every ACCEPT, even when a reader completes another proposer's value.
  */
-import { compareBallots, sameRun } from "../../protocol/ballot.ts";
+import { compareBallots, sameIncarnation } from "../../protocol/ballot.ts";
 import type {
   Accept,
   Ballot,
   Grant,
   GroupRecord,
   Heartbeat,
-  NodeRun,
+  NodeIncarnation,
   Prepare,
   Proposal,
   Refused,
@@ -237,13 +237,13 @@ function afterAccept(
   const { granted, windows } = state.acceptor;
   const { owner, epoch } = value;
   const grant = granted.get(group)?.grant;
-  if (grant && !(owner && sameRun(grant, owner) && grant.epoch === epoch)) {
+  if (grant && !(owner && sameIncarnation(grant, owner) && grant.epoch === epoch)) {
     if (owner === null || owner.node === grant.node) granted.delete(group);
   }
   // A window outlives its grant: only a release says that nothing runs on that lease any more.
   if (owner === null) windows.delete(group);
-  if (owner && sameRun(ballot, owner)) {
-    const same = grant && sameRun(grant, owner) && grant.epoch === epoch;
+  if (owner && sameIncarnation(ballot, owner)) {
+    const same = grant && sameIncarnation(grant, owner) && grant.epoch === epoch;
     granted.set(group, { grant: same ? grant : { ...owner, epoch, seq: 0 }, at: state.now });
     openWindow(state, group, owner, state.timing.deadtime);
   }
@@ -279,7 +279,7 @@ function refuser(
  */
 export function grantAsked(
   state: ClusterState,
-  owner: NodeRun,
+  owner: NodeIncarnation,
   seq: number,
   heartbeat: Heartbeat,
 ): void {
@@ -298,7 +298,7 @@ export function grantAsked(
 export function grant(
   state: ClusterState,
   group: string,
-  owner: NodeRun,
+  owner: NodeIncarnation,
   epoch: number,
   seq: number,
   window: number,
@@ -327,7 +327,12 @@ export function statedGrants(state: ClusterState): Record<string, Grant> {
 }
 
 /** Whether the newest record that this voter has accepted names this run and epoch. */
-function isAcceptedOwner(state: ClusterState, group: string, run: NodeRun, epoch: number): boolean {
+function isAcceptedOwner(
+  state: ClusterState,
+  group: string,
+  run: NodeIncarnation,
+  epoch: number,
+): boolean {
   const record = acceptedGroup(state.acceptor, groupRegister(group));
-  return record?.epoch === epoch && sameRun(record.owner, run);
+  return record?.epoch === epoch && sameIncarnation(record.owner, run);
 }

@@ -2,7 +2,7 @@
  * A voter's windows: the periods in which it refuses to take a group away from a node. A window
  * lasts `deadtime`. A hold is a longer window, in which the owner's agent can restart in place.
  */
-import type { NodeRun, RegisterName, Takes } from "../../protocol/messages.ts";
+import type { NodeIncarnation, RegisterName, Takes } from "../../protocol/messages.ts";
 import { type ClusterState, emit } from "../state/cluster_state.ts";
 import { reserve } from "./reservations.ts";
 
@@ -13,7 +13,7 @@ export const HOLD = 3750;
 export function openWindow(
   state: ClusterState,
   group: string,
-  owner: NodeRun,
+  owner: NodeIncarnation,
   length: number,
 ): void {
   const { acceptor: { windows }, now } = state;
@@ -24,7 +24,7 @@ export function openWindow(
 }
 
 /** The window is the node's, whichever run is named: what an earlier one started runs until its lease ends. */
-function windowEnd(state: ClusterState, group: string, { node }: NodeRun): number {
+function windowEnd(state: ClusterState, group: string, { node }: NodeIncarnation): number {
   return state.acceptor.windows.get(group)?.get(node) ?? -Infinity;
 }
 

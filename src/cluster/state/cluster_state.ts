@@ -10,7 +10,7 @@ import type {
   GroupRecord,
   Heartbeat,
   Message,
-  NodeRun,
+  NodeIncarnation,
   Note,
   Proposal,
   ProtocolRange,
@@ -75,7 +75,7 @@ export interface Timing {
 export interface ClusterState {
   /** What runs. Another one comes by a push, see `voters/config_push.ts`. */
   config: Config;
-  readonly self: NodeRun;
+  readonly self: NodeIncarnation;
   readonly speaks: ProtocolRange;
   readonly timing: Timing;
   readonly startedAt: number;

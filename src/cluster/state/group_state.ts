@@ -2,7 +2,7 @@
 import type { Places } from "../../config/ties/placement.ts";
 import type { Ties } from "../../config/ties/ties.ts";
 import type { Decision } from "../../protocol/decision.ts";
-import type { GroupRecord, NodeRun, RegisterName } from "../../protocol/messages.ts";
+import type { GroupRecord, NodeIncarnation, RegisterName } from "../../protocol/messages.ts";
 import type { Arrival, Departure } from "./migration_state.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
 import type { Granted } from "./acceptor_state.ts";
@@ -115,7 +115,7 @@ export interface Group {
   /** By voter: its newest grant to any owner. */
   readonly seenGrants: Map<string, Granted>;
   /** The recorded owner's run, once a newer run of its node was heard, and when it was heard last. */
-  endedRun: { readonly run: NodeRun; readonly at: number } | null;
+  endedRun: { readonly run: NodeIncarnation; readonly at: number } | null;
   /** By `volume/replica id`: when a live node last showed that replica. */
   readonly memberSeen: Map<string, number>;
   /** When the present life began. */
@@ -246,7 +246,7 @@ export function isServing(group: Group): boolean {
 
 /** The record that `start` gives when a sole replica serves without a quorum's word. */
 export function markedRecord(
-  self: NodeRun,
+  self: NodeIncarnation,
   epoch: number,
   replicas: Readonly<Record<string, { readonly replicaId: string; readonly generation: string }>>,
 ): GroupRecord {

@@ -3,7 +3,7 @@
  * frequency, `drawn_faults.ts` chooses their details, and the injector applies and records them.
  */
 
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import { type FaultName, FAULTS, LATER_FAULTS } from "../ground/fault_kinds.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
@@ -70,9 +70,9 @@ export class Adversaries {
     const { seed } = world.options;
     const first = FAULTS.filter((name) => !LATER_FAULTS.includes(name));
     this.#all = [
-      new Adversary(world, Chance.named(seed, "adversary"), injector, first),
+      new Adversary(world, SeededRandom.named(seed, "adversary"), injector, first),
       ...LATER_FAULTS.filter((name) => world.options.weights[name] > 0).map((name) =>
-        new Adversary(world, Chance.named(seed, `adversary ${name}`), injector, [name])
+        new Adversary(world, SeededRandom.named(seed, `adversary ${name}`), injector, [name])
       ),
     ];
   }
@@ -99,7 +99,7 @@ export class Adversaries {
 /** Draws faults of some kinds. */
 class Adversary {
   readonly #world: World;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   readonly #injector: Injector;
   /** Of those kinds that happen in this world. */
   readonly #weights: ReadonlyMap<FaultName, number>;
@@ -108,7 +108,7 @@ class Adversary {
   readonly #interval: number;
   #over = false;
 
-  constructor(world: World, chance: Chance, injector: Injector, names: readonly FaultName[]) {
+  constructor(world: World, chance: SeededRandom, injector: Injector, names: readonly FaultName[]) {
     this.#world = world;
     this.#chance = chance;
     this.#injector = injector;

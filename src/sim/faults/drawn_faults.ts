@@ -7,7 +7,7 @@
  */
 
 import { ownerOf, settledVariant } from "../checks/health.ts";
-import type { Chance } from "../ground/chance.ts";
+import type { SeededRandom } from "../ground/seeded_random.ts";
 import { CHECKS, names, volumesOf } from "../ground/configuration.ts";
 import type { FaultName } from "../ground/fault_kinds.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
@@ -18,7 +18,7 @@ import type { Fault } from "./faults.ts";
 /** What a fault is aimed at, and what its particulars are drawn from. */
 interface Aim {
   readonly world: World;
-  readonly chance: Chance;
+  readonly chance: SeededRandom;
   readonly machine: Machine;
   /** Name of the machine. */
   readonly node: string;
@@ -41,7 +41,7 @@ export function drawFaults(
   name: FaultName,
   machine: Machine,
   world: World,
-  chance: Chance,
+  chance: SeededRandom,
   later: Later,
 ): readonly Fault[] {
   const { machines, options: { deadtime } } = world;

@@ -5,7 +5,7 @@
  * applied immediately, needs restarts or is refused.
  */
 import { diffConfigs } from "../../config/changes/diff.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import { fileOf } from "../ground/configuration.ts";
 import {
   EVERYWHERE,
@@ -23,7 +23,7 @@ const GROUP_NAMES = ["web", "app", "www", "db"];
 
 /** What an edit chooses from. */
 interface Desk {
-  readonly chance: Chance;
+  readonly chance: SeededRandom;
   readonly groups: readonly LaidGroup[];
   /** One of the groups, and another one if there is any. */
   readonly group: LaidGroup;
@@ -99,7 +99,7 @@ const PLACEMENT_EDITS: readonly Edit[] = [
   },
 ];
 
-function edited(layout: Layout, chance: Chance, edits: readonly Edit[]): Layout {
+function edited(layout: Layout, chance: SeededRandom, edits: readonly Edit[]): Layout {
   const { groups } = layout;
   const used = groups.flatMap(({ resources }) => resources);
   let host = 1;
@@ -123,7 +123,7 @@ function edited(layout: Layout, chance: Chance, edits: readonly Edit[]): Layout 
 /** Plans all edits of a world, so that the last one begins shortly before its last faults. */
 export function planEdits(world: World, later: Later): void {
   const { seed, edits, deadtime, duration, layout, spare, mode, theme } = world.options;
-  const chance = Chance.named(seed, "edits");
+  const chance = SeededRandom.named(seed, "edits");
   const choices = () =>
     theme === "instances"
       ? PLACEMENT_EDITS
@@ -145,7 +145,13 @@ export function planEdits(world: World, later: Later): void {
 }
 
 /** Copies, pushes and restarts. One node may be away meanwhile, and the restarts may stop halfway. */
-function planRollout(world: World, chance: Chance, from: Layout, to: Layout, later: Later): void {
+function planRollout(
+  world: World,
+  chance: SeededRandom,
+  from: Layout,
+  to: Layout,
+  later: Later,
+): void {
   const { config, options } = world;
   const during = (least: number, most: number) => options.deadtime * chance.between(least, most);
   const layout = formatLayout(to);

@@ -6,7 +6,7 @@
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { ownerOf } from "../checks/health.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import { EIO } from "../hardware/disk.ts";
 import type { World } from "../world.ts";
 import type { Later } from "./drawn_faults.ts";
@@ -18,7 +18,7 @@ export const LAST_FAULTS_TIME = 8;
 
 interface Scene {
   readonly world: World;
-  readonly chance: Chance;
+  readonly chance: SeededRandom;
   readonly group: string;
   /** The server that runs the group, or would, and another one. */
   readonly owner: string;
@@ -152,7 +152,7 @@ const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
 /** Begins the three steps now. */
 export function drawLastFaults(world: World, later: Later): void {
   const { schedule, options: { seed, theme, deadtime } } = world;
-  const chance = Chance.named(seed, `last faults of ${theme}`);
+  const chance = SeededRandom.named(seed, `last faults of ${theme}`);
   const take = (step: Step, delay = 0) => {
     const fault = step(sceneOf(world, chance));
     // Never at the very moment of anything else: a list of faults is replayed by its times.
@@ -177,7 +177,7 @@ export function drawLastFaults(world: World, later: Later): void {
   });
 }
 
-function sceneOf(world: World, chance: Chance): Scene {
+function sceneOf(world: World, chance: SeededRandom): Scene {
   const group = world.file.groups[0]!.name;
   const owner = ownerOf(world, group)?.name ?? "n1";
   const standby = owner === "n1" ? "n2" : "n1";

@@ -4,7 +4,7 @@
  * is then that the diverged replicas stay apart until one of them is discarded at the end.
  */
 
-import type { Chance } from "../ground/chance.ts";
+import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { World } from "../world.ts";
 import type { Injector } from "./injector.ts";
 
@@ -42,11 +42,11 @@ export function giveUpWhatHoldsUp(world: World): void {
 /** An operator who confirms that machines are off, and forces promotions. */
 export class Person {
   readonly #world: World;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   readonly #injector: Injector;
   #over = false;
 
-  constructor(world: World, chance: Chance, injector: Injector) {
+  constructor(world: World, chance: SeededRandom, injector: Injector) {
     this.#world = world;
     this.#chance = chance;
     this.#injector = injector;

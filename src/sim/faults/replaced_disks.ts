@@ -4,7 +4,7 @@
  */
 
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import { adoptCopy, copyOf, createReplica } from "../hardware/replica.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
@@ -46,7 +46,7 @@ function replaceDisk(machine: Machine, volume: string, seed: number, down: numbe
     ++machine.diskCount,
     true,
     before.volatileCache,
-    new Chance(seed),
+    new SeededRandom(seed),
   );
   disk.store = before.store;
   machine.disks.set(volume, disk);
@@ -57,7 +57,7 @@ function replaceDisk(machine: Machine, volume: string, seed: number, down: numbe
 function backUp(machine: Machine, volume: string): void {
   const disk = machine.disks.get(volume)!;
   const { world: { options: { seed } }, backups, name } = machine;
-  const chance = Chance.named(seed, `backup ${backups.size} of ${volume} on ${name}`);
+  const chance = SeededRandom.named(seed, `backup ${backups.size} of ${volume} on ${name}`);
   backups.set(volume, copyOf(disk, disk.replicaId, chance));
 }
 
@@ -104,7 +104,7 @@ function startCopy(
   const { name } = machine;
   world.say(name, () => `--- the disk of ${volume} is replaced by a copy of ${original.name}'s`);
   if (machine.agent !== null) machine.kill(false);
-  const chance = Chance.named(world.options.seed, `copy ${++machine.diskCount} on ${name}`);
+  const chance = SeededRandom.named(world.options.seed, `copy ${++machine.diskCount} on ${name}`);
   const copy = copyOf(original.disks.get(volume)!, `copy-${name}`, chance);
   machine.disks.set(volume, copy);
   const isOneOfMany = world.options.mode === "majority" && othersRemember(world, name);

@@ -1,14 +1,14 @@
 /**
  * The facilities that are available to every part of a simulated world.
  *
- * This folder does not depend on machines. `schedule.ts` provides time and `chance.ts` provides
+ * This folder does not depend on machines. `schedule.ts` provides time and `seeded_random.ts` provides
  * randomness. `options.ts` and `configuration.ts` define the world that a seed produces.
  *
  * @module
  */
 import type { Note } from "../../protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
-import type { Chance } from "./chance.ts";
+import type { SeededRandom } from "./seeded_random.ts";
 import type { Options } from "./options.ts";
 import type { Schedule } from "./schedule.ts";
 
@@ -18,7 +18,7 @@ export interface Environment {
   /** Milliseconds since the beginning. */
   readonly now: number;
   /** Draws of network, disks and other latencies. */
-  readonly chance: Chance;
+  readonly chance: SeededRandom;
   readonly options: Options;
   readonly config: Config;
   /** The configuration, and others that an operator may put in its place. */

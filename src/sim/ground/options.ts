@@ -5,7 +5,7 @@
  */
 
 import type { QuorumMode, ReplicationProtocol, SplitBrainPolicy } from "../../config/types.ts";
-import { Chance } from "./chance.ts";
+import { SeededRandom } from "./seeded_random.ts";
 import { type FaultName, FAULTS, LATER_FAULTS, THEMED_FAULTS } from "./fault_kinds.ts";
 
 /** A world, as its seed draws it. Durations in milliseconds. */
@@ -169,12 +169,12 @@ export const PLAIN: Options = {
 /** Draws a world. */
 export function drawOptions(seed: number, duration: number): Options {
   const options = withGuards(drawWithoutGuards(seed, duration));
-  return Chance.named(seed, "tied groups").is(0.06) ? withTies(options) : options;
+  return SeededRandom.named(seed, "tied groups").is(0.06) ? withTies(options) : options;
 }
 
 /** The same world with groups that are tied to each other. */
 export function withTies(options: Options): Options {
-  const chance = Chance.named(options.seed, "ties");
+  const chance = SeededRandom.named(options.seed, "ties");
   const hasFiles = options.volumes > 1 && !options.together;
   const ties = [
     "app:after:web",
@@ -192,7 +192,7 @@ export function withTies(options: Options): Options {
 function withGuards(options: Options): Options {
   const { seed, weights } = options;
   if (weights.restart + weights.crashLoop === 0) return options;
-  const chance = Chance.named(seed, "guards");
+  const chance = SeededRandom.named(seed, "guards");
   const scale = chance.is(0.5) ? 250 / options.keepalive : 1;
   return {
     ...options,
@@ -208,7 +208,7 @@ function withGuards(options: Options): Options {
 }
 
 function drawWithoutGuards(seed: number, duration: number): Options {
-  const chance = Chance.named(seed, "options");
+  const chance = SeededRandom.named(seed, "options");
   const keepalive = chance.pick([1000, 2000, 2000]);
   const deadtime = keepalive * chance.pick([4, 5, 5, 8]);
   const power = chance.pick(["none", "none", "single", "many"] as const);
@@ -218,7 +218,7 @@ function drawWithoutGuards(seed: number, duration: number): Options {
     FAULTS.map((name) => {
       if (THEMED_FAULTS.some((each) => each === name)) return [name, 0];
       const isLater = LATER_FAULTS.includes(name);
-      const [draw, share] = isLater ? [Chance.named(seed, name), 0.15] : [chance, 0.45];
+      const [draw, share] = isLater ? [SeededRandom.named(seed, name), 0.15] : [chance, 0.45];
       return [name, draw.is(share) ? draw.between(0.2, 1) : 0];
     }),
   ) as Record<FaultName, number>;
@@ -231,7 +231,7 @@ function drawWithoutGuards(seed: number, duration: number): Options {
   // Whose state is lost with its disk takes the wall clock's word for how often it was started.
   if (weights.voterLoss > 0) weights.wallJump = 0;
   weights.blackout *= 0.3;
-  const hanging = Chance.named(seed, "hanging disks");
+  const hanging = SeededRandom.named(seed, "hanging disks");
   const together = chance.is(0.5);
   const volumes = chance.is(0.15) ? 2 : 1;
   const large = chance.is(0.03);
@@ -249,11 +249,13 @@ function drawWithoutGuards(seed: number, duration: number): Options {
     together,
     blocks: big ? 14 * 1024 : chance.pick([32, 64, 64, 1100]),
     protocol,
-    metaDisk: weights.grow > 0 && Chance.named(seed, "metadata").is(0.5) ? "internal" : "/nowhere",
+    metaDisk: weights.grow > 0 && SeededRandom.named(seed, "metadata").is(0.5)
+      ? "internal"
+      : "/nowhere",
     volatileCache: power !== "none" || chance.is(0.5),
     soleBoot: chance.is(0.2),
-    lateDisks: Chance.named(seed, "late disks").is(0.3) ? 0.2 : 0,
-    lateFrames: Chance.named(seed, "late frames").is(0.3) ? 0.5 : 0,
+    lateDisks: SeededRandom.named(seed, "late disks").is(0.3) ? 0.2 : 0,
+    lateFrames: SeededRandom.named(seed, "late frames").is(0.3) ? 0.5 : 0,
     onIoError: chance.is(0.7) ? "detach" : "hand-over",
     diskTimeout: weights.diskHang > 0 ? hanging.pick([0, 0.5, 1, 3]) : 0,
     afterPowerLoss: power === "many" && chance.is(0.2) ? "go" : "wait",
@@ -276,7 +278,7 @@ function drawWithoutGuards(seed: number, duration: number): Options {
 
 /** Draws the quorum mode, and what a pair has instead of other witnesses and runners. */
 function ofMode(seed: number, options: Options): Options {
-  const chance = Chance.named(seed, "mode");
+  const chance = SeededRandom.named(seed, "mode");
   const mode: QuorumMode = chance.is(0.12) ? "fencing" : chance.is(0.07) ? "survivor" : "majority";
   // Several groups may need a promotion each, in an era: one group, then.
   const promotes = chance.is(0.04) && (options.volumes === 1 || options.together)

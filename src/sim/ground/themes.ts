@@ -3,7 +3,7 @@
  * important combinations almost never occur. A theme therefore fixes the features of its subject,
  * and the seed determines the rest. Every themed world ends with lasting faults.
  */
-import { Chance } from "./chance.ts";
+import { SeededRandom } from "./seeded_random.ts";
 import type { FaultName } from "./fault_kinds.ts";
 import { drawOptions, type Options, PLAIN } from "./options.ts";
 
@@ -63,7 +63,7 @@ const NO_VOLUME = "web@n1=job1,ip1";
 /** To be fenced is to lose power, at any time. */
 const FENCING = { mode: "fencing", witnesses: 0, power: "many" } as const;
 
-const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
+const SKETCHES: Readonly<Record<Theme, (chance: SeededRandom) => Sketch>> = {
   era: (chance) => ({
     layout: chance.pick([WEB, NO_VOLUME, WEB_AND_APP[1]!, TWO_VOLUMES, ...TWO_GROUPS]),
     ...(chance.is(0.15) && FENCING),
@@ -177,14 +177,14 @@ const SKETCHES: Readonly<Record<Theme, (chance: Chance) => Sketch>> = {
 };
 
 /** The replicas diverge, and one of them is discarded in the end. */
-function splitBrains(chance: Chance): Sketch {
+function splitBrains(chance: SeededRandom): Sketch {
   const sometimes: FaultName[] = [...OUTAGES, "store"];
   if (chance.is(0.5)) return { always: ["forcePromotion"], sometimes };
   return { mode: "survivor", witnesses: 0, always: ["isolate"], sometimes };
 }
 
 /** Crashes, and the faults of stores, disks and replication. */
-function storageFaults(chance: Chance): Sketch {
+function storageFaults(chance: SeededRandom): Sketch {
   const shared = chance.is(0.15);
   // A Primary whose clock stood still may take a snapshot of the past, as it may answer a read.
   const stalls = STALLS.filter((name) => name !== "freeze");
@@ -201,7 +201,7 @@ function storageFaults(chance: Chance): Sketch {
   };
 }
 
-function survivors(chance: Chance): Partial<Options> {
+function survivors(chance: SeededRandom): Partial<Options> {
   return {
     mode: "survivor",
     witnesses: 0,
@@ -219,7 +219,7 @@ function survivors(chance: Chance): Partial<Options> {
 
 /** Draws a world of a theme. */
 export function drawThemed(theme: Theme, seed: number): Options {
-  const chance = Chance.named(seed, `theme ${theme}`);
+  const chance = SeededRandom.named(seed, `theme ${theme}`);
   const { always = [], sometimes, ...sketch } = SKETCHES[theme](chance);
   const { edits = 0, layout = "" } = sketch;
   const [keepalive, deadtime] = [500, chance.pick([2000, 2000, 2500])];

@@ -6,7 +6,7 @@
  */
 
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import type { MetadataPlace } from "./metadata_place.ts";
 import type { StoreDisk } from "./store_disk.ts";
 
@@ -25,7 +25,7 @@ interface Interrupted {
   /** Carries out a part of it. */
   crash(power: boolean): void;
   /** Carries out a part of a metadata write, on a copy of the region. */
-  tear?(region: Uint8Array, chance: Chance): void;
+  tear?(region: Uint8Array, chance: SeededRandom): void;
 }
 
 /** Ends an operation: wholly done, or `failed`, which may leave a part of it done. */
@@ -45,7 +45,7 @@ export class Disk {
   #kept: Uint32Array;
   #writes = 0;
   readonly #volatile: boolean;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   readonly #underWay = new Set<Interrupted>();
   /** Seeds draws that must not change what happens. */
   #looks = 1;
@@ -66,7 +66,7 @@ export class Disk {
     blocks: number,
     place: MetadataPlace,
     volatileCache: boolean,
-    chance: Chance,
+    chance: SeededRandom,
   ) {
     this.cache = new Int32Array(blocks);
     this.stable = new Int32Array(blocks);
@@ -212,7 +212,7 @@ export class Disk {
   beginMetadata(offset: number, bytes: Uint8Array): Complete {
     const copy = bytes.slice();
     const begin = this.place.at(offset);
-    const tear = (region: Uint8Array, chance: Chance) => {
+    const tear = (region: Uint8Array, chance: SeededRandom) => {
       for (let at = 0; at < copy.length; at += SECTOR) {
         if (chance.is(0.5)) region.set(copy.subarray(at, at + SECTOR), begin + at);
       }
@@ -236,7 +236,7 @@ export class Disk {
   /** A copy of the metadata as a loss of power would leave them now. */
   afterPowerLoss(): Uint8Array {
     const bytes = this.place.bytes.slice();
-    const chance = new Chance(this.#looks++);
+    const chance = new SeededRandom(this.#looks++);
     for (const entry of this.#underWay) entry.tear?.(bytes, chance);
     return this.place.find(bytes);
   }

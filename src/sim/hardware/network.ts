@@ -11,7 +11,7 @@
 import type { Frame } from "../../protocol/messages.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
 import { openFrame, sealFrame } from "../../wire/frame.ts";
-import type { Chance } from "../ground/chance.ts";
+import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { Environment } from "../ground/environment.ts";
 import { type Places, type Route, routesOf } from "./routes.ts";
 
@@ -45,7 +45,7 @@ const KEYS = new Map([[1, KEY]]);
 /** All links and replication paths between simulated machines. */
 export class Network {
   readonly #world: NetworkWorld;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   readonly #machines: number;
   /** How many links each machine has. */
   readonly #own: readonly number[];
@@ -63,7 +63,7 @@ export class Network {
   narrowReplication = false;
 
   /** @param fine the weather where nothing is wrong */
-  constructor(world: NetworkWorld, chance: Chance, fine: Weather = FINE) {
+  constructor(world: NetworkWorld, chance: SeededRandom, fine: Weather = FINE) {
     this.#fine = fine;
     this.#world = world;
     this.#chance = chance;

@@ -3,7 +3,7 @@
 import type { VolumeConfig } from "../../config/types.ts";
 import { formatMetadata } from "../../volume/disk/format.ts";
 import { geometry } from "../../volume/disk/layout.ts";
-import type { Chance } from "../ground/chance.ts";
+import type { SeededRandom } from "../ground/seeded_random.ts";
 import { Disk, GARBAGE } from "./disk.ts";
 import { MetadataPlace } from "./metadata_place.ts";
 
@@ -22,7 +22,7 @@ export function createReplica(
   nth: number,
   used: boolean,
   volatileCache: boolean,
-  chance: Chance,
+  chance: SeededRandom,
   copied = false,
 ): Disk {
   const blocks = size / 4096;
@@ -52,7 +52,7 @@ export function createReplica(
 }
 
 /** A copy of a replica's disk. `id`: by what the checkers know it, who go by the original's id otherwise. */
-export function copyOf(original: Disk, id: string, chance: Chance): Disk {
+export function copyOf(original: Disk, id: string, chance: SeededRandom): Disk {
   const { cache, place, volatileCache } = original;
   const copy = new Disk(id, cache.length, place.copy(), volatileCache, chance);
   copy.copy(original);
@@ -65,7 +65,7 @@ export function adoptCopy(
   node: string,
   nth: number,
   copy: Disk,
-  chance: Chance,
+  chance: SeededRandom,
 ): Disk {
   const { volatileCache, place: { wanted } } = copy;
   const made = createReplica(

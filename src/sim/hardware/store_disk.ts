@@ -5,7 +5,7 @@
 import { CHUNK_BYTES, emptyStore } from "../../snapshot/format.ts";
 import { type Done, MEMORY_BYTES, type StoreIo } from "../../snapshot/types.ts";
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
-import type { Chance } from "../ground/chance.ts";
+import type { SeededRandom } from "../ground/seeded_random.ts";
 
 const SECTOR = 512;
 
@@ -65,7 +65,7 @@ export class StoreDisk {
   }
 
   /** The agent has ended, or the power was lost. */
-  crash(power: boolean, chance: Pick<Chance, "is">): void {
+  crash(power: boolean, chance: Pick<SeededRandom, "is">): void {
     for (const { offset, data } of this.#writing) {
       const share = chance.is(0.5) ? 0.5 : chance.is(0.5) ? 1 : 0;
       for (let at = offset; at < offset + data.length; at += SECTOR) {

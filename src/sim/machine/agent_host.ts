@@ -5,7 +5,7 @@
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import type { ClusterState } from "../../cluster/cluster.ts";
 import type { Message, SeenVotes, VoterLogRecord } from "../../protocol/messages.ts";
-import type { Chance } from "../ground/chance.ts";
+import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { GroupHost, GroupWorld } from "./group_shell.ts";
 import type { Core, Host } from "./host.ts";
@@ -53,7 +53,7 @@ export interface AgentHost extends GroupHost, PlaneHost {
   readonly voterLog: VoterLogRecord[];
   readonly voteDisk: {
     readonly latency: readonly [number, number] | null;
-    readonly chance: Chance;
+    readonly chance: SeededRandom;
   };
   seenVotes: Readonly<Record<string, SeenVotes>>;
   /** What its agents remember of configuration files. */

@@ -16,7 +16,7 @@ import type { Volume } from "../../volume/volume.ts";
 import type { BlockSums } from "../../wire/block_frames.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { type DataHeader, NO_HEAD } from "../../wire/replication.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import { gatherValues, valueDigest, valueSums } from "../hardware/block_values.ts";
 import type { Complete, Disk } from "../hardware/disk.ts";
 import { type DataFrame, End, type Packet } from "../hardware/stream.ts";
@@ -53,11 +53,11 @@ export class DataPlane implements VolumeIo, Listener {
   #begun = 0;
   #ended = 0;
   readonly #silence: Silence;
-  readonly #late: Chance;
+  readonly #late: SeededRandom;
   readonly #heldUp: DataFrame[] = [];
 
   constructor(shell: MainThread, machine: PlaneHost, disk: Disk) {
-    this.#late = Chance.named(machine.world.options.seed, `late frames ${machine.bootId}`);
+    this.#late = SeededRandom.named(machine.world.options.seed, `late frames ${machine.bootId}`);
     this.#shell = shell;
     this.machine = machine;
     this.#disk = disk;

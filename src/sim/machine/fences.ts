@@ -3,7 +3,7 @@
  * machine has rebooted, and some succeed but lose their answer. A confirmation is always true.
  */
 
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { FenceDevices, Fencer } from "./agent_host.ts";
 import type { Machine } from "./machine.ts";
@@ -17,7 +17,7 @@ export interface FenceWorld extends Environment {
 /** The fence devices of a simulated pair. */
 export class Fences implements FenceDevices {
   readonly #world: FenceWorld;
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   /** All work from now on. */
   repaired = false;
   /** Machines that are down until everything is repaired. A reset by power does not start them. */
@@ -25,7 +25,7 @@ export class Fences implements FenceDevices {
 
   constructor(world: FenceWorld) {
     this.#world = world;
-    this.#chance = Chance.named(world.options.seed, "fences");
+    this.#chance = SeededRandom.named(world.options.seed, "fences");
   }
 
   /** A machine is to be switched off; its core is told how that went. */

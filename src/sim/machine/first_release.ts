@@ -1,5 +1,5 @@
 /** Simulates a voter of the first release, which does not support restarts in place. */
-import { sameRun } from "../../protocol/ballot.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Frame } from "../../protocol/messages.ts";
 import type { Core } from "./host.ts";
 
@@ -24,7 +24,7 @@ export function receiveAsReleased(agent: Core, link: number, frame: Frame): void
     : body.type === "ACCEPT" && body.proposal.takes;
   const group = "register" in body ? body.register.slice("group:".length) : "";
   const isForgotten = takes && takes.node !== frame.node &&
-    !sameRun(granted.get(group)?.grant, takes);
+    !sameIncarnation(granted.get(group)?.grant, takes);
   const end = isForgotten ? windows.get(group)?.get(takes.node) : undefined;
   if (isForgotten) windows.get(group)?.delete(takes.node);
   agent.dispatch({ type: "frame", link, frame: withoutHolds(frame) });

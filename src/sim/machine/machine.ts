@@ -6,7 +6,7 @@
 import type { Frame, ProtocolRange, SeenVotes, VoterLogRecord } from "../../protocol/messages.ts";
 import { copiedVoter } from "../../cluster/voters/copied_voter.ts";
 import type { Config } from "../../config/types.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import { beforeNewGroup, names } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";
 import { earlier, rotted } from "../hardware/damaged_logs.ts";
@@ -55,7 +55,7 @@ export class Machine {
   staleUntil = -Infinity;
   voterLog: VoterLogRecord[] = [];
   /** How long the disk takes for votes, milliseconds, least and most; null: no time at all. */
-  readonly voteDisk: { latency: readonly [number, number] | null; readonly chance: Chance };
+  readonly voteDisk: { latency: readonly [number, number] | null; readonly chance: SeededRandom };
   /** What its agents have seen of the other voters. */
   seenVotes: Readonly<Record<string, SeenVotes>> = {};
   knownFiles: AgentHost["knownFiles"] = { ran: [], reservations: [] };
@@ -98,7 +98,7 @@ export class Machine {
     this.rate = rate;
     this.#offset = 5000 * (index + 1);
     this.disks = disks;
-    const chance = Chance.named(world.options.seed, `votes of ${node.name}`);
+    const chance = SeededRandom.named(world.options.seed, `votes of ${node.name}`);
     this.voteDisk = { latency: null, chance };
     this.diskCount = disks.size;
     this.variant = world.variants.findIndex((each) => names(each, node.name));

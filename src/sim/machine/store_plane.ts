@@ -2,7 +2,7 @@
 import type { StoreIo } from "../../snapshot/types.ts";
 import type { VolumeInit, VolumeIo } from "../../volume/types.ts";
 import { openVolume, type Volume } from "../../volume/volume.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import { GARBAGE } from "../hardware/disk.ts";
 import { type StoreDisk, valuesOf } from "../hardware/store_disk.ts";
 import type { Buffers } from "./buffers.ts";
@@ -29,7 +29,7 @@ export function openWithStore(plane: Plane, buffers: Buffers, init: VolumeInit):
 
 function storeIo(plane: Plane, buffers: Buffers, store: StoreDisk): StoreIo {
   const { disk, machine, machine: { world: { schedule, chance, options } } } = plane;
-  const model = Chance.named(options.seed, `store of ${plane.volume} on ${machine.name}`);
+  const model = SeededRandom.named(options.seed, `store of ${plane.volume} on ${machine.name}`);
   // A crash rarely falls between the operations of a fast store.
   const slowest = model.pick([0.5, 10, 60]);
   return store.open({

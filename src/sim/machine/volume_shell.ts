@@ -7,7 +7,7 @@ import type { VolumeConfig } from "../../config/types.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { foreignReplica } from "../../volume/history/belonging.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
-import { Chance } from "../ground/chance.ts";
+import { SeededRandom } from "../ground/seeded_random.ts";
 import type { Disk } from "../hardware/disk.ts";
 import { DataPlane } from "./data_plane.ts";
 import type { Core } from "./host.ts";
@@ -50,7 +50,7 @@ export class VolumeShell implements MainThread {
     const { machine, state } = this.agent;
     const { options: { seed, deadtime, lateDisks } } = machine.world;
     const run = `${machine.name} ${state.self.incarnation} opens ${this.config.name}`;
-    const chance = Chance.named(seed, run);
+    const chance = SeededRandom.named(seed, run);
     const wait = chance.is(lateDisks) ? chance.between(0, deadtime) : 0;
     this.#ordersUntil = machine.world.now + wait;
     this.#later("orders", () => {

@@ -2,7 +2,7 @@
 import { gatherFacts } from "../../cluster/groups/facts.ts";
 import { ownerLostSince } from "../../cluster/groups/lease.ts";
 import { factsOf, riskOf } from "../../cluster/ownership/candidates.ts";
-import type { NodeRun } from "../../protocol/messages.ts";
+import type { NodeIncarnation } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
@@ -10,7 +10,7 @@ import type { MoveKind } from "./types.ts";
 import { whyLessConnected } from "../../cluster/ownership/lost_network.ts";
 
 /** The agent that last served a group, and the epoch in which it did. */
-export interface Tenure extends NodeRun {
+export interface Tenure extends NodeIncarnation {
   readonly epoch: number;
 }
 

@@ -1,6 +1,6 @@
 /** The random life of a volume and its copies. */
 import assert from "node:assert/strict";
-import { Chance } from "../../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
 import { EXTENT_BLOCKS } from "../../../src/volume/disk/layout.ts";
 import { HISTORY_LENGTH } from "../../../src/volume/history/generations.ts";
 import { RequestKind } from "../../../src/volume/types.ts";
@@ -20,7 +20,7 @@ export class Life implements Truth {
   readonly copies: Copies;
   /** The names of the steps so far. */
   readonly log: string[] = [];
-  readonly #chance: Chance;
+  readonly #chance: SeededRandom;
   /** With each snapshot, the nodes that have been repaired since it was taken. */
   readonly #snapshots = new Map<string, { state: State; repaired: Set<number> }>();
   #serial = 1;
@@ -43,7 +43,7 @@ export class Life implements Truth {
   };
 
   constructor(seed: number, root: string) {
-    this.#chance = new Chance(seed);
+    this.#chance = new SeededRandom(seed);
     this.copies = new Copies(root, this);
   }
 

@@ -1,5 +1,5 @@
 /** Random blows: a reader never sees the past, and nothing stays behind. */
-import { Chance } from "../../../src/sim/ground/chance.ts";
+import { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
 import { COUNTERS, waitForCount } from "../counter.ts";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
@@ -26,7 +26,7 @@ async function moveAway(lab: Lab): Promise<void> {
 }
 
 /** A blow to a server, mostly the active one, and its return: at once, or when the other has written. */
-async function blowAndReturn(lab: Lab, chance: Chance): Promise<void> {
+async function blowAndReturn(lab: Lab, chance: SeededRandom): Promise<void> {
   const owner = await lab.owner();
   const victim = chance.is(0.85) ? owner : lab.other(owner);
   const mend = chance.is(0.5) ? await kill(victim) : await cut(lab, victim);
@@ -37,7 +37,7 @@ async function blowAndReturn(lab: Lab, chance: Chance): Promise<void> {
 }
 
 /** The agent stays dead, its mount stays, and for a while no other machine could answer the client. */
-async function killForGood(lab: Lab, chance: Chance): Promise<void> {
+async function killForGood(lab: Lab, chance: SeededRandom): Promise<void> {
   const victim = await lab.owner();
   const start = await kill(victim);
   await lab.waitForOwner(lab.other(victim));
@@ -53,7 +53,7 @@ async function killForGood(lab: Lab, chance: Chance): Promise<void> {
 }
 
 async function play(lab: Lab, round: number): Promise<void> {
-  const chance = Chance.named(round, lab.plan.type);
+  const chance = SeededRandom.named(round, lab.plan.type);
   await waitForCount(lab);
   if (chance.is(0.2)) await moveAway(lab);
   if (chance.is(0.2)) await blowAndReturn(lab, chance);

@@ -2,7 +2,7 @@
 import { createRandom, nextRandom } from "../../protocol/random.ts";
 
 /** A stream of random draws. */
-export class Chance {
+export class SeededRandom {
   readonly #random;
 
   /** A seed gives one stream, always. */
@@ -41,16 +41,16 @@ export class Chance {
   }
 
   /** The stream of this name under a seed: others may come and go without changing it. */
-  static named(seed: number, name: string): Chance {
+  static named(seed: number, name: string): SeededRandom {
     let hash = seed >>> 0;
     for (let i = 0; i < name.length; i++) {
       hash = Math.imul(hash ^ name.charCodeAt(i), 0x0100_0193) >>> 0;
     }
-    return new Chance(hash).fork();
+    return new SeededRandom(hash).fork();
   }
 
   /** A stream of its own, so that draws of one part do not shift those of another. */
-  fork(): Chance {
-    return new Chance(this.below(2 ** 32));
+  fork(): SeededRandom {
+    return new SeededRandom(this.below(2 ** 32));
   }
 }
