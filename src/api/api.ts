@@ -1,12 +1,7 @@
 /**
  * The agent's HTTP API on a unix socket, used by root and by the command line on the same machine.
- * The read-only status port for other machines is in `web/`.
- *
- * - `api.ts` is the server, and `client.ts` is its client.
- * - `types.ts` defines the status document. `metrics/`, `health/` and `progress.ts` derive
- *   the metrics, the warnings and the progress bars from it.
- * - `timeline/` merges the event logs of all nodes.
- * - `journal.ts` keeps the event log, and `logging.ts` writes the agent's log.
+ * This file is the server, and `client.ts` is its client. The status document is defined in
+ * `status/`, and the read-only status port for other machines is in `web/`.
  *
  * The routes are described in docs/reference/api.md. An error is returned as `{error}` with an HTTP
  * error status. A command that the cluster refuses has status 409.
@@ -30,25 +25,28 @@ export { COMMAND_TIMEOUT, SOCKET };
 
 /** A file in the runtime directory that exists from the start of the first agent after a boot. */
 export const LOCK = "agent.lock";
-/** How often is looked whether the socket is still there, in milliseconds. */
+/** The interval at which the server checks that its socket file still exists. */
 const LOOK = 2000;
 const MAX_BODY = 64 * 1024;
-/** sun_path is 108 bytes with its NUL, unix(7). */
+/** `sun_path` holds 108 bytes, including the terminating NUL. See unix(7). */
 const MAX_PATH = 107;
 
-/** What an operator asks of a volume on the node that answers. */
+/** Runs an operation on the local replica of a volume. */
 export interface VolumeCommand {
   readonly type: "volume";
   readonly volume: string;
   readonly what: VolumeOperation;
 }
 
-/** A restart in place: of the agent that answers, or of a group that runs there, from a resource on. */
+/**
+ * Restarts the local agent in place. With `group`, it restarts that group on the local node
+ * instead, and with `resource` only that resource and those that follow it.
+ */
 export interface RestartCommand {
   readonly type: "restart";
   readonly group?: string;
   readonly resource?: string;
-  /** NBD clients may lose their connections by it. */
+  /** Allows the restart even if it disconnects NBD clients. */
   readonly disconnect?: boolean;
 }
 
@@ -58,7 +56,7 @@ export interface FenceCommand {
   readonly node: string;
 }
 
-/** All that an agent can be told. */
+/** Any command that the API accepts. */
 export type AgentCommand =
   | OperatorCommand
   | VolumeCommand
@@ -68,13 +66,13 @@ export type AgentCommand =
   | { readonly type: "notifyTest"; readonly channel: string }
   | SnapshotCommand;
 
-/** What the agent gives. */
+/** The interface through which the API queries and commands the agent. */
 export interface StatusProvider {
-  /** The document as of now. */
+  /** Returns the current status. */
   status(): StatusDocument;
-  /** Which configuration runs and how the file, read now, differs from it. */
+  /** Rereads the configuration file and compares it with the running configuration. */
   config(): ConfigStatus;
-  /** Resolves to null when it is done, else to why it was refused. */
+  /** Resolves to null when the command has finished, or to the reason why it was refused. */
   command(command: AgentCommand): Promise<string | null>;
   readonly journal: Pick<Journal, "page" | "last">;
   readonly secrets?: Pick<ScriptArguments, "restoreIds">;
@@ -87,19 +85,20 @@ export class ApiError extends Error {
   override readonly name = "ApiError";
 }
 
-/** A running API. */
+/** A running API server. */
 export interface StatusApi {
-  /** Path of the socket. */
+  /** The path of the socket. */
   readonly path: string;
-  /** Answers what is under way, then removes the socket. */
+  /** Finishes the requests in progress, and then removes the socket. */
   close(): Promise<void>;
 }
 
 /**
- * Serves the API in `runtimeDir`, which is created if it is missing. A socket left by an agent that
- * is gone is replaced; one that somebody removed, as cleaners of /run do, is made anew.
+ * Serves the API in `runtimeDir`, which is created if it is missing. A stale socket of a previous
+ * agent is replaced. If the socket is deleted, for example by a program that cleans /run, it is
+ * created again.
  *
- * @throws {ApiError} if another agent serves there, or the path is too long for a socket
+ * @throws {ApiError} if another agent uses the directory, or the path is too long for a socket
  */
 export function serveApi(
   runtimeDir: string,
@@ -123,7 +122,7 @@ export function serveApi(
     try {
       serving = serve();
     } catch {
-      // The next look tries again.
+      // The next periodic check retries.
     }
   };
   const timer = setInterval(() => change = change.then(renew), options.lookEvery ?? LOOK);
@@ -138,7 +137,7 @@ export function serveApi(
 }
 
 interface Serving {
-  /** May be called again. */
+  /** It is safe to call this more than once. */
   close(): Promise<void>;
 }
 
@@ -147,7 +146,7 @@ function serveOnce(
   handler: (request: Request) => Promise<Response>,
 ): Serving {
   const path = `${runtimeDir}/${SOCKET}`;
-  // Whom an export names has to get to its socket, whatever the agent's umask is.
+  // The owners of NBD exports must be able to reach their sockets, regardless of the agent's umask.
   underUmask(0o022, () => Deno.mkdirSync(runtimeDir, { recursive: true, mode: 0o755 }));
   const lock = Deno.openSync(`${runtimeDir}/${LOCK}`, { create: true, write: true, mode: 0o600 });
   try {
@@ -180,7 +179,7 @@ function isThere(path: string): boolean {
   }
 }
 
-/** Whoever held the lock is gone; what it left is no more than a name. */
+/** Deletes the socket of a previous agent. The caller holds the lock, so the socket is unused. */
 function removeStale(path: string): void {
   try {
     Deno.removeSync(path);
@@ -189,7 +188,7 @@ function removeStale(path: string): void {
   }
 }
 
-/** The socket is born with mode 0600: nobody else can connect in between. */
+/** Creates the socket with mode 0600. With a later chmod, another user could connect first. */
 function listenPrivately(
   path: string,
   handler: (request: Request) => Promise<Response>,
@@ -326,7 +325,7 @@ const TYPES = oneOf(
 );
 const MOVE = { type: oneOf("move"), group: name, to: optional(name), cold: optional(flag) };
 
-/** Checks what an operator asks for. Throws {@linkcode ShapeError}. */
+/** Validates the body of a command request. Throws {@linkcode ShapeError} if it is malformed. */
 export function checkCommand(value: unknown): AgentCommand {
   const { type } = object({ type: TYPES }, "drop")(value, "command");
   switch (type) {
@@ -379,7 +378,7 @@ export function checkCommand(value: unknown): AgentCommand {
   }
 }
 
-/** The body as text; undefined when it is too large. */
+/** Returns the request body as text, or undefined if it is too large. */
 async function readBody(request: Request): Promise<string | undefined> {
   const decoder = new TextDecoder();
   let size = 0;

@@ -1,39 +1,39 @@
 /** Sends requests to the local agent over its unix socket. */
 
-/** Name of the socket in the runtime directory. */
+/** The name of the API socket in the runtime directory. */
 export const SOCKET = "agent.sock";
-/** A command is answered within this time, in milliseconds, done or not. */
+/** The agent responds to a command within this many milliseconds, even if it has not finished. */
 export const COMMAND_TIMEOUT = 60_000;
 
 /**
- * How long an answer may take, in milliseconds: what is asked is in the agent's memory, and one that
- * does not run for so long is stopped or starved; a command waits for the cluster.
+ * How long the client waits for a response. A query is answered from memory, so a delay means that
+ * the agent is suspended or starved of CPU. A command has to wait for the cluster.
  */
 const PATIENCE = { GET: 5_000, POST: COMMAND_TIMEOUT + 5_000 };
 
 /** A file in the runtime directory. It has the reason while the agent waits for mains power. */
 export const POWER_FILE = "awaiting-mains";
 
-/** No agent could be asked. */
+/** No response could be obtained from the agent. */
 export class AgentUnreachable extends Error {
   override readonly name = "AgentUnreachable";
 }
 
-/** The agent answered that it will not, or cannot. */
+/** The agent responded with an error. */
 export class AgentRefused extends Error {
   override readonly name = "AgentRefused";
 
-  /** @param status HTTP status of the answer */
+  /** @param status the HTTP status of the response */
   constructor(message: string, readonly status: number) {
     super(message);
   }
 }
 
 /**
- * Asks the agent and gives the JSON of its answer.
+ * Sends a request to the agent, and returns the parsed JSON response.
  *
  * @throws {AgentUnreachable} with the socket's path and a suggested fix
- * @throws {AgentRefused} with what the agent said
+ * @throws {AgentRefused} with the agent's error message
  */
 export async function request(
   runtimeDir: string,
@@ -59,7 +59,10 @@ export async function request(
   }
 }
 
-/** One request of HTTP/1.0 on a connection of its own. Deno's `fetch` over unix sockets hangs at times. */
+/**
+ * Sends one HTTP/1.0 request on a new connection. Deno's `fetch` is avoided because it sometimes
+ * hangs on unix sockets.
+ */
 async function exchange(
   socket: string,
   method: string,

@@ -73,7 +73,7 @@ export class Manifest {
     }
   }
 
-  /** The content of the file. */
+  /** Returns the content of the manifest file. */
   encode(): Uint8Array {
     const content = Buffer.concat([encode(`${JSON.stringify(this.head)}\n`), ...this.#entries]);
     return concat(content, Uint8Array.fromHex(sumOf(content)));

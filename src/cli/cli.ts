@@ -16,8 +16,8 @@ import { loadCommands } from "./commands.ts";
 const USAGE_WORDS = ["-h", "--help", "help", "--version", "completions"];
 
 /**
- * Runs the command line `args` (without the program's name) and resolves to the exit code: 0 done,
- * 1 failed, 2 bad usage or bad configuration. Never rejects.
+ * Runs the command line `args` (without the program's name), and never rejects. The resulting exit
+ * code is 0 for success, 1 for a failure, and 2 for a usage or configuration error.
  */
 export async function runCli(args: readonly string[]): Promise<number> {
   try {

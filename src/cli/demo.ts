@@ -22,7 +22,6 @@ import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "./base/exit.ts";
 import { printLine } from "./base/output.ts";
 
-/** Options of `demo`. */
 export interface DemoOptions {
   readonly loopback: boolean;
   readonly verbose: boolean;
@@ -32,7 +31,6 @@ export interface DemoOptions {
   readonly records?: number | undefined;
 }
 
-/** The command `demo`. */
 export const demoCommand = defineCommand(
   "demo",
   {
@@ -62,7 +60,7 @@ export const demoCommand = defineCommand(
   (options) => runDemo({ ...options, loopback: options.loopback ?? false }),
 );
 
-/** Exit code 0 only if every acknowledged write was found again. */
+/** Returns exit code 0 only if no acknowledged write was lost. */
 export async function runDemo(options: DemoOptions): Promise<number> {
   if (options.role === "service") {
     const { BASCULE_NODE: node = "", BASCULE_RUNTIME_DIR: runtime = "" } = Deno.env.toObject();

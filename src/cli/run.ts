@@ -22,7 +22,6 @@ import { printError, printLine } from "./base/output.ts";
 import { fitLine } from "../agent/restart/program.ts";
 import { SUPPORTED_PROTOCOLS } from "../protocol/versions.ts";
 
-/** The command `run`. */
 export const runCommand = defineCommand(
   "run",
   message`Run the local node's agent in the foreground.`,
@@ -41,13 +40,14 @@ export const runCommand = defineCommand(
   runRun,
 );
 
-/** Options of `run`. */
 export interface RunOptions extends GlobalOptions {
   readonly logLevel?: "debug" | "info" | "warning" | "error" | undefined;
   readonly dryRun?: boolean;
 }
 
-/** Exit code 0 after SIGTERM or SIGINT, 1 when the agent could not start or go on. */
+/**
+ * Exits with code 0 after SIGTERM or SIGINT, and with 1 if the agent could not start or continue.
+ */
 export async function runRun(options: RunOptions): Promise<number> {
   const config = openConfig(options);
   const node = localNode(config, options);
@@ -84,7 +84,10 @@ export async function runRun(options: RunOptions): Promise<number> {
   return EXIT.done;
 }
 
-/** Others may own what the agent goes by, which is told; everybody may not. */
+/**
+ * Refuses to start if every user can modify the agent's configuration, state or sockets. If only
+ * some other user can, it prints a warning.
+ */
 function checkTrust({ file, paths }: Config): void {
   const found = distrusted({
     "the configuration": file,

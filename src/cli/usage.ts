@@ -21,7 +21,8 @@ export async function parseWithHelp(args: readonly string[]): Promise<Work> {
     args,
     {
       brief: BRIEF,
-      // Every command with all its options would fill screens.
+      // The default usage line lists every command with all of its options, which fills several
+      // screens.
       usageLine: [{ type: "argument", metavar: "COMMAND" }],
       description: message`Run "bascule COMMAND --help" for the details and options of a command.`,
       maxWidth: helpWidth(),
@@ -46,7 +47,7 @@ function oneLine(error: Message): string {
   return formatMessage(error).replace(/\s*\n\s*/g, " ");
 }
 
-/** Columns of the terminal; where there is none, what mail and pagers show well. */
+/** Returns the width of the terminal or, without one, a width that suits mail and pagers. */
 function helpWidth(): number {
   const columns = Deno.stdout.isTerminal() ? Deno.consoleSize().columns : 100;
   return Math.max(60, columns);

@@ -32,7 +32,9 @@ export function obstacleTo(form: typeof FORMS[number]): string | null {
 
 /** The place of an attached backup does not depend on a configuration file. */
 export class Attachment {
-  /** It exists from the beginning of `attach` until the end of `detach`. */
+  /**
+   * Whether the attachment exists, as it does from the start of `attach` until the end of `detach`.
+   */
   readonly directory: string;
   readonly socket: string;
   readonly image: string;

@@ -64,14 +64,14 @@ export async function fileSystemOf(view: BackupView): Promise<FileSystem | undef
   return found === EXT4 && isPartial ? undefined : found;
 }
 
-/** One backup in a run. */
+/** One of the backups that a restore test examines. */
 export interface TrialImage {
   readonly volume: string;
   readonly view: BackupView;
   readonly fileSystem: FileSystem | undefined;
 }
 
-/** One run. Without a command, each image needs a file system. */
+/** Describes one restore test. Without a command, each image must contain a file system. */
 export interface Trial {
   readonly command: readonly string[] | undefined;
   readonly environment: Readonly<Record<string, string>>;

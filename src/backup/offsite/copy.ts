@@ -102,7 +102,7 @@ export class OffsiteCopy implements Disposable {
     }
     this.#applyJournal();
     this.#sender = origin;
-    // A reset stays in force until an update has replaced the data.
+    // A reset remains in effect until an update has replaced the data.
     if (known === null && this.#state.snapshot === null) this.#save({ origin });
     // After a change by another program, the sender has to compare everything.
     return this.isModified ? { ...this.#state, snapshot: null } : this.#state;

@@ -24,7 +24,6 @@ type Options = PlaceOptions & {
   readonly as?: typeof FORMS[number] | undefined;
 };
 
-/** The commands `backup attach` and `backup detach`. */
 export const attachCommands: readonly Command[] = [
   defineCommand(
     "attach",

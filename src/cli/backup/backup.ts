@@ -1,5 +1,5 @@
 /**
- * The command `bascule backup` and its members.
+ * The command `bascule backup` and its subcommands.
  *
  * @module
  */
@@ -35,7 +35,6 @@ import { keyCommand } from "./key.ts";
 import { checkCommand } from "./check.ts";
 import { cancelCommand } from "./cancel.ts";
 
-/** The members of the command `backup`. */
 export const backupCommands: readonly Command[] = [
   defineCommand(
     "run",

@@ -10,7 +10,6 @@ import { volumeName } from "../base/names.ts";
 import { printLine } from "../base/output.ts";
 import { storeOf, subjectOf, tell } from "../snapshot/inventory.ts";
 
-/** A member of the command `backup`. */
 export const cancelCommand: Command = defineCommand(
   "cancel",
   message`End the running backup on either data node, and postpone the next scheduled one.`,

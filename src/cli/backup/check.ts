@@ -9,7 +9,6 @@ import { printLine } from "../base/output.ts";
 import { readKey } from "../check/backup_secrets.ts";
 import { placeOptions, settingsOf, withRepository } from "./place.ts";
 
-/** The command `backup check`. */
 export const checkCommand = defineCommand(
   "check",
   message`Check that this node can open the repository, and that the configured key fits it.`,

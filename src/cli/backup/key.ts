@@ -11,7 +11,6 @@ import { reasonOf, writeNewFile } from "../base/new_file.ts";
 import { printLine } from "../base/output.ts";
 import { readKey } from "../check/backup_secrets.ts";
 
-/** The command `backup key`. */
 export const keyCommand: Command = defineCommand(
   "key",
   message`Create a key for encrypted backups. An existing file is never overwritten.`,

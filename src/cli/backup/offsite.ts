@@ -46,7 +46,6 @@ const directory = argument(path({ metavar: "DIR" }), {
 });
 const yes = option("--yes", { description: message`Do not ask for confirmation.` });
 
-/** The members of the command `offsite`. */
 export const offsiteCommands: readonly Command[] = [
   defineCommand(
     "run",

@@ -35,7 +35,7 @@ export class SnapshotSource implements Source {
     return this.#connection.read(offset, length).catch(unreadable);
   }
 
-  /** The amounts that were copied, for people. */
+  /** A human-readable summary of the amounts that were copied. */
   summary(sentBytes: number): string {
     const [read, size, sent] = [this.#readBytes, this.label.size, sentBytes].map(formatBytes);
     return `read ${read} of ${size} and sent ${sent}`;

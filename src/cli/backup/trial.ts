@@ -52,7 +52,6 @@ type Options = PlaceOptions & {
 /** The test cannot be run, which is no statement about the backup. */
 class Untestable extends CommandError {}
 
-/** The command `backup test`. */
 export const testCommand = defineCommand(
   "test",
   message`Read a whole backup, by default the newest one, and check its file system or run the configured command on it.`,

@@ -2,7 +2,7 @@
 import { AgentRefused, AgentUnreachable, request, SOCKET } from "../../api/client.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
-/** Whether an agent has its socket in a runtime directory. */
+/** Whether the agent's socket exists in a runtime directory. */
 export function hasSocket(directory: string): boolean {
   try {
     return Deno.statSync(`${directory}/${SOCKET}`).isSocket === true;
@@ -12,9 +12,9 @@ export function hasSocket(directory: string): boolean {
 }
 
 /**
- * Asks the agent and gives the JSON of its answer.
+ * Sends a request to the agent, and returns the parsed JSON response.
  *
- * @throws {CommandError} when none answers, or it refuses
+ * @throws {CommandError} if the agent is unreachable or refuses the request
  */
 export async function askAgent(
   runtimeDir: string,

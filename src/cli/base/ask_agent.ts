@@ -11,21 +11,22 @@ import { type GlobalOptions, openConfig } from "./options.ts";
 
 export { askAgent, hasSocket } from "./agent_socket.ts";
 
-/** Where the agent's socket is: `--runtime-dir`, else what the configuration says. */
+/** Returns the directory of the agent's socket, from `--runtime-dir` or from the configuration. */
 export function runtimeDirectory(options: GlobalOptions): string {
   if (options.paths.runtime !== undefined) return options.paths.runtime;
   try {
     return openConfig(options).paths.runtime;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    // The agent runs on with what it read before, and is needed most while the file is broken.
+    // The agent keeps running with the configuration that it loaded earlier, so commands must be
+    // able to reach it while the file is invalid.
     const directory = directoryDespiteMistakes(options.config, "runtime");
     if (directory === undefined || !hasSocket(directory)) throw error;
     return directory;
   }
 }
 
-/** Whether the file has a mistake, and an agent is there to be asked in its place. */
+/** Whether the configuration file is invalid, but there is an agent that can be queried instead. */
 export function isBrokenUnderAgent(options: GlobalOptions): boolean {
   return loadConfig(options.config, options.paths).config === undefined &&
     hasSocket(runtimeDirectory(options));

@@ -15,10 +15,10 @@ import type { Parser } from "@optique/core/parser";
 import { command } from "@optique/core/primitives";
 import type { GlobalOptions } from "./options.ts";
 
-/** Does what the command line asks for; resolves to the exit code. */
+/** Runs a parsed command, and resolves to the exit code. */
 export type Action = (globals: GlobalOptions) => Promise<number>;
 
-/** A command, ready for `commands.ts`. */
+/** A command in the form that `commands.ts` lists. */
 export type Command = Parser<"sync", { readonly action: Action }, unknown>;
 
 /** Help for a command that needs more than one sentence. */
@@ -44,7 +44,7 @@ export function defineCommand<Options extends object>(
   return command(name, action, { brief: help.brief, description });
 }
 
-/** Commands under a common first word, such as `config key`. */
+/** Groups subcommands under a common first word, as in `config key` and `config push`. */
 export function commandFamily(
   name: string,
   brief: Message,

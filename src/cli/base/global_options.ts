@@ -8,13 +8,13 @@ import { string, type ValueParser } from "@optique/core/valueparser";
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import type { Config, PathsConfig } from "../../config/types.ts";
 
-/** Values of the global options. */
+/** The options that every command accepts. */
 export interface GlobalOptions {
-  /** `-c`, `--config`. */
+  /** The path of the configuration file, from `-c` or `--config`. */
   readonly config: string;
-  /** `--node`; without it the host name decides. */
+  /** The value of `--node`. If it is undefined, the host name identifies the local node. */
   readonly node: string | undefined;
-  /** `--state-dir` and `--runtime-dir`, absolute; they go before `[paths]`. */
+  /** The values of `--state-dir` and `--runtime-dir` as absolute paths. They override `[paths]`. */
   readonly paths: Partial<PathsConfig>;
   /** A configuration that is used instead of reading the file. */
   readonly loaded?: Config;

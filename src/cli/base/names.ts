@@ -11,18 +11,15 @@ import type { Config } from "../../config/types.ts";
 import { RULES } from "../../journal/rules.ts";
 import { writtenName } from "../../config/ties/instances.ts";
 
-/** A group of the configuration. */
 export const groupName = nameOf(
   "GROUP",
   ({ groups }) =>
     [...new Set(groups.flatMap(({ name }) => [writtenName(name), name]))].map((name) => ({ name })),
 );
-/** A node of the configuration. */
 export const nodeName = nameOf("NODE", (config) => config.nodes);
-/** A volume of the configuration. */
 export const volumeName = nameOf("VOLUME", (config) => config.volumes);
 
-/** A rule of the journal. */
+/** Parses the rule name of an event, and completes it from the list of known rules. */
 export const ruleName: ValueParser<"sync", string> = {
   ...string({ metavar: "RULE" }),
   *suggest(prefix) {
@@ -30,7 +27,10 @@ export const ruleName: ValueParser<"sync", string> = {
   },
 };
 
-/** Takes any text: whether it names something is for the command to say. */
+/**
+ * Creates a parser that completes names from the configuration. It accepts any text, because each
+ * command reports unknown names itself.
+ */
 function nameOf(
   metavar: "GROUP" | "NODE" | "VOLUME",
   all: (config: Config) => readonly { readonly name: string }[],
@@ -46,7 +46,7 @@ function nameOf(
   };
 }
 
-/** The configuration that a command line names before it is complete enough to be parsed. */
+/** Finds the configuration file in a command line that is still too incomplete to be parsed. */
 export function configNamedIn(args: readonly string[]): string {
   for (const [index, word] of args.entries()) {
     if (word.startsWith("--config=")) return word.slice("--config=".length);

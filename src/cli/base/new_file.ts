@@ -1,7 +1,7 @@
 /** Creates files without overwriting existing ones, and describes file errors. */
 import { syncFolderOf } from "../../config/secrets/folder_sync.ts";
 
-/** Makes a file, durably; throws if one is there, and leaves none if the disk is full. */
+/** Creates a file durably. Throws if it already exists. If writing fails, the file is removed. */
 export function writeNewFile(path: string, bytes: Uint8Array, mode: number): void {
   const file = Deno.openSync(path, { write: true, createNew: true, mode });
   try {
@@ -16,17 +16,17 @@ export function writeNewFile(path: string, bytes: Uint8Array, mode: number): voi
   }
 }
 
-/** What is at a path; undefined: nothing that this user can see. */
+/** Returns undefined if the path does not exist or is inaccessible to this user. */
 export function statIfThere(path: string): Deno.FileInfo | undefined {
   try {
     return Deno.statSync(path);
   } catch {
-    // Whoever reads or writes there is told why not.
+    // A later attempt to read or write the path reports the actual error.
     return undefined;
   }
 }
 
-/** Why a file was not read or written, without the call that Deno names behind it. */
+/** Returns the message of a file error without the error number and the call that Deno appends. */
 export function reasonOf(error: unknown): string {
   return (error instanceof Error ? error.message : String(error)).replace(/ \(os error.*/s, "");
 }

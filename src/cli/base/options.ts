@@ -20,9 +20,9 @@ export const globalOptions: GlobalsParser = globalOptionsOf(
 );
 
 /**
- * The configuration named by the options, for commands that cannot go on without.
+ * Loads the configuration that the options select, for commands that require a valid one.
  *
- * @throws {CommandError} with every problem, one a line, and exit code 2
+ * @throws {CommandError} with one line per problem, and exit code 2
  */
 export function openConfig(options: GlobalOptions): Config {
   if (options.loaded !== undefined) return options.loaded;
@@ -33,8 +33,8 @@ export function openConfig(options: GlobalOptions): Config {
 }
 
 /**
- * The node that this machine is: the one that `--node` names, else the one that the host name names,
- * see {@linkcode nodeOfHost}.
+ * Returns the local node, which is identified by `--node` or otherwise by the host name (see
+ * {@linkcode nodeOfHost}).
  *
  * @throws {CommandError} with exit code 2 if the configuration has no such node
  */
@@ -49,13 +49,15 @@ export function localNode(config: Config, options: GlobalOptions): NodeConfig {
   );
 }
 
-/** The node of `--node` or of this host, for commands that work elsewhere, too; undefined: no node. */
+/**
+ * Like {@linkcode localNode}, but returns undefined if this machine is not a node of the cluster.
+ */
 export function findLocalNode(config: Config, options: GlobalOptions): NodeConfig | undefined {
   if (options.node === undefined) return nodeOfHost(config.nodes, Deno.hostname());
   return nodeNamed(config.nodes, options.node);
 }
 
-/** Names are host names, whose case means nothing. */
+/** Finds a node by name. Case is ignored, because node names are host names. */
 export function nodeNamed<Node extends { readonly name: string }>(
   nodes: readonly Node[],
   wanted: string,
@@ -64,8 +66,8 @@ export function nodeNamed<Node extends { readonly name: string }>(
 }
 
 /**
- * The node that a host is by its name, whose case and domain DHCP or an installer may have changed since the
- * file was written.
+ * Finds the node that matches a host name. Case and domain may differ, because DHCP or an installer
+ * can change them after the configuration was written.
  */
 export function nodeOfHost(
   nodes: readonly NodeConfig[],

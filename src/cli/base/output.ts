@@ -7,13 +7,13 @@
 
 import { CommandError } from "./exit.ts";
 
-/** What can be written to; `Deno.stdout` and `Deno.stderr` are. */
+/** An output stream, such as `Deno.stdout` or `Deno.stderr`. */
 export interface Sink {
-  /** Takes some of the bytes and returns how many. */
+  /** Returns the number of bytes written, which may be fewer than requested. */
   writeSync(bytes: Uint8Array): number;
 }
 
-/** A reader that takes nothing for so long, in milliseconds, has hung. */
+/** A write fails if the reader accepts no data for this long. */
 const PATIENCE = 10_000;
 const PAUSE = 5;
 
@@ -22,7 +22,7 @@ export function printLine(line: string): void {
   writeText(Deno.stdout, line + "\n");
 }
 
-/** Writes a line to standard error. Where that is full, too, the exit code has to do. */
+/** Writes a line to standard error. A write error is ignored, because it could not be reported. */
 export function printError(line: string): void {
   try {
     writeText(Deno.stderr, line + "\n");
@@ -32,8 +32,8 @@ export function printError(line: string): void {
 }
 
 /**
- * Asks on the terminal: the line that was typed, trimmed; empty at the end of the input. The global
- * `prompt` is not for a program whose main module is also that of Workers, which have none.
+ * Prompts on the terminal, and returns the trimmed answer, or "" at the end of the input. The
+ * global `prompt` is avoided because Workers load the same main module and do not have it.
  */
 export function askLine(question: string): string {
   writeText(Deno.stderr, question);
@@ -42,8 +42,8 @@ export function askLine(question: string): string {
 }
 
 /**
- * Writes a whole text. A reader that went away (`bascule status | head -1`) is no error: it has
- * seen what it wanted. A pipe that is full and set to non-blocking is waited for.
+ * Writes all of the text. It is not an error if the reader has exited, as in `bascule status | head
+ * -1`. If a non-blocking pipe is full, the function waits.
  */
 export function writeText(sink: Sink, text: string): void {
   const bytes = new TextEncoder().encode(text);
@@ -54,7 +54,7 @@ export function writeText(sink: Sink, text: string): void {
       written += sink.writeSync(bytes.subarray(written));
       waited = 0;
     } catch (error) {
-      // EIO is a terminal that was closed.
+      // EIO means that the terminal was closed.
       if (error instanceof Deno.errors.BrokenPipe || isCode(error, "EIO")) return;
       if (!(error instanceof Deno.errors.WouldBlock) || waited >= PATIENCE) {
         const why = error instanceof Error ? error.message : String(error);
@@ -71,8 +71,8 @@ function isCode(error: unknown, code: string): boolean {
 }
 
 /**
- * Lines of a plain table: a header row, then one line a row, columns aligned to the left and two
- * spaces apart, no space at the ends of lines. Rows may be shorter than the header.
+ * Formats a table as a header line and one line per row. Columns are left-aligned and two spaces
+ * apart, and trailing spaces are removed. Rows may have fewer cells than the header.
  */
 export function formatTable(
   header: readonly string[],

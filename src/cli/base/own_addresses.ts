@@ -12,7 +12,10 @@ export function hasOneOf(addresses: readonly string[]): boolean {
   return missingAddresses(addresses).length < addresses.length;
 }
 
-/** What other machines may reach this one by: of one family, one for each interface. */
+/**
+ * Returns one address per interface at which other machines may reach this one. IPv6 addresses are
+ * returned only if there is no IPv4 address.
+ */
 export function ownAddresses(): string[] {
   const all = Deno.networkInterfaces().filter(({ name, address }) =>
     !/^(lo$|docker|virbr|podman)/.test(name) && !/^(fe80:|169\.254\.)/.test(address)

@@ -6,22 +6,21 @@ import { path } from "@optique/run/valueparser";
 import { CommandError } from "./exit.ts";
 import { shellLine } from "../../status/shell_line.ts";
 
-/** The exit code of ssh when it fails itself. */
+/** The exit code that indicates a failure of ssh itself, as opposed to the remote command. */
 export const SSH_FAILED = 255;
 
-/** Nothing is asked, and a machine that has died is not waited for. */
+/** These settings keep ssh from prompting, and from waiting indefinitely for a dead machine. */
 const SETTINGS = ["BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=10"];
 
 const BEGIN = "bascule: the file begins";
 const END = "bascule: the file ends";
 
-/** Values of {@linkcode sshOptions}. */
 export interface SshOptions {
   readonly sshConfig: string | undefined;
   readonly sudo: boolean;
 }
 
-/** Options of the commands that log in elsewhere. */
+/** The options shared by all commands that log in to other machines. */
 export const sshOptions = {
   sshConfig: optional(option("--ssh-config", path({ metavar: "FILE", mustExist: true }), {
     description: message`The ssh configuration file to use instead of ~/.ssh/config.`,
@@ -54,7 +53,9 @@ export function startOn(
   }
 }
 
-/** Why ssh or its command has failed: banners and warnings come first. */
+/**
+ * Extracts the error from the output of ssh. It is the last line, after any banners and warnings.
+ */
 export function lastWords(said: string): string {
   return said.trim().split(/[\r\n]+/).at(-1)!.replace(/\.$/, "") || "the connection was closed";
 }

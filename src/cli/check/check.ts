@@ -23,7 +23,6 @@ import { EXIT } from "../base/exit.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 
-/** The command `check`. */
 export const checkCommand = defineCommand(
   "check",
   {
@@ -42,7 +41,10 @@ export const checkCommand = defineCommand(
   runCheck,
 );
 
-/** Exit code 0 without errors, warnings or not; 2 with errors, and with `--host` for what is missing here. */
+/**
+ * Returns exit code 2 if there are errors, and otherwise 0, even with warnings. With `--host`,
+ * missing prerequisites count as errors.
+ */
 export async function runCheck(
   options: GlobalOptions & { readonly host?: boolean | undefined },
 ): Promise<number> {
@@ -81,7 +83,9 @@ export async function runCheck(
   return EXIT.done;
 }
 
-/** Says what is wrong with the key file. Returns false if it is unusable, or missing where it is `needed`. */
+/**
+ * Prints the problems of the key file. Returns false if it is unusable, or missing but `needed`.
+ */
 function reportKeyFile(path: string, needed: boolean): boolean {
   const check = checkKeyFile(path);
   switch (check.state) {
@@ -105,8 +109,8 @@ function reportKeyFile(path: string, needed: boolean): boolean {
 }
 
 /**
- * Says what is wrong with the library and the files that exports over TLS need. Returns false if one of
- * them is unusable here.
+ * Prints the problems of the library and the files that TLS exports need. Returns false if any of
+ * them is unusable on this machine.
  */
 function reportTls(config: Config, options: GlobalOptions): boolean {
   const all = config.volumes.flatMap((volume) => volume.export.tcp?.tls ?? []);

@@ -59,7 +59,10 @@ export async function hostFindings(
   ];
 }
 
-/** A running agent has its ports itself, except for the exports of its Secondaries. */
+/**
+ * Reports port conflicts while the agent is running. The agent holds all of its ports itself,
+ * except for the export ports of its Secondaries.
+ */
 async function takenBesideAgent({ paths, volumes }: Config): Promise<string[]> {
   const answer = await request(paths.runtime, "GET", "/v1/status").catch(() => null);
   const states = (answer as StatusDocument | null)?.volumes ?? [];
@@ -73,7 +76,7 @@ async function takenBesideAgent({ paths, volumes }: Config): Promise<string[]> {
   return found.filter((each) => each !== null);
 }
 
-/** Addresses that heartbeats and replication go out from, and that no interface has. */
+/** Reports the node's heartbeat and replication addresses that no local interface has. */
 function addresses({ volumes }: Config, { name, links }: NodeConfig): string[] {
   const wanted = new Map<string, string>();
   for (const [index, link] of links.entries()) {
@@ -91,14 +94,14 @@ function addresses({ volumes }: Config, { name, links }: NodeConfig): string[] {
   );
 }
 
-/** Disks that are not here, and files whose directory is missing. */
+/** Reports missing block devices, and backing files whose directory is missing. */
 function disks({ volumes }: Config, node: string): string[] {
   return volumes.flatMap(({ name, replicas }) => {
     const replica = replicas.find((one) => one.node === node);
     if (replica === undefined) return [];
     const { disk, metaDisk } = replica;
     return [disk, ...(metaDisk === "internal" ? [] : [metaDisk])].flatMap((path) => {
-      // Files are made by "volume create".
+      // "volume create" creates a backing file, so only its directory has to exist.
       const needed = path.startsWith("/dev/") ? path : path.slice(0, path.lastIndexOf("/")) || "/";
       return isMissing(needed)
         ? [`volumes.${name}.replicas.${node}: ${needed} does not exist on ${node}`]
@@ -116,7 +119,7 @@ function isMissing(path: string): boolean {
   }
 }
 
-/** What the checks, hooks and services of this node's groups lack here. The other nodes may have it. */
+/** Reports the prerequisites of checks, hooks and resources that are missing on this node. */
 async function services(config: Config, node: string): Promise<string[]> {
   const found: string[] = [];
   for (const check of checksOn(config, node)) {
@@ -142,14 +145,14 @@ async function services(config: Config, node: string): Promise<string[]> {
   return found;
 }
 
-/** Whether a volume's device could not be had on this node. */
+/** Reports a missing nbd kernel module if a volume on this node needs a block device. */
 function kernelDevices(config: Config, node: string): string[] {
   const here = volumesServedOn(config, node).find(({ device }) => device !== undefined);
   const missing = here === undefined ? null : whyNoNbdModule();
   return missing === null ? [] : [`the device of volume ${here!.name}: ${missing}`];
 }
 
-/** Serial lines that would carry no heartbeats. */
+/** Reports the node's serial links whose devices cannot be used for heartbeats. */
 function serialLines({ links }: NodeConfig): string[] {
   return links.flatMap((link) => {
     const reason = "device" in link ? whyNoLine(link.device) : null;
@@ -157,7 +160,7 @@ function serialLines({ links }: NodeConfig): string[] {
   });
 }
 
-/** A watchdog that would have to be armed and is not there. Opening it would arm it. */
+/** Reports a required watchdog device that is missing. It is not opened, as that would arm it. */
 function watchdogDevice({ cluster: { watchdog }, groups }: Config, node: string): string[] {
   if (watchdog === undefined || !groups.some(({ candidates }) => candidates.includes(node))) {
     return [];
@@ -241,7 +244,7 @@ function isProgram(path: string): boolean {
     const { isFile, mode } = Deno.statSync(path);
     return isFile && ((mode ?? 0) & 0o111) !== 0;
   } catch {
-    // Whatever keeps it from being looked at keeps it from being run.
+    // A file that cannot be examined cannot be executed either.
     return false;
   }
 }

@@ -6,7 +6,7 @@ import type { VolumeConfig } from "../../config/types.ts";
 import { type Identifiers, parseFstab, refersTo } from "./fstab.ts";
 
 const FSTAB = "/etc/fstab";
-/** Longest run of blkid or lvm, milliseconds. */
+/** The timeout of blkid and lvm, in milliseconds. */
 const PATIENCE = 15_000;
 const CONSEQUENCE = "Writes to a backing disk are not replicated.";
 
@@ -30,7 +30,7 @@ export async function exposureOf(volume: VolumeConfig, node: string): Promise<st
   return found.map((text) => `volumes.${volume.name}.replicas.${node}: ${text}`);
 }
 
-/** Empty: the disk is missing, which is reported elsewhere. */
+/** The result is empty if the disk is missing, which another check reports. */
 async function devicesOf(disk: string): Promise<Exposed[]> {
   let info: Deno.FileInfo;
   try {
@@ -38,7 +38,7 @@ async function devicesOf(disk: string): Promise<Exposed[]> {
   } catch {
     return [];
   }
-  // Nothing finds a regular file by its UUID.
+  // A regular file cannot be mounted by its UUID.
   if (!info.isBlockDevice) return [{ path: disk, identifiers: {} }];
   const partitions = withPartitions(sysfsDirectory(info.rdev ?? 0)).slice(1);
   const paths = [disk, ...partitions.map((directory) => `/dev/${basename(directory)}`)];
@@ -67,7 +67,8 @@ function fstabFindings({ path, identifiers }: Exposed): string[] {
 async function activationFindings(device: Exposed, volume: string): Promise<string[]> {
   const { path, identifiers: { ID_FS_TYPE: type, ID_FS_UUID: uuid } } = device;
   const rulesFile = `/etc/udev/rules.d/64-bascule-${volume}.rules`;
-  // After blkid (60, 63), and before the rules of md (64) and LVM (69), which test ID_FS_TYPE.
+  // The udev rule must run after blkid (60, 63), and before the rules of md (64) and LVM (69),
+  // which test ID_FS_TYPE.
   const rule = `SUBSYSTEM=="block", KERNEL!="nbd*", ENV{ID_FS_UUID}=="${uuid}", ` +
     `ENV{ID_FS_TYPE}="", ENV{ID_FS_USAGE}=""`;
   const afterwards = `  Then rebuild the initramfs ("update-initramfs -u" on Debian).`;
@@ -112,7 +113,7 @@ function hasText(path: string, text: string): boolean {
   }
 }
 
-/** Null: the program is not installed, failed, or took too long. */
+/** Returns null if the program is not installed, fails, or times out. */
 async function outputOf(program: string, ...args: string[]): Promise<string | null> {
   const patience = new AbortController();
   const timer = setTimeout(() => patience.abort(), PATIENCE);

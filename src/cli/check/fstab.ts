@@ -2,7 +2,7 @@
 
 /** One line of the file. */
 export interface FstabEntry {
-  /** Counted from 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
   /** The first field: a path, or a tag such as `UUID=…`, without quotes and escapes. */
   readonly source: string;

@@ -19,7 +19,6 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 
-/** The command `config key`. */
 export const configKeyCommand = defineCommand(
   "key",
   message`Create a key file with a new random key. An existing file is never overwritten.`,
@@ -36,7 +35,7 @@ export const configKeyCommand = defineCommand(
   runConfigKey,
 );
 
-/** Exit code 0 when the file was made; otherwise throws a {@link CommandError}. */
+/** Creates the key file or adds a key to it. Throws a {@link CommandError} on failure. */
 export function runConfigKey(
   options: GlobalOptions & { readonly file: string | undefined; readonly add: boolean | undefined },
 ): Promise<number> {

@@ -30,7 +30,6 @@ const COPIED =
   "The copied files remain on the nodes, and an agent that restarts will use them. Fix the error " +
   "and push again, or restore the previous file on every node";
 
-/** The command `config push`. */
 export const configPushCommand = defineCommand(
   "push",
   {
@@ -61,7 +60,10 @@ export const configPushCommand = defineCommand(
   runConfigPush,
 );
 
-/** Exit code 0 when it is in force, or in the record and waits for restarts that are named. */
+/**
+ * Returns exit code 0 if the configuration has taken effect, or has been stored in the cluster
+ * state and waits only for the agent restarts that the command prints.
+ */
 export async function runConfigPush(
   options: CopyOptions & { readonly copy: boolean },
 ): Promise<number> {
@@ -112,7 +114,7 @@ export async function runConfigPush(
       ? new CommandError(`${error.message}\n${COPIED}`)
       : error;
   });
-  // This agent may be restarting already, and is asked nothing more.
+  // The local agent may already be restarting, so it must not be queried again.
   if (config.cluster.quorum === "majority" && restartsItself(before.restart)) {
     for (const line of selfRestartLines(status, hash)) printLine(line);
     return EXIT.done;
@@ -124,7 +126,10 @@ export async function runConfigPush(
   return EXIT.done;
 }
 
-/** A file that cannot be pushed would wait on every node for the next start of its agent. */
+/**
+ * Refuses to copy a configuration that cannot be pushed, because each agent would load the copied
+ * file at its next start.
+ */
 function checkPushable({ file, running, refused }: ConfigStatus, config: Config): void {
   if ((file ?? running) !== config.hash) {
     throw new CommandError(
@@ -135,7 +140,9 @@ function checkPushable({ file, running, refused }: ConfigStatus, config: Config)
   if (refused.length > 0) throw new CommandError(`nothing was copied: ${refused.join("\n")}`);
 }
 
-/** The running groups whose owners stop resources as soon as the push is made. */
+/**
+ * Returns the running groups whose resources the push changes immediately, with their active nodes.
+ */
 function changedAtOnce({ groups = [], restart }: ConfigStatus, status: StatusDocument): Changed[] {
   const isChanged = (name: string) => groups.some(({ group }) => group === name);
   return status.groups.flatMap(({ name, owner, state }) =>
@@ -145,7 +152,7 @@ function changedAtOnce({ groups = [], restart }: ConfigStatus, status: StatusDoc
   );
 }
 
-/** What follows a push that agents take up by a restart in place, and what keeps one from that. */
+/** Explains that the agents now restart in place automatically, and what can delay a restart. */
 export function selfRestartLines({ groups }: StatusDocument, hash: string): string[] {
   return [
     `Configuration ${
@@ -161,7 +168,7 @@ export function selfRestartLines({ groups }: StatusDocument, hash: string): stri
   ];
 }
 
-/** What differs between the running configuration and the file. */
+/** Lists the differences between the running configuration and the file. */
 export function differenceLines(config: ConfigStatus): string[] {
   const { live, restart, refused } = config;
   if (live.length + restart.length + refused.length === 0) {
@@ -175,7 +182,7 @@ export function differenceLines(config: ConfigStatus): string[] {
   ];
 }
 
-/** What will happen to the resources of a group, and where. */
+/** Describes what the push will do to the resources of a group, and on which node. */
 export function changeLine(change: GroupChange, { groups, maintenance }: StatusDocument): string {
   const { group, isNew, starts } = change;
   if (isNew) {
@@ -207,7 +214,10 @@ function howToRestart({ quorum }: StatusDocument, lines: readonly string[]): str
   return 'Run "bascule restart" on each of these nodes, one at a time (its groups keep running)';
 }
 
-/** Who runs what was pushed, and who has to be restarted; `restart`: for which differences, here. */
+/**
+ * Describes the result of a push, and names the agents that must be restarted. `restart` lists the
+ * differences that require the restart.
+ */
 export function outcomeLines(
   status: StatusDocument,
   hash: string,

@@ -28,14 +28,13 @@ import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { type SshOptions, sshOptions } from "../base/ssh.ts";
 
-/** How long agents may take to read their file, beside the time of their heartbeats, in milliseconds. */
+/** How long the agents may take to reload the key file. The time for their heartbeats is added. */
 const PATIENCE = 30_000;
 const LOOK_INTERVAL = 100;
 const UNTOUCHED = "No key was changed";
 const AGAIN =
   'The cluster keeps running, and the old key is still accepted. Fix the problem, then run "bascule config rotate-key" again';
 
-/** The command `config rotate-key`. */
 export const configRotateKeyCommand = defineCommand(
   "rotate-key",
   message`Replace the cluster key on all nodes over ssh, without downtime or a restart.`,
@@ -43,7 +42,7 @@ export const configRotateKeyCommand = defineCommand(
   runRotateKey,
 );
 
-/** Exit code 0 when every agent holds the new key and no other. */
+/** Returns exit code 0 once every agent has the new key and no other. */
 async function runRotateKey(options: GlobalOptions & SshOptions): Promise<number> {
   const config = openConfig(options);
   const path = resolve(config.cluster.keyFile);
@@ -88,7 +87,10 @@ async function runRotateKey(options: GlobalOptions & SshOptions): Promise<number
   }
 }
 
-/** Why some node would be locked out; null: none would. `named`: the nodes of the file. */
+/**
+ * Returns the reason why a rotation could lock a node out, or null if it is safe. `named` lists the
+ * nodes in the configuration file.
+ */
 export function whyNoRotation(
   { node, nodes, keys }: StatusDocument,
   named: readonly string[],
@@ -112,7 +114,10 @@ function textsFor(path: string, { keys = {} }: StatusDocument): ReturnType<typeo
   }
 }
 
-/** `otherwise`: how things are when a node refuses. */
+/**
+ * Replaces the key file on all nodes. If a node cannot stage it, `otherwise` is appended to the
+ * error to describe the state of the cluster.
+ */
 async function putOnAll(
   remotes: readonly RemoteNode[],
   path: string,
@@ -133,7 +138,10 @@ async function putOnAll(
   }
 }
 
-/** Waits until the keys of every agent pass a test; throws with the `complaint` about those whose do not. */
+/**
+ * Waits until the key ids of every agent satisfy `passes`. After the timeout, it throws an error
+ * with `complaint` for each agent that does not.
+ */
 export async function untilAll(
   status: () => Promise<StatusDocument>,
   patience: number,
@@ -145,7 +153,7 @@ export async function untilAll(
       ({ nodes, keys = {} }) =>
         nodes.filter(({ name }) => !Object.hasOwn(keys, name) || !passes(keys[name]!))
           .map(({ name }) => `${name}: the agent ${complaint}`),
-      // The agent here may be restarted meanwhile.
+      // Keep polling after an error, because the local agent may be restarting.
       (error) => [reasonOf(error)],
     );
     if (complaints.length === 0) return;

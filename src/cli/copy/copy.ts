@@ -23,22 +23,24 @@ import type { Parcel } from "./orders.ts";
 import { RemoteNode } from "./remote_node.ts";
 import { lockFolderOf } from "./replacement.ts";
 
-/** What is left out of a copy, and how nodes are reached. */
+/** The nodes and files to skip, and the ssh settings. */
 export interface CopyOptions extends GlobalOptions, SshOptions {
   readonly without: readonly string[];
   readonly except: readonly string[];
   readonly dryRun: boolean;
 }
 
-/** A running group that gets other resources. */
+/** A running group whose resources the push changes. */
 export interface Changed {
   readonly group: string;
   readonly owner: string;
 }
 
 /**
- * Says what each node got; throws a {@link CommandError} that says what each has if one fails. Gives what the
- * owners of `changed` groups lack to start them again.
+ * Copies the files, and prints what each node received. Returns the missing prerequisites that
+ * would keep the `changed` groups from restarting on their active nodes.
+ *
+ * @throws {CommandError} if a node fails; the message states which files the nodes now have
  */
 export async function copyToNodes(
   config: Config,
@@ -112,13 +114,17 @@ async function lacksOfOwners(
   const lacks: string[] = [];
   for (const { group, owner } of changed) {
     const asked = remotes.find(({ name }) => name === owner)?.ask({ type: "lack", group });
-    // An older program does not know the question, and has warned of all that it found.
+    // An older version does not support this request, but has already reported all missing
+    // prerequisites as warnings.
     for (const text of await asked?.catch(() => []) ?? []) lacks.push(`${owner}: ${text}`);
   }
   return lacks;
 }
 
-/** Takes a step on all nodes at once. If some fail, throws why, and what `outcome` makes of it. */
+/**
+ * Runs `step` on all nodes concurrently. If it fails on any node, the error lists the failures,
+ * followed by the text that `outcome` returns.
+ */
 export async function onAll<Node extends { readonly name: string }, T>(
   nodes: readonly Node[],
   step: (node: Node) => Promise<T>,
@@ -139,7 +145,7 @@ function receivers(config: Config, options: CopyOptions): NodeConfig[] {
   return others.filter(({ name }) => !options.without.includes(name));
 }
 
-/** Reads each file once, so that all nodes get the same. */
+/** Reads each file only once, so that all nodes receive the same content. */
 function pack(config: Config, except: readonly string[]): (node: string) => Parcel[] {
   checkKey(config.cluster.keyFile);
   const named = namedFiles(config);

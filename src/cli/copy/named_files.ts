@@ -12,7 +12,10 @@ import { CommandError } from "../base/exit.ts";
 import { reasonOf, statIfThere } from "../base/new_file.ts";
 import type { Parcel } from "./orders.ts";
 
-/** Each once, the configuration last: an agent that finds it finds all that it names. */
+/**
+ * Lists the files to copy, without duplicates. The configuration comes last, so that an agent that
+ * sees it also finds all files that it refers to.
+ */
 export function namedFiles(config: Config): NamedFile[] {
   const nodes = config.nodes.map(({ name }) => name);
   return [
@@ -22,7 +25,10 @@ export function namedFiles(config: Config): NamedFile[] {
   ];
 }
 
-/** The file as it is now, or why it is not copied. Throws a {@link CommandError} if it cannot be read. */
+/**
+ * Reads a file for transfer, or returns the reason why it is skipped. Throws a {@link CommandError}
+ * if the file cannot be read.
+ */
 export function parcelOf({ path, kind }: NamedFile): Parcel | string {
   try {
     const { isFile, size, mode } = Deno.statSync(path);
@@ -57,7 +63,7 @@ function isOfPackage(named: string, config: Config): boolean {
         answerOf("rpm", "-qf", path)) !== undefined;
 }
 
-/** What a program prints; undefined: it fails, or this machine has none. */
+/** Returns the output of a program, or undefined if it fails or is not installed. */
 function answerOf(program: string, ...args: string[]): string | undefined {
   try {
     const { success, stdout } = new Deno.Command(program, { args, stdin: "null" }).outputSync();

@@ -1,43 +1,54 @@
 /**
- * The protocol between the sender and a receiver of a copy: one line of JSON per order or reply.
+ * The protocol between the sender and a receiver of a copy: one line of JSON per request or reply.
  */
 
-/** With the version of this exchange. What comes before it is the greeting of a login shell. */
+/**
+ * The prefix of every message, which includes the protocol version. Any text before it is output of
+ * the login shell.
+ */
 const MARK = "bascule-copy-1 ";
 
-/** A file on its way. */
+/** A file that is sent to a node, with its content and permissions. */
 export interface Parcel {
   readonly path: string;
   readonly kind: "configuration" | "key" | "script" | "tls" | "secret";
   readonly base64: string;
   readonly mode: number;
-  /** Of its directory, where that has to be made. */
+  /** The mode of the file's directory, used if the directory has to be created. */
   readonly folderMode: number;
-  /** `USER:GROUP` of a script, which may be run as somebody. */
+  /**
+   * The `USER:GROUP` of a script. It is preserved because the script may run as a non-root user.
+   */
   readonly owner?: string;
 }
 
-/** In this order. Whatever ends the exchange before `keep` leaves the node as it was. */
+/**
+ * The requests, in the order in which they are sent. If the session ends before `keep`, the node
+ * restores its previous files.
+ */
 export type Order =
-  /** Nothing secret goes to a machine before it has said that it is this node. */
+  /** No secret is sent until the machine has confirmed that it is this node. */
   | { readonly type: "greet"; readonly node: string; readonly addresses: readonly string[] }
   | { readonly type: "stage"; readonly hash: string; readonly parcels: readonly Parcel[] }
   | { readonly type: "replace" | "keep" | "inspect" }
-  /** What the node lacks to start a group as the new file has it. */
+  /** Asks which prerequisite the node is missing to start the group with the new configuration. */
   | { readonly type: "lack"; readonly group: string }
-  /** After the greeting, in place of the rest, and as often as it takes. `replaceKey` is final. */
+  /**
+   * A key rotation sends only `stageKey` and `replaceKey` after the greeting, and may repeat them.
+   * `replaceKey` cannot be undone.
+   */
   | { readonly type: "stageKey"; readonly parcel: Parcel }
   | { readonly type: "replaceKey" };
 
-/** What there is to tell of an order that was carried out, or why it was not. */
+/** The output of a successful request, or the reason why it was refused. */
 export type Reply = { readonly lines: readonly string[] } | { readonly refused: string };
 
-/** Without the end of the line. */
+/** Encodes a message as one line, without the trailing newline. */
 export function lineOf(message: Order | Reply): string {
   return MARK + JSON.stringify(message);
 }
 
-/** The whole messages of a stream. */
+/** Yields each complete message in a stream. */
 export async function* messagesIn<Message extends Order | Reply>(
   stream: ReadableStream<Uint8Array>,
 ): AsyncGenerator<Message, undefined> {
@@ -52,7 +63,7 @@ export async function* messagesIn<Message extends Order | Reply>(
   }
 }
 
-/** The next message; undefined: the stream has ended, or is silent for so many milliseconds. */
+/** Returns the next message, or undefined if the stream ends or the timeout expires. */
 export async function nextWithin<Message>(
   patience: number,
   messages: AsyncGenerator<Message, undefined>,

@@ -8,7 +8,10 @@ import { tomlString } from "../init/answers.ts";
 
 const parse = (text: string) => parseTOML(text, { tomlVersion: "1.1" });
 
-/** The good configuration `next` with the paths of `former`; undefined: that is too broken to tell them. */
+/**
+ * Returns the valid configuration `next` with the `[paths]` of `former`, or undefined if `former`
+ * is too malformed to read its paths.
+ */
 export function withOwnPaths(next: string, former: string): string | undefined {
   const own = pathsIn(former);
   if (own === undefined) return undefined;

@@ -22,15 +22,17 @@ import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
-/** A sender that is silent for so long has died, in milliseconds; it waits less for the slowest node. */
+/**
+ * A sender that is silent for this long is considered dead. This exceeds the time for which the
+ * sender waits for its slowest node.
+ */
 const PATIENCE = 300_000;
 
-/** The command `config receive`. */
 export const configReceiveCommand: Command = command("receive", constant({ action: runReceive }), {
   hidden: true,
 });
 
-/** Exit code 0 says that the files are all new or all as they were; a refusal is a reply. */
+/** Exit code 0 means that either all files or none were replaced. Errors are sent as replies. */
 async function runReceive(): Promise<number> {
   const orders = messagesIn<Order>(Deno.stdin.readable);
   const receiver = new Receiver();
@@ -110,7 +112,7 @@ class Receiver {
     this.#files.stage(parcel);
   }
 
-  /** Gives the paths at which this node has something else. */
+  /** Validates and stages the files. Returns the paths of those that differ on this node. */
   #stage(parcels: readonly Parcel[], hash: string): string[] {
     const sent = parcels.find(({ kind }) => kind === "configuration")!;
     this.#files.makeFolder(sent);
@@ -172,14 +174,18 @@ function checkedConfig(text: string, path: string, hash: string): Config {
     );
   }
   const { name, keyFile } = loadConfig(path).config?.cluster ?? config.cluster;
-  // With the same key file it is the key that tells a renamed cluster from another one.
+  // If the path of the key file is unchanged, `checkKeys` distinguishes a renamed cluster from a
+  // different one.
   if (name === config.cluster.name || keyFile === config.cluster.keyFile) return config;
   throw new CommandError(
     `${path} belongs to cluster ${name}. If the machine has left that cluster, move the file away`,
   );
 }
 
-/** Agents go from key to key by way of one that both files hold, and refuse another under the same id. */
+/**
+ * Throws unless the old and new key files share a key and agree on every shared id. Agents need a
+ * common key during the change, and refuse a different key under a known id.
+ */
 function checkKeys(parcel: Parcel): void {
   const former = checkKeyFile(parcel.path);
   if (former.state !== "good") return;
@@ -194,7 +200,7 @@ function checkKeys(parcel: Parcel): void {
   );
 }
 
-/** The files that come, together with those that stay. */
+/** Checks that the staged TLS files are valid in combination with the unchanged ones. */
 function checkTls(tls: TlsConfig, staged: ReadonlyMap<string, string>): void {
   const drafts = Object.entries(tls).map(([key, path]) => [key, staged.get(path) ?? path]);
   const error = checkTlsFiles(Object.fromEntries(drafts), new Date()).find(({ severity }) =>

@@ -5,7 +5,7 @@ import { addressesOf } from "../base/own_addresses.ts";
 import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
 import { lineOf, messagesIn, nextWithin, type Order, type Reply } from "./orders.ts";
 
-/** For a reply, and for the end of ssh, in milliseconds. */
+/** How long to wait for a reply, and for ssh to exit. */
 const PATIENCE = { reply: 60_000, end: 15_000 };
 const NO_SUCH_COMMAND = 127;
 /** Where the manual installs the executable. The `secure_path` of sudo on RHEL omits it. */
@@ -17,7 +17,10 @@ class Unreached extends CommandError {}
 /** The login has worked, but sudo has not run the program. */
 class SudoFailed extends CommandError {}
 
-/** Its errors are {@link CommandError}s that do not name it. */
+/**
+ * A session with the receiver on one node. Its errors are {@link CommandError}s without the node's
+ * name, which the caller adds.
+ */
 export class RemoteNode {
   readonly #child: Deno.ChildProcess;
   readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
@@ -36,7 +39,7 @@ export class RemoteNode {
     this.#said = new Response(this.#child.stderr).text();
   }
 
-  /** Logs in by the node's name, else by its addresses, one after the other. */
+  /** Logs in to the node, trying first its name and then each of its addresses. */
   static async reach(node: NodeConfig, options: SshOptions, otherFix = ""): Promise<RemoteNode> {
     const addresses = addressesOf(node);
     const reasons: string[] = [];
@@ -69,9 +72,9 @@ export class RemoteNode {
     );
   }
 
-  /** Has an order carried out, and gives what the node tells of it. */
+  /** Sends a request, and returns the lines of the reply. */
   async ask(order: Order): Promise<readonly string[]> {
-    // A write that fails or hangs shows as a reply that does not come.
+    // If the write fails or hangs, the missing reply reports it.
     this.#orders.write(new TextEncoder().encode(`${lineOf(order)}\n`)).catch(() => {});
     const reply = await nextWithin(PATIENCE.reply, this.#replies);
     if (reply === undefined) throw await this.#whySilent();
@@ -82,7 +85,10 @@ export class RemoteNode {
     return reply.lines;
   }
 
-  /** Hangs up, at which the node takes back what it was not told to keep. False: it is not known to have. */
+  /**
+   * Ends the session, which makes the node undo all uncommitted changes. Returns false if it is not
+   * certain that the node has done so.
+   */
   async close(): Promise<boolean> {
     this.#orders.close().catch(() => {});
     const timer = setTimeout(() => this.#child.kill("SIGKILL"), PATIENCE.end);

@@ -7,13 +7,16 @@ import type { Parcel } from "./orders.ts";
 import { syncFolderOf } from "../../config/secrets/folder_sync.ts";
 
 interface Entry {
-  /** Behind symbolic links, which stay. */
+  /** The path with symbolic links resolved, so that the links themselves are not replaced. */
   readonly place: string;
   readonly existed: boolean;
   isReplaced: boolean;
 }
 
-/** Keeps other copies away from a configuration until it is closed; throws if one is under way. */
+/**
+ * Locks the directory of a file against other copies until the returned handle is closed. Throws if
+ * another copy is in progress.
+ */
 export function lockFolderOf(file: string): Deno.FsFile {
   const folder = Deno.openSync(dirname(file));
   if (folder.tryLockSync(true)) return folder;
@@ -21,12 +24,15 @@ export function lockFolderOf(file: string): Deno.FsFile {
   throw new CommandError(`${file}: another copy is in progress. Try again when it has finished`);
 }
 
-/** All that takes room is done by `stage`; after it names only change, and no file is ever there in part. */
+/**
+ * A set of files that are replaced together. Only `stage` needs disk space. The later steps only
+ * rename files, so a partly written file is never visible.
+ */
 export class Replacement {
   readonly #entries: Entry[] = [];
   readonly #newFolders: string[] = [];
 
-  /** Makes the directory that a file goes to. */
+  /** Creates the directory of a file, including any missing parents. */
   makeFolder({ path, folderMode }: Pick<Parcel, "path" | "folderMode">): void {
     const folder = dirname(path);
     if (statIfThere(folder) !== undefined) return;
@@ -36,7 +42,10 @@ export class Replacement {
     Deno.chmodSync(folder, folderMode);
   }
 
-  /** Writes a file beside its place. Gives where; undefined: the same is there already. */
+  /**
+   * Writes a temporary file next to the destination, and returns its path. Returns undefined if the
+   * destination is already identical.
+   */
   stage(parcel: Parcel): string | undefined {
     const { path, kind, owner } = parcel;
     this.makeFolder(parcel);
@@ -46,7 +55,7 @@ export class Replacement {
       if (former?.isFile === false) {
         throw new CommandError(`${path} is not a regular file. Move it away`);
       }
-      // What may hold secrets is opened to nobody to whom it was closed.
+      // Never widen the permissions of an existing file that may contain secrets.
       const mode = former && kind !== "script" ? former.mode! & parcel.mode : parcel.mode;
       if (former && (former.mode! & 0o777) === mode && bytes.equals(Deno.readFileSync(path))) {
         return undefined;
@@ -72,7 +81,9 @@ export class Replacement {
     });
   }
 
-  /** Puts what is staged in place, durably and in its order. */
+  /**
+   * Durably renames the staged files to their destinations, in the order in which they were staged.
+   */
   replace(): void {
     for (const entry of this.#entries) {
       changing(entry.place, () => {
@@ -84,7 +95,7 @@ export class Replacement {
     for (const folder of this.#newFolders) syncFolderOf(folder);
   }
 
-  /** Makes it final. The former files stay beside the new ones. */
+  /** Commits the replacement. The previous files are kept as hidden backups. */
   keep(): void {
     this.#newFolders.length = 0;
     for (const { place, existed } of this.#entries.splice(0)) {
@@ -92,14 +103,17 @@ export class Replacement {
     }
   }
 
-  /** Makes it final, and leaves no former file, also none of an earlier copy. */
+  /**
+   * Commits the replacement, and deletes the backups of the files, including those of earlier
+   * copies.
+   */
   keepOnlyNew(): void {
     const replaced = this.#entries.filter(({ existed }) => existed);
     this.keep();
     for (const { place } of replaced) Deno.removeSync(beside(place, "old"));
   }
 
-  /** Leaves all as it was, unless it is final. */
+  /** Restores the previous state, unless the replacement has been committed. */
   undo(): void {
     for (const { place, existed, isReplaced } of this.#entries.splice(0).reverse()) {
       if (isReplaced) {
@@ -113,7 +127,10 @@ export class Replacement {
   }
 }
 
-/** Hidden, so that nothing takes it for another init script or agent. */
+/**
+ * Returns the path of a temporary or backup file. It is hidden, so that it is not mistaken for
+ * another init script or resource agent.
+ */
 function beside(place: string, what: "new" | "undo" | "old"): string {
   return join(dirname(place), `.${basename(place)}.bascule-${what}`);
 }

@@ -15,7 +15,6 @@ import { fenceAgentOption } from "../init/fence_option.ts";
 const text = (name: `--${string}`, metavar: NonEmptyString, description: Message) =>
   option(name, string({ metavar }), { description });
 
-/** The command `import`. */
 export const importCommand = defineCommand(
   "import",
   {

@@ -61,7 +61,7 @@ function expand(folder: string, pattern: string): string[] {
       .filter((entry) => new RegExp(`^(?!\\.)${name}$`).test(entry)).sort()
       .map((entry) => `${dirname(whole)}/${entry}`);
   } catch {
-    // No such folder: nothing matches.
+    // A missing directory has no matches.
     return [];
   }
 }
@@ -73,7 +73,7 @@ export const THIS_MACHINE: Surroundings = {
     return lines.flatMap((line) => {
       const [address = "", ...names] = line.replace(/#.*/, "").trim().split(/\s+/);
       const ip = names.includes(host) ? parseIp(address) : undefined;
-      // Debian gives a host's own name to 127.0.1.1.
+      // Ignore loopback addresses, because Debian maps a host's own name to 127.0.1.1.
       return ip === undefined || ip.family === 6 || ip.bytes[0] === 127 ? [] : [ip.text];
     });
   },

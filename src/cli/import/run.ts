@@ -8,7 +8,6 @@ import { printError, printLine, writeText } from "../base/output.ts";
 import { readFiles, THIS_MACHINE } from "./old_files.ts";
 import { askForGaps, fenceAgentsOf, serverOf } from "./questions.ts";
 
-/** The options of the command. */
 export interface ImportOptions {
   readonly files: readonly string[];
   readonly output: string | undefined;

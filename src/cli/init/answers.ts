@@ -8,21 +8,23 @@ import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
 import { FENCE_AGENT_FORM, fenceAgentOf } from "./fence_option.ts";
 
-/** As they were typed, on a terminal or as options. */
+/** The user's answers, exactly as they were typed on the terminal or given as options. */
 export interface Answers {
-  /** Where the configuration goes, absolute; the key goes beside it. */
+  /** The absolute path of the new configuration file. The key file goes in the same directory. */
   readonly file: string;
   readonly paths: Partial<PathsConfig>;
   readonly cluster?: string | undefined;
-  /** Each `NAME=ADDRESS,ADDRESS`, as the witness is. */
+  /** Each entry has the form `NAME=ADDRESS,ADDRESS`, as does `witnessNode`. */
   readonly servers: readonly string[];
   readonly witnessNode?: string | undefined;
   readonly fence?: string | undefined;
-  /** Each `NODE=AGENT,PARAMETER=VALUE,PARAMETER=@FILE`, in the order in which they are tried. */
+  /**
+   * Each entry has the form `NODE=AGENT,PARAMETER=VALUE,PARAMETER=@FILE`. They are tried in order.
+   */
   readonly fenceAgents?: readonly string[];
   readonly survivor?: boolean;
   readonly port?: number | undefined;
-  /** One for both servers, or one for each. */
+  /** Either one path that both servers use, or one path per server. */
   readonly disks: readonly string[];
   readonly size?: string | undefined;
   readonly mount?: string | undefined;
@@ -31,35 +33,37 @@ export interface Answers {
   readonly ping?: readonly string[];
 }
 
-/** A text, and the option that it comes from. */
+/** A configuration line or an error message, with the command-line option that caused it. */
 export type OfOption = readonly [text: string, option?: string];
 
-/** Of the cluster, and of its group. */
+/** The default name of the cluster and of its group. */
 export const DEFAULT_NAME = "main";
-/** Of heartbeats; replication has the next one. */
+/** The default heartbeat port. Replication uses the next port number. */
 export const DEFAULT_PORT = 6940;
 
-/** The text of the file, for answers without mistakes. */
+/** Returns the text of the configuration file. It is valid only if the answers have no errors. */
 export function configurationOf(answers: Answers): string {
   return linesOf(answers).map(([text]) => `${text}\n`).join("");
 }
 
-/** What is wrong with the answers so far. */
+/** Returns the errors in the answers given so far. */
 export function mistakesIn(answers: Answers): OfOption[] {
   const unread = [...machineMistakes(answers), ...fenceMistakes(answers)];
   if (unread.length > 0) return unread;
   const lines = linesOf(answers);
   const { problems } = parseConfig(configurationOf(answers), answers.file);
-  // How many nodes there are is for `gapsIn`.
+  // Errors about the number of nodes are skipped, because `gapsIn` reports them at the end.
   const errors = problems.filter(({ severity, key }) => severity === "error" && key !== "nodes");
-  // No file has these lines yet.
+  // Remove line numbers, because the file has not been written yet.
   const said = (message: string) => message.replace(/ \(line \d+\)/, "");
   return [
     ...new Map(errors.map(({ message, line }) => [said(message), lines[line - 1]?.[1] ?? ""])),
   ];
 }
 
-/** What all answers together lack, or have too much of. */
+/**
+ * Returns the errors that show only in the complete set of answers: missing or conflicting options.
+ */
 export function gapsIn(answers: Answers): string[] {
   const { servers, witnessNode, fence, survivor, disks, size, mount } = answers;
   const isPair = servers.length === 2 && witnessNode === undefined;
@@ -84,7 +88,7 @@ export function gapsIn(answers: Answers): string[] {
   ].filter((gap) => gap !== false);
 }
 
-/** Name and addresses of `NAME=ADDRESS,ADDRESS`. */
+/** Splits `NAME=ADDRESS,ADDRESS` into the name and the addresses. */
 export function machineOf(text: string): { name: string; hosts: string[] } {
   const [name = "", ...hosts] = text.trim().split(/[=,\s]+/);
   return { name, hosts: hosts.filter((host) => host !== "") };
@@ -95,7 +99,7 @@ export function tomlString(text: string): string {
   return JSON.stringify(text).replaceAll("\x7f", "\\u007f");
 }
 
-/** The table of a node. */
+/** Returns the lines of a `[nodes.NAME]` table. */
 export function nodeTable(name: string, hosts: readonly string[], port: number): string[] {
   const links = hosts.map((host) => `udp://${endpoint(host, port)}`);
   return [`[nodes.${tomlKey(name)}]`, `links = ${tomlArray(links)}`];
@@ -185,13 +189,15 @@ function linesOf(answers: Answers): OfOption[] {
   ];
 }
 
-/** The disk is asked for before the size, and has to be judged with some. */
+/**
+ * The default size is a placeholder, because the disk is validated before the size is asked for.
+ */
 function volumeLines(
   { servers, disks, size = "1GiB", port = DEFAULT_PORT }: Answers,
 ): OfOption[] {
   if (disks.length === 0) return [];
   const pair = servers.slice(0, 2).map(machineOf);
-  // The last network that both have: clients come by the first, as a rule.
+  // Replicate over the last network that both servers have, because clients usually use the first.
   const network = Math.min(...pair.map(({ hosts }) => hosts.length)) - 1;
   const replicas = pair.map(({ name, hosts }, index) =>
     `${tomlKey(name)} = { disk = ${tomlString(disks[index] ?? disks[0]!)}, ` +

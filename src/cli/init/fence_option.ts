@@ -4,7 +4,6 @@ import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 
-/** The option. */
 export const fenceAgentOption = multiple(
   option("--fence-agent", string({ metavar: "NODE=AGENT,NAME=VALUE" }), {
     description:

@@ -114,7 +114,6 @@ const answerOptions = object({
   ),
 });
 
-/** The command `init`. */
 export const initCommand = defineCommand(
   "init",
   {
@@ -148,7 +147,7 @@ interface InitOptions extends GlobalOptions, SshOptions {
   readonly from: string | undefined;
 }
 
-/** Exit code 0 when the files are written, whatever this machine still lacks. */
+/** Returns exit code 0 once the files are written, even if prerequisites are still missing. */
 async function runInit(options: InitOptions): Promise<number> {
   const { config: file, paths, given } = options;
   const hasAnswers = Object.values(given).flat().some(Boolean);

@@ -6,14 +6,14 @@ import { type Answers, DEFAULT_NAME, mistakesIn } from "./answers.ts";
 import { sizeThatFits } from "./own_disk.ts";
 import { gatewayOf } from "./gateway.ts";
 
-/** The longest line that a terminal hands over: termios(3). */
+/** The maximum length of a line of terminal input. See termios(3). */
 const LINE_BYTES = 4096;
 
 interface Question {
   readonly text: string;
-  /** Where earlier answers may rule it out. */
+  /** Whether the question still applies after the earlier answers. By default, it does. */
   readonly isOpen?: (answers: Answers) => boolean;
-  /** What Enter stands for. */
+  /** The default answer, which is used if the user only presses Enter. */
   readonly proposal?: (answers: Answers) => string | undefined;
   /** "none" skips the question, and so does Enter if there is no proposal. */
   readonly optional?: true;
@@ -88,7 +88,7 @@ const QUESTIONS: readonly Question[] = [{
 }, {
   text: "\nServices in start order, for example nginx or lsb:apache2",
   optional: true,
-  // Arguments of Heartbeat's scripts may have commas.
+  // Split only at whitespace, because the arguments of Heartbeat scripts may contain commas.
   meaning: (typed) => ({ services: typed.split(/,?\s+/) }),
 }, {
   text: "Virtual IP address for clients, for example 192.0.2.3/24",
@@ -103,7 +103,7 @@ const QUESTIONS: readonly Question[] = [{
   meaning: (typed) => ({ ping: wordsOf(typed) }),
 }];
 
-/** Asks on the terminal for all but the paths. */
+/** Asks on the terminal for all answers except `file` and `paths`. */
 export function interview(given: Answers): Answers {
   let answers = given;
   for (const question of QUESTIONS) {

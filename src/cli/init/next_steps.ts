@@ -9,7 +9,9 @@ import { lookAtDisk } from "./own_disk.ts";
 
 const UNIT_FOLDERS = ["/etc/systemd/system", "/lib/systemd/system"];
 
-/** For all nodes of a new cluster. `here`: the one that this machine is, if any. */
+/**
+ * Lists the steps for all nodes of a new cluster. `here` is the local node, if this machine is one.
+ */
 export function nextSteps(config: Config, here: NodeConfig | undefined): string[] {
   const others = config.nodes.filter((node) => node !== here);
   const steps = (node: NodeConfig) =>
@@ -29,7 +31,7 @@ export function nextSteps(config: Config, here: NodeConfig | undefined): string[
   ];
 }
 
-/** For the machine that `init --witness` ran on. */
+/** Lists the steps for the machine on which `init --witness` was run. */
 export function witnessSteps(config: Config, here: NodeConfig): string[] {
   return section("To start the witness", [...naming(config, here), start(config)]);
 }
@@ -67,7 +69,10 @@ function serverSteps(config: Config, node: NodeConfig, here: NodeConfig | undefi
   ];
 }
 
-/** Data on the disk of this machine are kept; on another one `volume create` stops at them. */
+/**
+ * Adds `--keep-data` if the local disk holds data. The disks of other nodes cannot be inspected,
+ * but `volume create` refuses to overwrite their data.
+ */
 function volumeSteps(config: Config, node: NodeConfig, here: NodeConfig | undefined): string[] {
   return config.volumes.flatMap((volume) => {
     if (!volume.replicas.some((replica) => replica.node === node.name)) return [];

@@ -14,11 +14,11 @@ export interface SeenDisk {
   readonly path: string;
   readonly size: number;
   readonly block: boolean;
-  /** In words; null: nothing is found on it. */
+  /** A description of the existing content, or null if none was detected. */
   readonly content: string | null;
 }
 
-/** Undefined: it is not there, is no disk, or cannot be read. */
+/** Returns undefined if the path is missing, unreadable, or neither a file nor a block device. */
 export function lookAtDisk(path: string): SeenDisk | undefined {
   const info = statIfThere(path);
   if (!info?.isFile && !info?.isBlockDevice) return undefined;
@@ -34,7 +34,10 @@ export function lookAtDisk(path: string): SeenDisk | undefined {
   }
 }
 
-/** The largest volume that this machine's device holds, if it is empty: data may reach to its end. */
+/**
+ * Returns the largest volume size that fits on the local device. There is no result unless the
+ * device is empty, because existing data may extend to its end.
+ */
 export function sizeThatFits({ servers, disks }: Answers): string | undefined {
   const own = servers.slice(0, 2)
     .findIndex((text) =>

@@ -13,13 +13,18 @@ import { addressesOf, hasOneOf } from "../base/own_addresses.ts";
 import { lookAtDisk } from "./own_disk.ts";
 import { createFolderOf } from "../../config/secrets/folder_sync.ts";
 
-/** By `--node`, else by the host name, else by an address. */
+/**
+ * Identifies the local node by `--node`, otherwise by the host name, and finally by an IP address.
+ */
 export function nodeHere(config: Config, options: GlobalOptions): NodeConfig | undefined {
   if (options.node !== undefined) return localNode(config, options);
   return findLocalNode(config, options) ?? config.nodes.find((node) => hasOneOf(addressesOf(node)));
 }
 
-/** Throws a {@link CommandError} unless a new configuration can go there: before anything is asked. */
+/**
+ * Throws a {@link CommandError} if the configuration file exists or cannot be created. Callers
+ * check this before they ask any question.
+ */
 export function checkRoom(file: string): void {
   if (statIfThere(file) !== undefined) {
     throw new CommandError(
@@ -35,7 +40,7 @@ export function checkRoom(file: string): void {
   }
 }
 
-/** Throws a {@link CommandError} unless the key file is good. */
+/** Throws a {@link CommandError} unless the key file is valid. */
 export function checkKey(path: string): void {
   try {
     loadKeys(path);
@@ -44,7 +49,10 @@ export function checkKey(path: string): void {
   }
 }
 
-/** Writes configuration and key, both or neither. A key that is here stays; without `key` a new one is drawn. */
+/**
+ * Writes the configuration file and the key file, either both or neither. An existing key file is
+ * kept. Otherwise `key` is written, or a random key if it is undefined.
+ */
 export function writeFiles(
   { file, cluster: { keyFile }, nodes }: Config,
   text: string,
@@ -75,7 +83,10 @@ export function writeFiles(
   );
 }
 
-/** Warns of what this machine lacks: addresses, free ports, disks, programs. */
+/**
+ * Warns about the prerequisites that this machine is missing: addresses, free ports, disks and
+ * programs.
+ */
 export async function reportLacks(config: Config, here: NodeConfig | undefined): Promise<void> {
   const lacks = [...await hostFindings(config, here), ...unfitDisks(config, here)];
   for (const text of lacks) printError(`warning: ${text}`);

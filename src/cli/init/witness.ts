@@ -23,7 +23,10 @@ import { checkKey, checkRoom, nodeHere, reportLacks, writeFiles } from "./this_m
 
 type Options = GlobalOptions & SshOptions & { readonly from: string | undefined };
 
-/** Exit code 0 when only the agent's start is left; otherwise throws a {@link CommandError}. */
+/**
+ * Returns exit code 0 when the agent is ready to be started, and otherwise throws a {@link
+ * CommandError}.
+ */
 export async function becomeWitness(options: Options): Promise<number> {
   if (options.from !== undefined || statIfThere(options.config) === undefined) {
     await fetchFiles(options);
@@ -103,7 +106,10 @@ function witnessHere(config: Config, options: GlobalOptions): NodeConfig {
   throw new CommandError(`${config.file}: ${lines.join("\n")}`, EXIT.usage);
 }
 
-/** Who votes is for the servers to say, not for a machine that would like to. */
+/**
+ * Explains how to add this machine to the servers' configuration. A machine cannot make itself a
+ * voter.
+ */
 function howToJoin({ nodes, cluster }: Config): string[] {
   const former = nodes.find(({ witness }) => witness)?.name;
   const links = nodes[0]!.links.filter((link) => "host" in link);

@@ -26,13 +26,12 @@ import { printError, printLine } from "../base/output.ts";
 import { caveatLines, followAllEvents, readAllEvents } from "./all_events.ts";
 import { writtenName } from "../../config/ties/instances.ts";
 
-/** Time between two looks while following, in milliseconds. */
+/** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 500;
-/** Above every id that a journal gives. */
+/** An id larger than that of any event. */
 const BEYOND = 10 ** 14;
 const LEVELS = ["info", "warning", "error"] as const;
 
-/** The command `events`. */
 export const eventsCommand = defineCommand(
   "events",
   {
@@ -84,7 +83,7 @@ type Events = GlobalOptions & {
   readonly json: boolean | undefined;
 };
 
-/** Exit code 0 when there is a journal; otherwise throws a {@link CommandError}. */
+/** Prints the matching events. Throws a {@link CommandError} if there are none. */
 export async function runEvents(options: Events): Promise<number> {
   const matches = ({ group, level }: JournalEntry) =>
     [undefined, group, group && writtenName(group)].includes(options.group) &&
@@ -144,7 +143,7 @@ function aboutWhat({ group, level }: Events): string {
   return `of level ${level} or above${about}`;
 }
 
-/** The journal of another node. */
+/** Reads another node's events from a file that was given with `--with`. */
 function entriesOf(file: string): JournalEntry[] {
   const entries = parseJournal(readFile(file));
   if (entries.length > 0) return entries;
@@ -162,7 +161,10 @@ function readFile(file: string): Uint8Array {
   }
 }
 
-/** In the order of the nodes' clocks. What a node saw of another one says who saw it. */
+/**
+ * Merges event logs by their uncorrected timestamps. An event about another node is labelled with
+ * the node that observed it.
+ */
 function merged(journals: readonly (readonly JournalEntry[])[]): JournalEntry[] {
   return journals.flat().map(namingObserver)
     .sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0);
@@ -172,7 +174,10 @@ function namingObserver(entry: JournalEntry): JournalEntry {
   return entry.by ? { ...entry, text: `${entry.text} (seen by ${entry.by})` } : entry;
 }
 
-/** From the agent; without one, from what it left on the disk. */
+/**
+ * Fetches the newest events from the agent, or from the state directory if the agent is
+ * unreachable.
+ */
 async function lastEntries(
   directory: string,
   options: Events,
@@ -191,7 +196,10 @@ async function lastEntries(
   }
 }
 
-/** The journal on the disk; empty for who may not read it, as the socket's error says already. */
+/**
+ * Reads the stored event log. Without permission the result is empty, and the caller reports the
+ * socket's error, which has the same cause.
+ */
 function readableJournal(state: string): readonly JournalEntry[] {
   try {
     return readJournal(state);
@@ -201,7 +209,9 @@ function readableJournal(state: string): readonly JournalEntry[] {
   }
 }
 
-/** What came since; nothing while the agent is started anew. */
+/**
+ * Fetches the events that follow the id `after`. The result is empty while the agent is restarting.
+ */
 async function nextPage(directory: string, after: number): Promise<readonly JournalEntry[]> {
   try {
     return (await ask(directory, after)).events;
@@ -217,14 +227,14 @@ function newest<T>(entries: readonly T[], count: number): readonly T[] {
 
 interface Found {
   readonly entries: readonly JournalEntry[];
-  /** Id of the newest entry of all. */
+  /** The id of the newest event in the log, whether or not it matches. */
   readonly last: number;
 }
 
 /**
- * The newest entries of the agent's journal that match, oldest first.
+ * Returns the newest matching entries of the agent's event log, the oldest first.
  *
- * @param pages so many times 1,000 entries are looked through, from the end
+ * @param pages the maximum number of pages of 1,000 entries to search, starting at the end
  */
 export async function newestEntries(
   directory: string,
@@ -237,7 +247,7 @@ export async function newestEntries(
   for (let end = last, page = 0; end > 0 && found.length < wanted && page < pages; page++) {
     const after = Math.max(0, end - PAGE);
     const entries = (await ask(directory, after)).events.filter(({ id }) => id <= end);
-    // Older ones were rotated away.
+    // Log rotation has deleted the older entries.
     if (entries.length === 0) break;
     found = [...entries.filter(matches), ...found];
     end = after;
@@ -255,7 +265,7 @@ async function ask(
   };
 }
 
-/** The line that the log has for it, with what was known. */
+/** Formats an event as a log line, followed by the facts that were recorded with it. */
 export function formatEntry({ time, level, rule, group, node, text, known }: JournalEntry): string {
   const said = eventText({ group, text });
   const facts = formatFacts(known);

@@ -23,10 +23,9 @@ import { formatTable, printLine } from "../base/output.ts";
 import { groupsMeant } from "../../config/ties/instances.ts";
 import { whyDisconnected } from "../../status/health/survey.ts";
 
-/** Most decisions that are shown. */
+/** The number of recent events that are searched, which is also the maximum for `--last`. */
 const LOOKED_THROUGH = PAGE;
 
-/** The command `explain`. */
 export const explainCommand = defineCommand(
   "explain",
   {
@@ -53,7 +52,7 @@ export const explainCommand = defineCommand(
   runExplain,
 );
 
-/** Exit code 0 when the agent answered and has the group; otherwise throws a {@link CommandError}. */
+/** Throws a {@link CommandError} if the agent is unreachable or the group does not exist. */
 export async function runExplain(
   options: GlobalOptions & {
     readonly group: string | undefined;
@@ -92,7 +91,7 @@ export async function runExplain(
   return EXIT.done;
 }
 
-/** The lines about one group. */
+/** Formats the explanation of one group. */
 export function explainGroup(
   { node, nodes, quorum, maintenance }: StatusDocument,
   group: GroupStatus,

@@ -5,7 +5,7 @@ import { RULES } from "../../journal/rules.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
 
-/** Exit code 0; a rule that the program does not write throws a {@link CommandError}. */
+/** Prints the explanation of a rule. Throws a {@link CommandError} if the rule is unknown. */
 export function runExplainRule(rule: string, json: boolean): number {
   const explanation = RULES.get(rule);
   if (explanation === undefined) {
@@ -15,7 +15,7 @@ export function runExplainRule(rule: string, json: boolean): number {
     );
   }
   const { urgency, means, remedy } = explanation;
-  // The JSON key `mend` is a released interface.
+  // The JSON key of the remedy has been released, and must not be renamed.
   if (json) printLine(JSON.stringify({ rule, urgency, means, mend: remedy ?? null }, null, 2));
   else {
     printLine(`${rule}: ${means}`);

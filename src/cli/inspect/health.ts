@@ -23,7 +23,6 @@ const EXIT_CODES: Readonly<Record<Verdict, number>> = {
   DOWN: EXIT.down,
 };
 
-/** The command `health`. */
 export const healthCommand = defineCommand(
   "health",
   {

@@ -26,10 +26,9 @@ import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { groupMeantOn, groupsMeant } from "../../config/ties/instances.ts";
 
-/** Time between two looks while following, in milliseconds. */
+/** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 200;
 
-/** The command `logs`. */
 export const logsCommand = defineCommand(
   "logs",
   message`Show the output of a group's programs and scripts on the local node.`,
@@ -61,13 +60,15 @@ interface LogsOptions extends GlobalOptions {
   readonly json: boolean;
 }
 
-/** Exit code 0, also when nothing was printed; 2 for a name that the configuration does not have. */
+/**
+ * Returns exit code 0 even if there is no output. An unknown group or resource results in code 2.
+ */
 async function runLogs(options: LogsOptions): Promise<number> {
   const { last, follow, json } = options;
   const { group, state, written } = sourceOf(options);
   const resources = written.filter(({ id }) => isMeant(id, options));
   const readers = new Map<string, LogReader>();
-  // A push brings resources and takes them away, so the files say which there are.
+  // A push can add and remove resources, so the log files are listed again on every poll.
   const look = () =>
     readable(state, () => {
       for (const id of [...resources.map(({ id }) => id), ...idsWithLog(state, group)]) {
@@ -103,7 +104,10 @@ async function runLogs(options: LogsOptions): Promise<number> {
   }
 }
 
-/** The state directory, and the group's resources in the file. A mistake in the file keeps no log from being read. */
+/**
+ * Finds the state directory and the group's configured resources. Existing logs can be read even if
+ * the configuration file is invalid.
+ */
 function sourceOf(
   options: LogsOptions,
 ): { group: string; state: string; written: readonly ResourceConfig[] } {
@@ -140,7 +144,10 @@ function idsWithLog(state: string, group: string): string[] {
     .flatMap(({ name }) => idOf(basename(name, ".log")) ?? []);
 }
 
-/** By the clock; but each resource keeps its order where that was set back. */
+/**
+ * Merges the new lines by timestamp. The lines of each resource stay in order even if the clock was
+ * set back.
+ */
 function newLines(readers: readonly LogReader[]): LogLine[] {
   return readers.flatMap((reader) => {
     let at = 0;

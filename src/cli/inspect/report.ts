@@ -17,7 +17,7 @@ import { EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 
-/** What the program itself is asked. */
+/** The bascule commands whose output the report includes. */
 const OWN = [
   ["version"],
   ["check"],
@@ -26,7 +26,7 @@ const OWN = [
   ["volume", "status"],
   ["events", "--last", "1000"],
 ];
-/** What the system is asked. */
+/** The system commands whose output the report includes. */
 const SYSTEM = [
   ["uname", "-a"],
   ["cat", "/etc/os-release"],
@@ -39,12 +39,11 @@ const SYSTEM = [
   ["systemctl", "--no-pager", "status", "bascule"],
   ["dmesg", "--level=emerg,alert,crit,err,warn"],
 ];
-/** Milliseconds for each question: a disk that hangs must not keep back what others say. */
+/** Each command has its own timeout, so that a hung disk cannot block the rest of the report. */
 const PATIENCE = 20_000;
-/** Of what is longer, the end is shown; lines. */
+/** Longer output is truncated to this many final lines. */
 const MOST_LINES = 1000;
 
-/** The command `report`. */
 export const reportCommand = defineCommand(
   "report",
   message`Print diagnostic information about the local node, with secrets removed.`,
@@ -52,7 +51,7 @@ export const reportCommand = defineCommand(
   runReport,
 );
 
-/** Exit code 0, whatever could not be told. */
+/** Returns exit code 0 even if some information could not be collected. */
 export async function runReport(options: GlobalOptions): Promise<number> {
   const globals = [
     ...["--config", options.config],
@@ -75,7 +74,7 @@ function heading(text: string): void {
   printLine(`\n== ${text}`);
 }
 
-/** Shows what a command says, whether it succeeds or not. */
+/** Prints the output of a command under a heading, whether or not the command succeeds. */
 async function answer(
   title: string,
   command: readonly string[],
@@ -99,20 +98,26 @@ async function answer(
   for (const line of lines) printLine(withoutValues(secrets.hide(line)));
 }
 
-/** Words about the configuration may quote it, and systemd shows the arguments of processes. */
+/**
+ * Redacts possible secrets from a line of output. Messages may quote the configuration, and systemd
+ * shows the arguments of processes.
+ */
 function withoutValues(line: string): string {
   const told = line.replace(/ was .*, becomes .*/, " changes")
     .replace(/([├└]─ *\d+ \S+) .*/, "$1 …");
   return /:\d+:\d+: \S/.test(told) ? told.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : told;
 }
 
-/** What the file says, without what may be secret in it. */
+/** Returns the parsed configuration as JSON, with possible secrets redacted. */
 function configuration(config: Config | undefined): string {
   if (config === undefined) return "(the configuration file has errors; see above)";
   return JSON.stringify(config, withoutSecrets, 2);
 }
 
-/** Passwords stand in arguments of commands, environments, parameters of agents and options of mounts. */
+/**
+ * A JSON replacer that redacts the places where passwords occur: command arguments, environments,
+ * agent parameters, URLs and mount options.
+ */
 function withoutSecrets(key: string, value: unknown): unknown {
   const isCommand = ["command", "start", "stop", "status", "health", "args"].includes(key);
   if (isCommand && Array.isArray(value)) {

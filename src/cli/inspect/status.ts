@@ -14,12 +14,11 @@ import { printLine } from "../base/output.ts";
 import { askStatus, findRuntimeDirectory } from "./local_status.ts";
 import { statusLines } from "./status_table.ts";
 
-/** Time between two looks, in milliseconds. */
+/** The refresh interval of `--watch`, in milliseconds. */
 const WATCH_INTERVAL = 1_000;
-/** To the top left corner, and clear from there: ECMA-48 CUP and ED. */
+/** Moves the cursor to the top left corner and clears the screen (ECMA-48 CUP and ED). */
 const CLEAR = "\x1b[H\x1b[J";
 
-/** The command `status`. */
 export const statusCommand = defineCommand(
   "status",
   message`Show the state of nodes, groups and volumes, as seen by the local agent.`,
@@ -35,7 +34,7 @@ export const statusCommand = defineCommand(
   runStatus,
 );
 
-/** Exit code 0 when the agent answered; otherwise throws a {@link CommandError}. */
+/** Prints the status. Throws a {@link CommandError} if the agent is unreachable. */
 export async function runStatus(
   options: GlobalOptions & {
     readonly json: boolean | undefined;
@@ -49,7 +48,7 @@ export async function runStatus(
     else printLine(statusLines(document).join("\n"));
     return EXIT.done;
   }
-  // An agent that restarts must not end the watch, but one that never answered is an error.
+  // Only the first request must succeed, so that `--watch` survives a restart of the agent.
   await askStatus(runtimeDir);
   for (;;) {
     printLine(await picture(runtimeDir, options.json === true));
@@ -57,7 +56,7 @@ export async function runStatus(
   }
 }
 
-/** One picture of the watch. */
+/** Returns the output for one refresh of `--watch`. */
 async function picture(runtimeDir: string, json: boolean): Promise<string> {
   const clear = !json && Deno.stdout.isTerminal() ? CLEAR : "";
   try {

@@ -58,7 +58,9 @@ export function statusLines(document: StatusDocument): string[] {
   ];
 }
 
-/** `< 64 µs`, `< 8.2 ms`, `< 2.1 s`: the upper end of a bucket of a histogram. */
+/**
+ * Formats the upper bound of a histogram bucket, for example `< 64 µs`, `< 8.2 ms` or `< 2.1 s`.
+ */
 export function formatMicroseconds(microseconds: number): string {
   if (microseconds < 1000) return `< ${microseconds} µs`;
   const [value, unit] = microseconds < 1e6
@@ -67,7 +69,9 @@ export function formatMicroseconds(microseconds: number): string {
   return `< ${value.toFixed(value < 10 ? 1 : 0)} ${unit}`;
 }
 
-/** What the machine's watchdog does. What is wrong with it is among the problems. */
+/**
+ * Describes whether the watchdog is armed. Watchdog errors appear in the list of problems instead.
+ */
 function watchdogLines({ node, watchdog, maintenance }: StatusDocument): string[] {
   const { device, state, timeout } = watchdog ?? {};
   if (state === "armed") {
@@ -105,7 +109,7 @@ function section(header: readonly string[], rows: readonly (readonly string[])[]
   );
 }
 
-/** A column for ping targets, where there are any. */
+/** Returns the header of the ping column, which exists only if a group has ping targets. */
 function pingHeader({ groups }: StatusDocument): string[] {
   const asks = groups.some(({ candidates }) => candidates?.some(({ of }) => of > 0));
   return asks ? ["PINGS"] : [];
@@ -156,14 +160,14 @@ function groupLines(
   ];
 }
 
-/** `Primary (frozen)` while clients wait. */
+/** Returns the volume's role, followed by `(frozen)` while its I/O is suspended. */
 export function roleOf({ role, frozen }: VolumeStatus): string {
   return frozen === true ? `${role} (frozen)` : role;
 }
 
 function volumeRows(volume: VolumeStatus): string[][] {
   const { name, role, disk, connection, peers, failure } = volume;
-  // A witness, say, has no replica of its own to speak of.
+  // Some nodes, such as a witness, have no local replica.
   const none = role === "Unknown" && failure === undefined;
   const own = none ? [name, "-", "-", "-"] : [name, roleOf(volume), disk, connection];
   if (peers.length === 0) return [own];

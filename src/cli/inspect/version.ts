@@ -13,7 +13,6 @@ import { printLine } from "../base/output.ts";
 /** The version of this program. */
 export const VERSION: string = meta.version;
 
-/** The command `version`. */
 export const versionCommand = defineCommand(
   "version",
   message`Show the versions of bascule, Deno and V8.`,
@@ -21,7 +20,6 @@ export const versionCommand = defineCommand(
   runVersion,
 );
 
-/** Always exit code 0. */
 export function runVersion(): Promise<number> {
   printLine(`bascule ${VERSION} (Deno ${Deno.version.deno}, V8 ${Deno.version.v8})`);
   return Promise.resolve(EXIT.done);

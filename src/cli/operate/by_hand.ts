@@ -22,7 +22,6 @@ export const yesOption = optional(
   option("--yes", { description: message`Do not ask for confirmation.` }),
 );
 
-/** The command `confirm-off`. */
 export const confirmOffCommand = defineCommand(
   "confirm-off",
   {
@@ -42,7 +41,6 @@ export const confirmOffCommand = defineCommand(
   runConfirmOff,
 );
 
-/** The command `volume promote`. */
 export const volumePromoteCommand = defineCommand(
   "promote",
   {
@@ -65,7 +63,6 @@ export const volumePromoteCommand = defineCommand(
   runPromote,
 );
 
-/** Exit code 0 when it is done; otherwise throws a {@link CommandError}. */
 export async function runConfirmOff(
   options: GlobalOptions & { readonly target: string; readonly yes: boolean | undefined },
 ): Promise<number> {
@@ -84,7 +81,10 @@ export async function runConfirmOff(
   return EXIT.done;
 }
 
-/** Exit code 0 when the group runs here; otherwise throws a {@link CommandError}. */
+/**
+ * Returns exit code 0 once the group runs on the local node, and otherwise throws a {@link
+ * CommandError}.
+ */
 export async function runPromote(
   options: GlobalOptions & {
     readonly volume: string;
@@ -146,13 +146,16 @@ function groupOf(config: Config, volume: string): GroupConfig {
   );
 }
 
-/** What is known of what a forced promotion gives up, and what follows from it. */
+/**
+ * Describes the writes that a forced promotion may lose, and its consequences for the other nodes.
+ */
 export function promotionRisk(status: StatusDocument, group: GroupConfig, node: string): string[] {
   const seen = status.groups.find(({ name }) => name === group.name);
   const lines = [`group ${group.name}: ${ownerText(seen, node)}`];
   for (const { name, upToDate, disk, role } of status.volumes) {
     if (!group.resources.some((each) => each.kind === "volume" && each.volume === name)) continue;
-    // A replica whose node was not heard since the start is known by its id alone.
+    // If a replica's node has been unreachable since the agent started, only the replica's id is
+    // known.
     const holders = upToDate.map((each) =>
       status.nodes.some(({ name }) => name === each) ? each : `replica ${each}`
     );
@@ -208,7 +211,9 @@ function ownerText(group: GroupStatus | undefined, node: string): string {
     (state === "unknown" ? `${owner} is unreachable and ${warning}` : `The group is ${state}`);
 }
 
-/** Asks on the terminal; without one only `--yes` will do. */
+/**
+ * Asks for confirmation, and throws unless it is given. Without a terminal, `--yes` is required.
+ */
 export function confirm(question: string, yes: boolean): void {
   if (yes) return;
   if (!Deno.stdin.isTerminal()) {

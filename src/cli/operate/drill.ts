@@ -28,15 +28,14 @@ import { groupsMeant } from "../../config/ties/instances.ts";
 import { isPrimaryGroup } from "../../config/ties/shared.ts";
 import { primaryGroups } from "../../status/health/survey.ts";
 
-/** All has to be well again so long after a move was answered, in milliseconds. */
+/** How long the group may take to become healthy after the move command has returned. */
 const PATIENCE = 120_000;
-/** An agent that ended is started again so long after, in milliseconds, or not by itself. */
+/** How long to wait for an unreachable agent, which may be restarted automatically. */
 const RESTART = 15_000;
 const PAUSE = 100;
-/** No group stops on one node and serves on another in less, in milliseconds. */
+/** No real switchover causes less downtime than this. */
 const NO_GAP = 50;
 
-/** The command `drill`. */
 export const drillCommand = defineCommand(
   "drill",
   {
@@ -59,7 +58,10 @@ export const drillCommand = defineCommand(
   runDrill,
 );
 
-/** Exit code 0 when everything was as it should be, else 1; throws a {@link CommandError} before it begins. */
+/**
+ * Returns exit code 0 if the drill succeeds, and otherwise 1. Throws a {@link CommandError} if the
+ * drill cannot start.
+ */
 export async function runDrill(
   options: GlobalOptions & {
     readonly group: string;
@@ -98,11 +100,11 @@ export async function runDrill(
   return await drill.run(route, before.movedTo ?? null);
 }
 
-/** One row of the result. */
+/** One row of the result table. */
 interface Move {
   readonly from: string;
   readonly to: string;
-  /** Milliseconds. */
+  /** The downtime as the agent reports it. */
   readonly stood: number;
   readonly unanswered: number | null;
   readonly slowest: string;
@@ -114,9 +116,14 @@ class Drill {
   readonly #probe: Probe | undefined;
   readonly #moves: Move[] = [];
   #interrupted = false;
-  /** Where the drill moved the group last: another mark in the record is another operator's. */
+  /**
+   * The target of the drill's last move. Any other target in the cluster state was set by another
+   * administrator.
+   */
   #asked: string | null = null;
-  /** Whether no question went unanswered while the group moved. */
+  /**
+   * Set if the probe never failed during a move, which means that it reaches a different service.
+   */
   #asksOthers = false;
 
   constructor(directory: string, name: string, probe: Probe | undefined) {
@@ -125,7 +132,7 @@ class Drill {
     this.#probe = probe;
   }
 
-  /** The group as it is. */
+  /** Fetches the current status of the group. */
   async group(): Promise<GroupStatus> {
     const document = await this.#status();
     const { groups } = document;
@@ -146,7 +153,7 @@ class Drill {
     );
   }
 
-  /** Where it will go, if the cluster could stand it. */
+  /** Returns the route of the drill. Throws if the cluster is not healthy enough for it. */
   async prepare(): Promise<Route> {
     const group = await this.group();
     const found = objections(await this.#status(), group);
@@ -162,10 +169,10 @@ class Drill {
     );
   }
 
-  /** Exit code 0 when everything was as it should be. */
+  /** Performs the moves, prints the results, and returns the exit code. */
   async run({ home, stops }: Route, movedBefore: string | null): Promise<number> {
     const interrupt = () => this.#interrupt();
-    // The last one: a terminal or its connection is gone.
+    // SIGHUP arrives when the terminal or its connection is closed.
     const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
     for (const signal of signals) Deno.addSignalListener(signal, interrupt);
     let problem: string | null = null;
@@ -194,7 +201,7 @@ class Drill {
     }
   }
 
-  /** What was not as it should be; null: nothing. */
+  /** Performs and measures one move. Returns a description of the failure, or null. */
   async #move(from: string, to: string): Promise<string | null> {
     printLine(`${from} → ${to} …`);
     const { last } = await newestEntries(this.#directory, 0, () => false, 1);
@@ -206,7 +213,7 @@ class Drill {
     try {
       await awaitMove(this.#directory, { type: "move", group: this.#name, to });
     } catch (error) {
-      // A long stop or start goes on after the answer; whether it succeeds shows.
+      // A slow stop or start continues after the request has timed out. The next step waits for it.
       if (!isStillRunning(error as Error)) problem = `the move to ${to} failed: ${textOf(error)}`;
     }
     problem ??= await this.#settle(to);
@@ -228,7 +235,9 @@ class Drill {
     return problem;
   }
 
-  /** The group once it runs somewhere, or as it is after a while. */
+  /**
+   * Waits until the group is running or has failed, or until the timeout, and returns its status.
+   */
   async #atRest(): Promise<GroupStatus> {
     const deadline = performance.now() + PATIENCE;
     let heard = performance.now();
@@ -245,7 +254,7 @@ class Drill {
     }
   }
 
-  /** Waits until the group runs whole on the node, with its replicas up to date. */
+  /** Waits until all resources of the group run on the node, and its replicas are up to date. */
   async #settle(node: string): Promise<string | null> {
     const deadline = performance.now() + PATIENCE;
     let isMarked = false;
@@ -266,7 +275,7 @@ class Drill {
       if (left.length === 0 && this.#probe !== undefined && !await this.#probe()) {
         left = ["the probe gets no response"];
       }
-      // Who interrupts is told where the group is, whatever is still to come there.
+      // After an interrupt, stop waiting. The cleanup reports where the group is.
       if (left.length === 0 || this.#interrupted) return null;
       if (performance.now() > deadline) {
         const waited = `${PATIENCE / 1000} s after the move`;
@@ -276,7 +285,10 @@ class Drill {
     }
   }
 
-  /** What took longest to stop or start on this node since that entry of its journal. */
+  /**
+   * Returns the text of the slowest local resource start or stop since the event with the id
+   * `after`.
+   */
   async #slowest(after: number): Promise<string> {
     const isEnd = ({ id, group, rule }: JournalEntry) =>
       id > after && group === this.#name && /^resource-(start|stop|forcedStop)$/.test(rule);
@@ -306,7 +318,10 @@ class Drill {
     for (const line of formatTable(header, rows)) printLine(line);
   }
 
-  /** Takes away what the moves left in the record, and says where the group is. Whether it is at home. */
+  /**
+   * Clears the move target that the drill has set, and reports where the group is. Returns whether
+   * it runs on its original node.
+   */
   async #tidy(home: string, movedBefore: string | null): Promise<boolean> {
     const back = `bascule move ${this.#name} ${home}`;
     const unmove = `bascule unmove ${this.#name}`;
@@ -319,7 +334,7 @@ class Drill {
         );
         return false;
       }
-      // An operator's move to where it is counts as it did before.
+      // Keep the move target if an administrator had set the same one before the drill.
       if (!isHome || movedBefore !== home) await this.#tell({ type: "unmove", group: this.#name });
       if (!isHome) {
         printError(
@@ -363,7 +378,9 @@ class Drill {
   }
 }
 
-/** What the agent, or the lack of one, has to say; any other error is a mistake of the program's. */
+/**
+ * Returns the message of a failed request to the agent. Any other error is a bug, and is rethrown.
+ */
 function textOf(error: unknown): string {
   if (error instanceof CommandError) return error.message;
   throw error;

@@ -13,13 +13,13 @@ import {
 } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../status/types.ts";
 
-/** Where a drill takes a group, in order; the last one is where it was. */
+/** The nodes to which a drill moves a group, in order. The last one is `home`, where it started. */
 export interface Route {
   readonly home: string;
   readonly stops: readonly string[];
 }
 
-/** Every other node that may run the group, and back. */
+/** Returns a route that visits every other candidate node, and ends at the current active node. */
 export function routeOf({ owner, candidates = [] }: GroupStatus): Route {
   const home = owner ?? "";
   const others = candidates.map(({ node }) => node).filter((node) => node !== home);
@@ -99,7 +99,7 @@ function groupObjections(
   return found;
 }
 
-/** The volumes of a group, as the node that answers sees them. */
+/** Returns the local agent's status of each volume that the group uses. */
 function volumesOf({ volumes }: StatusDocument, { resources }: GroupStatus): VolumeStatus[] {
   return volumes.filter(({ name }) =>
     resources.some(({ id }) => id === `volume:${name}` || id === `attachment:${name}`)
@@ -112,7 +112,7 @@ function volumeObjections(
 ): string[] {
   const waiting = shared?.attachments.find(({ state }) => state !== "attached");
   if (waiting) return [`the attachment of volume ${name} on ${waiting.node} is ${waiting.state}`];
-  // A witness has no replica of its own and names all others as peers.
+  // A witness has no local replica, and lists all replicas as peers.
   const own = role === "Unknown" ? 0 : 1;
   if (own > 0 && connection !== "Connected") return [`volume ${name} is ${connection}`];
   if (own > 0 && disk !== "UpToDate") return [`volume ${name} is ${disk} on ${node}`];
@@ -127,7 +127,7 @@ function volumeObjections(
   ];
 }
 
-/** What is not yet as it should be after a move to `node`; empty: everything is. */
+/** Lists the reasons why a move to `node` is not complete yet. The list is empty once it is. */
 export function unsettled(document: StatusDocument, name: string, node: string): string[] {
   const group = document.groups.find((each) => each.name === name);
   if (group === undefined) return [`group ${name} is no longer in the configuration`];
@@ -135,7 +135,7 @@ export function unsettled(document: StatusDocument, name: string, node: string):
     return [`${name} is ${group.state}${group.owner === null ? "" : ` on ${group.owner}`}`];
   }
   const companions = companionsOf(document, group);
-  // Resources are told by the node where they are.
+  // The states of individual resources are known only on the node that runs them.
   const here = document.node === node ? group.resources : [];
   return [
     ...here.filter(({ state }) => state !== "running").map(({ id, state }) => `${id} is ${state}`),

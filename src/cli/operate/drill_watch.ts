@@ -9,26 +9,26 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { requestEndpoint } from "../../agent/endpoints/request.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 
-/** Between two questions, in milliseconds. */
+/** The interval between two probes or status requests, in milliseconds. */
 const PERIOD = 10;
 /** The timeout of an HTTP request of `--probe`, in milliseconds. */
 const LIMIT = 500;
 /** The most requests in progress. It covers the longer connection timeout of an endpoint. */
 const MOST_PENDING = 100;
 
-/** Asks once whether somebody serves. Never rejects. */
+/** Sends one request, and resolves to whether the service responded. It never rejects. */
 export type Probe = () => Promise<boolean>;
 
 /**
- * A probe for `tcp://ADDRESS:PORT`, which has to accept a connection, or a URL of HTTP, which has to be
- * answered with a status below 500.
+ * Creates the probe for `--probe`. `tcp://ADDRESS:PORT` must accept a connection, and an HTTP or
+ * HTTPS URL must respond with a status below 500.
  *
- * @throws {CommandError} for anything else
+ * @throws {CommandError} if the text has neither form
  */
 export function probeOf(text: string): Probe {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url?.protocol === "http:" || url?.protocol === "https:") return () => askHttp(url);
-  // A URL drops a port only where it is the usual one of its scheme, and tcp has none.
+  // `URL` omits only a scheme's default port. tcp has none, so the port is always preserved.
   const hostname = url?.hostname.replace(/^\[|\]$/g, "") ?? "";
   const port = Number(url?.port);
   if (url?.protocol === "tcp:" && hostname !== "" && port > 0) {
@@ -50,7 +50,7 @@ export function endpointProbe(endpoint: EndpointConfig): Probe {
  * certificates, and sends the user and the password of its URL.
  */
 async function askHttp(url: URL): Promise<boolean> {
-  // Each question is a new client: a connection that is kept would be broken by the move.
+  // Use a new client for each request, because the move would break a persistent connection.
   using client = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
   try {
     const response = await fetch(url, { client, signal: AbortSignal.timeout(LIMIT) });
@@ -61,7 +61,7 @@ async function askHttp(url: URL): Promise<boolean> {
   }
 }
 
-/** Asks again and again until it is stopped. */
+/** Measures client downtime by probing the service repeatedly until `stop` is called. */
 export class ClientWatch {
   readonly #probe: Probe;
   readonly #asked = new Set<Promise<void>>();
@@ -75,12 +75,12 @@ export class ClientWatch {
     this.#timer = setInterval(() => this.#ask(), PERIOD);
   }
 
-  /** How many questions were not answered; whole when it has ended. */
+  /** The number of failed probes. It is final once `stop` has resolved. */
   get missed(): number {
     return this.#missed;
   }
 
-  /** Ends it; gives the longest time in which no answer came, in milliseconds. */
+  /** Stops probing, and returns the longest time without a response, in milliseconds. */
   async stop(): Promise<number> {
     clearInterval(this.#timer);
     this.#heard();
@@ -89,7 +89,10 @@ export class ClientWatch {
     return longest;
   }
 
-  /** When the answer came counts: a question may wait while the address moves, and be answered late. */
+  /**
+   * Records the time of the response, not of the request, because a request can be delayed while
+   * the virtual IP address moves.
+   */
   #heard(): void {
     const now = performance.now();
     this.#longest = Math.max(this.#longest, now - this.#lastAnswer);
@@ -107,12 +110,12 @@ export class ClientWatch {
   }
 }
 
-/** Looks at the agent's status again and again until it is stopped. */
+/** Measures group downtime by polling the agent's status until `stop` is called. */
 export class AgentWatch {
   readonly #done: Promise<number>;
   #stopped = false;
 
-  /** The group runs on `from` and is to run on `to`. */
+  /** Starts watching a group that is about to move from `from` to `to`. */
   constructor(
     group: string,
     { from, to }: { readonly from: string; readonly to: string },
@@ -125,13 +128,19 @@ export class AgentWatch {
     });
   }
 
-  /** Ends it; gives the time from the last look before it stopped to the first that saw it run again. */
+  /**
+   * Stops polling. Returns the milliseconds from the last poll before the outage to the first poll
+   * after it.
+   */
   stop(): Promise<number> {
     this.#stopped = true;
     return this.#done;
   }
 
-  /** A change of owner between two looks is an outage, too, although neither look saw it. */
+  /**
+   * A change of the active node between two polls counts as an outage, although neither poll saw
+   * the group down.
+   */
   async #watch(from: string, runsOn: () => Promise<string | null>): Promise<number> {
     let longest = 0;
     let last = performance.now();

@@ -27,7 +27,6 @@ interface FenceOptions extends GlobalOptions {
   readonly yes: boolean | undefined;
 }
 
-/** The command `fence`. */
 export const fenceCommand = defineCommand(
   "fence",
   {

@@ -23,7 +23,6 @@ const ENDED = [
   'Each node first stops stray copies of groups that it does not run, and reports them in "bascule events".',
 ];
 
-/** The command `maintenance`. */
 export const maintenanceCommand = defineCommand(
   "maintenance",
   {
@@ -47,7 +46,6 @@ export const maintenanceCommand = defineCommand(
   runMaintenance,
 );
 
-/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
 export async function runMaintenance(
   options: GlobalOptions & { readonly what: "on" | "off" | "status"; readonly force: boolean },
 ): Promise<number> {

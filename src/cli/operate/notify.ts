@@ -19,7 +19,6 @@ import { AgentRefused, request } from "../../api/client.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus } from "../../status/types.ts";
 
-/** The command `notify test`. */
 export const notifyTestCommand = defineCommand(
   "test",
   {

@@ -27,7 +27,6 @@ const groupArgument = argument(groupName, {
   description: message`The name of the group.`,
 });
 
-/** The command `standby`. */
 export const standbyCommand = defineCommand(
   "standby",
   message`Put a node in standby mode: move its groups away and keep them away.`,
@@ -35,7 +34,6 @@ export const standbyCommand = defineCommand(
   (options) => runStandby(options, true),
 );
 
-/** The command `unstandby`. */
 export const unstandbyCommand = defineCommand(
   "unstandby",
   message`Take a node out of standby mode, so that it can run groups again.`,
@@ -43,7 +41,6 @@ export const unstandbyCommand = defineCommand(
   (options) => runStandby(options, false),
 );
 
-/** The command `move`. */
 export const moveCommand = defineCommand(
   "move",
   message`Move a group to another node (a planned switchover).`,
@@ -60,7 +57,6 @@ export const moveCommand = defineCommand(
   runMove,
 );
 
-/** The command `unmove`. */
 export const unmoveCommand = defineCommand(
   "unmove",
   message`Cancel the effect of a move, so that the prefer and failback settings apply again.`,
@@ -68,7 +64,6 @@ export const unmoveCommand = defineCommand(
   runUnmove,
 );
 
-/** The command `stop`. */
 export const stopCommand = defineCommand(
   "stop",
   {
@@ -81,7 +76,6 @@ export const stopCommand = defineCommand(
   runStop,
 );
 
-/** The command `start`. */
 export const startCommand = defineCommand(
   "start",
   message`Start a group that was stopped with "bascule stop".`,
@@ -89,7 +83,6 @@ export const startCommand = defineCommand(
   runStart,
 );
 
-/** The command `cleanup`. */
 export const cleanupCommand = defineCommand(
   "cleanup",
   {
@@ -108,7 +101,6 @@ export const cleanupCommand = defineCommand(
   runCleanup,
 );
 
-/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
 export async function runStandby(
   options: GlobalOptions & { readonly target: string | undefined },
   on: boolean,
@@ -124,17 +116,17 @@ export async function runStandby(
   for (const { name, owner, state, reason } of await groups(options)) {
     if (!emptied.includes(name)) continue;
     const why = reason === undefined ? "" : `: ${reason}`;
-    // In maintenance they stay: who switches the machine off now would take them down.
+    // Groups do not move in maintenance mode. Report a failure, because powering the node off now
+    // would take them down.
     if (owner === node && ["starting", "running", "frozen"].includes(state)) {
       throw new CommandError(`${name} is still running on ${node}${why}`);
     }
-    // It may have been the last that could run them.
+    // This node may have been the last one that could run the group.
     if (owner === null && !isInstance(name)) printLine(`${name} is not running on any node${why}`);
   }
   return EXIT.done;
 }
 
-/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
 export async function runMove(
   options: GlobalOptions & {
     readonly group: string;
@@ -150,7 +142,6 @@ export async function runMove(
   return EXIT.done;
 }
 
-/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
 export async function runUnmove(
   options: GlobalOptions & { readonly group: string },
 ): Promise<number> {
@@ -159,7 +150,6 @@ export async function runUnmove(
   return EXIT.done;
 }
 
-/** Exit code 0 when it is done; otherwise throws a `CommandError`. */
 export async function runCleanup(
   options: GlobalOptions & { readonly group: string | undefined; readonly agent?: boolean },
 ): Promise<number> {
@@ -210,7 +200,7 @@ async function runStart(options: GlobalOptions & { readonly group: string }): Pr
   return EXIT.done;
 }
 
-/** While the file has a mistake, the agent knows which node this is. */
+/** Returns the name of the local node. If the configuration file is invalid, the agent is asked. */
 async function ownName(options: GlobalOptions): Promise<string> {
   if (!isBrokenUnderAgent(options)) return localNode(openConfig(options), options).name;
   const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;

@@ -11,7 +11,6 @@ import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 
-/** The command `quorum force`. */
 export const quorumForceCommand = defineCommand(
   "force",
   message`Continue with the local node as the only voter, after the majority is permanently lost.`,

@@ -22,11 +22,10 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { restartOutcomes } from "./restart_events.ts";
 
-/** Milliseconds for which the new run is waited for, and between two looks. */
+/** How long to wait for the restarted agent and its groups. */
 const PATIENCE = 60_000;
 const LOOK = 100;
 
-/** The command `restart`. */
 export const restartCommand = defineCommand(
   "restart",
   {
@@ -52,7 +51,9 @@ export const restartCommand = defineCommand(
   runRestart,
 );
 
-/** Exit code 0 when all runs here again; otherwise throws a `CommandError`. */
+/**
+ * Throws a `CommandError` if the restart fails, or if restarting the agent has interrupted a group.
+ */
 export async function runRestart(
   options: GlobalOptions & {
     readonly group: string | undefined;
@@ -120,7 +121,10 @@ async function allEventsAfter(directory: string, id: number): Promise<JournalEnt
   return [...events, ...reached < last ? await allEventsAfter(directory, reached) : []];
 }
 
-/** Waits until a new run has its quorum back and its groups run somewhere. Returns their outcomes. */
+/**
+ * Waits until the restarted agent has quorum again and its groups run on some node. Returns the
+ * outcome for each group.
+ */
 async function untilBack(
   directory: string,
   before: StatusDocument,

@@ -16,7 +16,7 @@ import { printLine } from "../base/output.ts";
 import { confirm, yesOption } from "./by_hand.ts";
 import { laggingReplicas, shutdownSteps } from "./shutdown_steps.ts";
 
-/** Milliseconds between two looks at the agent. */
+/** The interval at which the agent is polled, in milliseconds. */
 const POLL = 200;
 /** Milliseconds that a resync may stand still before the command gives up. */
 const STALL_LIMIT = 60_000;
@@ -30,7 +30,6 @@ interface ShutdownOptions extends GlobalOptions {
   readonly yes: boolean | undefined;
 }
 
-/** The command `shutdown`. */
 export const shutdownCommand = defineCommand(
   "shutdown",
   {

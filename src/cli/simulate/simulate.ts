@@ -25,26 +25,28 @@ import { type Batch, reportBatch, runBatch } from "./simulate_batch.ts";
 import { readWorld, runWorld } from "./simulate_world.ts";
 import { happeningOptions, type Happenings, isWhatIf, runWhatIf } from "./what_if.ts";
 
-/** Options of `simulate`. */
 export interface SimulateOptions {
   readonly seed?: number | undefined;
-  /** A saved world. */
+  /** The path of a saved world to replay. */
   readonly faults?: string | undefined;
   readonly trace: boolean;
   readonly shrink: boolean;
   readonly save?: string | undefined;
-  /** Default {@linkcode SEEDS}. */
+  /** The number of worlds. The default is {@linkcode SEEDS}. */
   readonly seeds?: number | undefined;
   readonly from?: number | undefined;
-  /** Only worlds in which all of these may go wrong. */
+  /** Selects only worlds in which all of these faults can occur. */
   readonly with?: readonly FaultName[];
   /** Short worlds about this subject. */
   readonly theme?: Theme | undefined;
-  /** Default: as many as there are cores. */
+  /** The number of parallel processes. The default is the number of CPU cores. */
   readonly jobs?: number | undefined;
-  /** Simulated minutes in which things go wrong; default {@linkcode MINUTES}. */
+  /** The simulated minutes of fault injection. The default is {@linkcode MINUTES}. */
   readonly minutes?: number | undefined;
-  /** One of several processes: it takes every n-th seed and reports each as a line of JSON. */
+  /**
+   * Set in a worker process, which simulates every n-th seed and prints each outcome as a line of
+   * JSON.
+   */
   readonly stride?: number | undefined;
   readonly happenings: Happenings;
 }
@@ -54,7 +56,6 @@ const MINUTES = 10;
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 
-/** The command `simulate`. */
 export const simulateCommand = defineCommand(
   "simulate",
   {
@@ -113,7 +114,7 @@ export const simulateCommand = defineCommand(
   runSimulate,
 );
 
-/** Exit code 0 only if no promise was broken. */
+/** Returns exit code 0 only if no guarantee was violated. */
 export async function runSimulate(options: SimulateOptions & GlobalOptions): Promise<number> {
   const { seed, faults, stride, theme, trace, shrink, save, happenings } = options;
   const { seeds = SEEDS, jobs = navigator.hardwareConcurrency } = options;
@@ -130,7 +131,7 @@ export async function runSimulate(options: SimulateOptions & GlobalOptions): Pro
   return stride === undefined ? await runSeeds(batch) : reportBatch(batch, stride);
 }
 
-/** What an option is of use for. */
+/** The modes of the command in which each option has an effect. */
 const USES = {
   seed: ["--seed N", "what if"],
   trace: ["--seed N", "--faults FILE", "what if"],
@@ -144,7 +145,7 @@ const USES = {
   jobs: ["many"],
 } as const;
 
-/** Whoever says something that has no effect has something else in mind than what would happen. */
+/** Rejects options that would have no effect, because the user evidently expects something else. */
 function refuseUseless(options: SimulateOptions & GlobalOptions): void {
   const { seed, faults, config, happenings } = options;
   const refuse = (text: string) => {

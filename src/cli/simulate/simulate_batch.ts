@@ -5,29 +5,37 @@ import { drawWorld, type Theme } from "../../sim/ground/themes.ts";
 import { type Outcome, simulate } from "../../sim/simulation.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 
-/** Which worlds. */
+/** Specifies which worlds to simulate, and how to run them. */
 export interface Batch {
   readonly seeds: number;
   /** The first seed. */
   readonly from: number;
-  /** Only worlds in which all of these may go wrong. */
+  /** Selects only worlds in which all of these faults can occur. */
   readonly with?: readonly FaultName[];
   /** Short worlds about this subject. */
   readonly theme?: Theme | undefined;
-  /** Processes at a time. */
+  /** The number of parallel processes. */
   readonly jobs: number;
-  /** Simulated milliseconds of trouble in each world. */
+  /** The simulated milliseconds of fault injection in each world. */
   readonly duration: number;
-  /** Real milliseconds that a world may take; default: far more than any needs. */
+  /**
+   * The timeout of one world, in real milliseconds. The default is far more than any world needs.
+   */
   readonly limit?: number;
-  /** The command line of this program, for its processes. */
+  /** The command that starts this program as a worker process. */
   readonly program?: readonly string[];
 }
 
-/** A world that takes longer in real time loops for ever: so much, and this share of its trouble. */
+/**
+ * A world is assumed to be in an endless loop after this much real time, plus the following
+ * fraction of its simulated duration.
+ */
 const PATIENCE = 60_000;
 const PATIENCE_SHARE = 0.2;
-/** Faults that none of so many worlds has together exclude each other. */
+/**
+ * If this many consecutive seeds lack the requested faults, the combination is considered
+ * impossible.
+ */
 const RARE = 100_000;
 
 /**
@@ -44,7 +52,7 @@ export async function runBatch(batch: Batch, count: (outcome: Outcome) => void):
   }));
 }
 
-/** Seeds of the worlds. */
+/** Returns the seeds of the worlds that the batch selects. */
 function seedsOf({ seeds, from, duration, theme, with: faults = [] }: Batch): number[] {
   const found: number[] = [];
   for (let seed = from; found.length < seeds; seed++) {
@@ -60,14 +68,17 @@ function seedsOf({ seeds, from, duration, theme, with: faults = [] }: Batch): nu
   return found;
 }
 
-/** The part of one of several processes; it ends when nobody listens any more. */
+/**
+ * Runs one worker's share of a batch and prints each outcome. It stops if the parent closes the
+ * pipe.
+ */
 export function reportBatch(batch: Batch, stride: number): number {
   const encoder = new TextEncoder();
   const worlds = seedsOf(batch);
   for (let i = 0; i < worlds.length; i += stride) {
     const outcome = simulate(drawWorld(worlds[i]!, batch.duration, batch.theme));
     try {
-      // Shorter than a pipe's atomic write.
+      // The line is shorter than PIPE_BUF, so the write is atomic.
       Deno.stdout.writeSync(encoder.encode(JSON.stringify(shortened(outcome)) + "\n"));
     } catch (error) {
       if (error instanceof Deno.errors.BrokenPipe) return EXIT.failed;
@@ -77,14 +88,17 @@ export function reportBatch(batch: Batch, stride: number): number {
   return EXIT.done;
 }
 
-/** An outcome whose violation, perhaps with a stack, fits a line. */
+/**
+ * Drops the faults and truncates the violation, which may include a stack trace, so that the
+ * outcome fits in one short line.
+ */
 function shortened(outcome: Outcome): Outcome {
   return { ...outcome, faults: [], violation: outcome.violation?.slice(0, 1000) ?? null };
 }
 
 /**
- * Runs every `jobs`-th world from the `first` on in a process of this program, until all are done or one
- * does not end. Gives the first that is left.
+ * Runs every `jobs`-th world from index `first` in a worker process, until all are done or one
+ * hangs or crashes. Returns the index at which to continue.
  */
 async function runProcess(
   { jobs, duration, theme, with: faults = [], limit, program: self = selfCommand() }: Batch,

@@ -10,11 +10,10 @@ import { printLine } from "../base/output.ts";
 
 const HOUR = 3_600_000;
 
-/** What to do with the world. */
 export interface WorldOptions {
   readonly trace: boolean;
   readonly shrink: boolean;
-  /** File to write the world to. */
+  /** The file in which to save the world. */
   readonly save: string | undefined;
 }
 
@@ -32,7 +31,10 @@ export function readWorld(file: string): SavedWorld {
   }
 }
 
-/** Runs it. `faults: null`: they are drawn. Exit code 0 only if no promise was broken. */
+/**
+ * Simulates one world. If `faults` is null, they are generated from the seed. Returns exit code 0
+ * only if no guarantee was violated.
+ */
 export function runWorld(
   world: { readonly options: SavedWorld["options"]; readonly faults: SavedWorld["faults"] | null },
   { trace, shrink: shrinks, save }: WorldOptions,

@@ -20,7 +20,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 
-/** What the command line lets happen, by kind. */
+/** The values of the what-if options, by the kind of event. */
 export type Happenings = Readonly<Record<Happening, readonly string[]>> & {
   readonly until?: string | undefined;
 };
@@ -50,7 +50,7 @@ function happening(kind: Happening) {
   }));
 }
 
-/** Parser of the options that let something happen. */
+/** The parser of the what-if options. */
 export const happeningOptions = object(
   "What-if options for your own configuration (TIME is a duration such as 5s)",
   {
@@ -75,12 +75,15 @@ export const happeningOptions = object(
   },
 );
 
-/** Whether the command line lets anything happen. */
+/** Whether any what-if option was given. */
 export function isWhatIf(happenings: Happenings): boolean {
   return Object.values(happenings).some((each) => typeof each === "string" || each?.length);
 }
 
-/** Plays it and shows the timeline. Exit code 0 unless a promise was broken. */
+/**
+ * Simulates the events and prints the timeline. Returns exit code 0 unless a guarantee was
+ * violated.
+ */
 export function runWhatIf(
   happenings: Happenings,
   options: GlobalOptions & { readonly seed: number; readonly trace: boolean },

@@ -11,10 +11,9 @@ import { askAgent } from "../base/ask_agent.ts";
 import { printError } from "../base/output.ts";
 import { storeOf, type Subject, tell } from "./inventory.ts";
 
-/** A new snapshot is looked for so many times, so many milliseconds apart. */
+/** How often to poll for a new snapshot, and the milliseconds between two attempts. */
 const [CHECKS, INTERVAL] = [30, 100];
 
-/** The option `--group`. */
 export const groupOption = option("--group", {
   description: message`Include the other volumes of the volume's group.`,
 });

@@ -108,7 +108,7 @@ export async function localSnapshot(subject: Subject, name: string): Promise<Sna
   );
 }
 
-/** The time of a snapshot, for people. */
+/** Formats the time of a snapshot for display. */
 export function timeOf({ at }: SnapshotLabel): string {
   return `${new Date(at).toISOString().slice(0, 19).replace("T", " ")} UTC`;
 }
@@ -126,7 +126,7 @@ export async function tell(
   await askAgent(config.paths.runtime, "POST", "/v1/command", command);
 }
 
-/** How consistent a snapshot is, for people. */
+/** Describes the consistency of a snapshot for display. */
 export function consistency({ frozen }: SnapshotLabel): string {
   return frozen ? "frozen" : "crash-consistent";
 }

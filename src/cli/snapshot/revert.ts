@@ -16,7 +16,6 @@ import { printError, printLine } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { type Subject, subjectOf, timeOf } from "./inventory.ts";
 
-/** The command `snapshot revert`. */
 export const revertCommand = defineCommand(
   "revert",
   message`Undo an unfinished resync on this node after the other replica was permanently lost. The agent must be stopped.`,

@@ -31,7 +31,6 @@ import {
 const POLL = 200;
 const PROGRESS = 5000;
 
-/** The command `snapshot rollback`. */
 export const rollbackCommand = defineCommand(
   "rollback",
   message`Return the volume of a stopped group to a snapshot, on all replicas.`,

@@ -41,7 +41,6 @@ const name = argument(string({ metavar: "NAME" }), {
 });
 const json = option("--json", { description: message`Print the result as JSON.` });
 
-/** The members of the command `snapshot`. */
 export const snapshotCommands: readonly Command[] = [
   defineCommand(
     "create",

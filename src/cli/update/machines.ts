@@ -13,7 +13,7 @@ import {
 } from "../base/ssh.ts";
 import { RemoteNode } from "../copy/remote_node.ts";
 
-/** The nodes of a cluster as machines. */
+/** Provides shell access to the nodes of a cluster. */
 export class Machines {
   readonly #config: Config;
   readonly #self: string;

@@ -33,7 +33,7 @@ export interface RolloutPorts {
   save(progress: Progress): void;
   /** Shows a line to the administrator. */
   say(line: string): void;
-  /** Waits a moment between two looks. */
+  /** Sleeps between two polls. */
   pause(): Promise<void>;
   /** Milliseconds of a monotonic clock. */
   now(): number;

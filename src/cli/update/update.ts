@@ -26,7 +26,7 @@ import { arePassing, obstacles, remainingNodes } from "./plan.ts";
 import { type Progress, ProgressFile } from "./progress_file.ts";
 import { NodeNeeded, Rollout, type RolloutPorts } from "./rollout.ts";
 
-/** Milliseconds between two looks at the cluster or at a rebooting node. */
+/** The interval at which the cluster or a rebooting node is polled, in milliseconds. */
 const POLL = 500;
 
 interface UpdateOptions extends GlobalOptions, SshOptions {
@@ -39,7 +39,6 @@ interface UpdateOptions extends GlobalOptions, SshOptions {
   readonly yes: boolean | undefined;
 }
 
-/** The command `update`. */
 export const updateCommand = defineCommand(
   "update",
   {

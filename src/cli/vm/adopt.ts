@@ -31,7 +31,6 @@ import { inspectDomain, undefine } from "./persistent_domain.ts";
 /** How long libvirt may take for each phase, in milliseconds. */
 const PATIENCE = 120_000;
 
-/** The command `vm adopt`. */
 export const vmAdoptCommand = defineCommand(
   "adopt",
   message`Convert a libvirt domain that is shut off into the XML file of a vm resource.`,
