@@ -29,7 +29,7 @@ export interface InterfaceFault extends Omit<ClientInterface, "hasCarrier"> {
 export interface StatedNetwork {
   /** By reachable peer and link: whether its heartbeats arrive, or null if that is uncertain. */
   readonly hears: Readonly<Record<string, readonly (boolean | null)[]>>;
-  /** Absent, never empty. */
+  /** The list is omitted if there are no faults. */
   readonly faults?: readonly InterfaceFault[];
 }
 
@@ -43,7 +43,7 @@ export function disconnections(
   );
 }
 
-/** Describes faults as the end of a sentence about their node. */
+/** Describes faults in a phrase that follows the node's name, such as "has no carrier on eth0". */
 export function describeFaults(faults: readonly InterfaceFault[]): string {
   return faults.map(({ name, fault }) => `${WORDING[fault]} ${name}`).join(" and ");
 }

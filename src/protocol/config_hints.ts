@@ -1,6 +1,6 @@
 /** The heartbeat fields that report a node's running configuration and its configuration file. */
 
-/** A pushed configuration, as far as a node without it has to know it. */
+/** A summary of the pushed configuration, for nodes that do not have the file. */
 export interface PushedGroups {
   readonly hash: string;
   /** A digest for each group, see `groups/missed_push.ts`. */
@@ -37,23 +37,36 @@ export interface Finding {
   readonly detail: string;
 }
 
-/** Those keys of a HEARTBEAT. */
+/** The fields of a heartbeat that concern the sender's configuration. */
 export interface ConfigHints {
-  /** Of the configuration that runs. */
+  /** The hash of the running configuration. */
   readonly configHash: string;
-  /** Of the configuration that the file holds, where that is another and good one. */
+  /**
+   * The hash of the configuration file, if it is valid and differs from the running configuration.
+   */
   readonly fileHash?: string;
-  /** Of what was pushed last, where this node has it and another one may not. */
+  /**
+   * A summary of the last push. It is sent if the sender has that configuration and another node
+   * may not.
+   */
   readonly pushed?: PushedGroups;
-  /** Groups that this node does not take, since it missed a push that changed them. */
+  /** The groups that the sender does not take, because it missed a push that changed them. */
   readonly oldFile?: readonly string[];
-  /** Of the configuration that runs, while a node is heard that runs another one. */
+  /**
+   * The layout of the running configuration. It is sent while a reachable node runs a different
+   * one.
+   */
   readonly layout?: Layout;
   /** This voter's reservations that conflict with the file of a node that it hears. */
   readonly reservations?: readonly Reservation[];
-  /** By group: what the machine lacks to start it. For people: it keeps no group away. */
+  /**
+   * The prerequisites that are missing on the sender, by group. They are displayed, but do not
+   * prevent a take.
+   */
   readonly unready?: Readonly<Record<string, string>>;
-  /** Digests of some scripts and certificates, for people: see `agent/links/file_digests.ts`. */
+  /**
+   * Digests of some scripts and certificates, for display only. See `agent/links/file_digests.ts`.
+   */
   readonly files?: Readonly<Record<string, string>>;
   /** See `status/health/findings.ts`. It is sent even if empty, because earlier releases send none. */
   readonly findings?: readonly Finding[];
@@ -61,6 +74,9 @@ export interface ConfigHints {
   readonly exchange?: number;
   /** The sender can read frames whose body is compressed. */
   readonly inflates?: boolean;
-  /** An answer to a run of a node that the configuration does not name: see `agent/links/outsiders.ts`. */
+  /**
+   * Marks a reply to this agent, whose node is not in the configuration. See
+   * `agent/links/outsiders.ts`.
+   */
   readonly outsider?: { readonly node: string; readonly incarnation: number };
 }

@@ -1,19 +1,25 @@
 /** A node's decision about a group and its reason, as `status` shows them. */
 
 import type { Rule } from "../journal/rules.ts";
-/** What this node shall do about the group now. */
+/** The action that the local node should take for a group now. */
 export interface Decision {
   readonly action: "none" | "take" | "release" | "wait";
-  /** Who is expected to own it next. */
+  /** The node that is expected to own the group next. */
   readonly to?: string;
-  /** Of a take for a part: the volumes that it is not for, each with the replica that keeps it. */
+  /**
+   * If the group is taken only for a resync: the volumes that are not started, each with the ID of
+   * the replica that stays in sync.
+   */
   readonly leaves?: Readonly<Record<string, string>>;
-  /** What the take of this node waits for; the time is counted as long as it stays the same. */
+  /**
+   * Identifies what this node waits for before it takes the group. The waiting time restarts when
+   * the value changes.
+   */
   readonly waitsFor?: string;
   readonly why: Reason;
 }
 
-/** Why something is, or is not, done. */
+/** The explanation of a decision: the rule, a message, and the facts on which it was based. */
 export interface Reason {
   readonly rule: Rule;
   readonly text: string;

@@ -33,5 +33,5 @@ export interface EndpointReport {
   readonly anchor?: Anchor;
 }
 
-/** By group. */
+/** A node's reports, by group name. */
 export type EndpointReports = Readonly<Record<string, EndpointReport>>;

@@ -23,27 +23,35 @@ import type { AttachmentEvent, SharingEffect } from "./shared.ts";
 import type { ClientInterface } from "./client_network.ts";
 import type { EndpointReports } from "./endpoint_reports.ts";
 
-/** Everything that can happen to the core. */
+/** An input to the cluster core. */
 export type ClusterEvent =
-  /** Time passed. Several times a keepalive; what is due is done at the next one. */
+  /**
+   * Signals that time has passed. It is sent several times per `keepalive`, and triggers any work
+   * that is due.
+   */
   | { readonly type: "tick" }
   | AttachmentEvent
   | { readonly type: "frame"; readonly link: number; readonly frame: Frame }
   | { readonly type: "replica"; readonly volume: string; readonly report: ReplicaReport }
-  /** The pending generation is durable in the superblock: the answer to a `mint` effect. */
+  /** Answers a `mint` effect: the pending generation is now durable in the superblock. */
   | {
     readonly type: "minted";
     readonly volume: string;
     readonly generation: string;
-    /** It is not: the replica has become a mixture and can be taken no more. */
+    /**
+     * The generation was not stored, because the replica has become Inconsistent and cannot be
+     * promoted.
+     */
     readonly unfit?: true;
   }
   /**
-   * The Primary's volume asks: a member missed a write or FLUSH, or a joined target may be added.
+   * A Primary requests a change of the in-sync set. `shrink` removes a member that missed a write
+   * or FLUSH, and `grow` adds a replica that has joined.
    *
-   * `version`: of the newest record the volume knows (default: the core's own at receipt). Both are
-   * settled by a `record` effect of a **higher** version and by nothing else; until then a target that
-   * may be grown counts for acknowledgement. A `grow` is proposed on exactly that version or dropped.
+   * `version` is that of the newest record that the volume knows, and defaults to the core's
+   * version on receipt. Only a `record` effect with a **higher** version settles a request. Until
+   * then, writes must wait for a replica that may be added. A `grow` is either proposed on exactly
+   * that version or dropped.
    */
   | {
     readonly type: "shrink" | "grow";
@@ -53,7 +61,7 @@ export type ClusterEvent =
     readonly reason: string;
     readonly version?: number;
   }
-  /** The runner's answers to `start` and `stop`. */
+  /** The group runner's answers to the `start` and `stop` effects. */
   | { readonly type: "started"; readonly group: string; readonly epoch: number }
   | {
     readonly type: "startFailed";
@@ -61,39 +69,45 @@ export type ClusterEvent =
     readonly epoch: number;
     readonly reason: string;
   }
-  /** `clean`: stopped in order, drained, flushed on all members, Secondary. Only then is it released. */
+  /**
+   * `clean` means that the resources stopped normally, and the volumes are drained, flushed on all
+   * members and Secondary. The group is released only then.
+   */
   | {
     readonly type: "stopped";
     readonly group: string;
     readonly epoch: number;
     readonly clean: boolean;
   }
-  /** A running resource failed beyond its restarts. */
+  /** A running resource has failed and has used up its restarts. */
   | { readonly type: "failed"; readonly group: string; readonly reason: string }
-  /** What the group failed for was not there, and is now. */
+  /** The missing prerequisite that made the group fail is available again. */
   | { readonly type: "mended"; readonly group: string }
   /**
-   * How a `fence` ended. `confirmed`: the node was certainly off, or reset by power, at some moment
-   * since it was asked for.
+   * The result of a `fence` effect. `confirmed` means that the node was certainly powered off or
+   * power-cycled at some moment after the request.
    */
   | {
     readonly type: "fenced";
     readonly node: string;
     readonly attempt: number;
     readonly confirmed: boolean;
-    /** What the methods said. */
+    /** The output of the fence methods. */
     readonly detail: string;
   }
   | { readonly type: "command"; readonly id: number; readonly command: OperatorCommand }
-  /** The group failed here before this run, and may not run here for as long as after so many failures. */
+  /**
+   * The group failed on this node before the agent started. The node is banned for the time that
+   * corresponds to this number of failures.
+   */
   | { readonly type: "failedBefore" } & PastFailure
-  /** The own votes were made durable, which took so many milliseconds. */
+  /** Making the local votes durable took `took` milliseconds. */
   | { readonly type: "voted"; readonly took: number }
-  /** This node may run no group, for this reason; null: it may. */
+  /** Gives the reason why this node may not run any group, or null once it may again. */
   | { readonly type: "unfit"; readonly reason: string | null }
-  /** By group: what this machine lacks to start it. */
+  /** The prerequisites that are missing on this machine, by group. */
   | { readonly type: "unready"; readonly groups: Readonly<Record<string, string>> }
-  /** Which ping targets answer this node; those that were not measured yet are left out. */
+  /** Whether each ping target responds to this node. Targets without a result yet are omitted. */
   | { readonly type: "reach"; readonly targets: Readonly<Record<string, boolean>> }
   /** The result of a poll of one of this node's UPSes. */
   | { readonly type: "ups"; readonly id: string; readonly report: UpsReport }
@@ -104,112 +118,155 @@ export type ClusterEvent =
   /** Whether every network interface that a virtual IP address would use has a carrier. */
   | { readonly type: "carrier"; readonly present: boolean }
   /**
-   * The configuration file holds another, good configuration; null: the one that runs, or none that
-   * is good. `live`: it can be run without a restart of the agent.
+   * The configuration file holds a valid configuration that differs from the running one. `found`
+   * is null if the file is unchanged or invalid. `live` means that it can be applied without
+   * restarting the agent.
    */
   | {
     readonly type: "file";
     readonly found: { readonly config: Config; readonly live: boolean } | null;
   }
-  /** How a `keepHold` of some length ended. */
+  /** The result of a `keepHold` effect with a nonzero length. */
   | { readonly type: "holdKept"; readonly durable: boolean }
-  /** Nothing is there any more of what an earlier run left of the group. */
+  /** All resources of the group that a previous agent process left running have been stopped. */
   | { readonly type: "swept"; readonly group: string }
   /** The answer to a `search` effect. */
   | { readonly type: "searched"; readonly group: string }
   /** Answers an `enforceLeases` effect that has `on`. */
   | { readonly type: "leasesEnforced" }
-  /** Earlier runs have died so often, one after the other, soon after they had the group running. */
+  /** The agent has crashed `deaths` times in a row, each time soon after the group was running. */
   | { readonly type: "crashLoop"; readonly group: string; readonly deaths: number }
   | MigrationEvent
-  /** SIGTERM: stop and release everything, announce the stop, then `shutdownDone`. */
+  /**
+   * The agent received SIGTERM. The core announces the shutdown, stops and releases all groups, and
+   * then emits `shutdownDone`.
+   */
   | { readonly type: "shutdown" };
 
-/** A failure of a group that an earlier run remembers. */
+/** A failure of a group that a previous agent process recorded. */
 export interface PastFailure {
   readonly group: string;
   readonly reason: string;
   readonly failures: number;
-  /** Of the group's record then: a later cleanup forgets the failure. */
+  /**
+   * The `cleanups` counter of the group's record at that time. A later cleanup clears the failure.
+   */
   readonly cleanups: number;
 }
 
-/** Everything the core can ask for. Carried out in order. */
+/** An action that the core requests from the agent. Effects are carried out in sequence. */
 export type ClusterEffect =
   /** Append to the voter's log and fsync before anything that follows. */
   | { readonly type: "persist"; readonly record: VoterLogRecord }
-  /** How far the other voters are, to be durable by and by. */
+  /** Store the observed progress of the voters. Later effects do not wait for the write. */
   | { readonly type: "remember"; readonly seen: Readonly<Record<string, SeenVotes>> }
-  /** To be stored for the next run; nothing waits for it. */
+  /**
+   * Store the configuration history for the next agent process. Later effects do not wait for the
+   * write.
+   */
   | { readonly type: "rememberFiles"; readonly memory: FileMemory }
-  /** The next run's voter is to refuse takes for so many milliseconds, answered by `holdKept`; 0: no longer. */
+  /**
+   * Record durably that the voter must refuse takes for `length` milliseconds after a restart, and
+   * answer with `holdKept`. A length of 0 removes that record.
+   */
   | { readonly type: "keepHold"; readonly length: number }
-  /** What an earlier run left of the group is not adopted: it is to go. Answered by `swept`. */
+  /**
+   * Stop the resources that a previous agent process left running, instead of adopting them. Answer
+   * with `swept`.
+   */
   | { readonly type: "sweep"; readonly group: string; readonly reason: string }
   /** Stop resources of the group that run although this node has not started them. Answered by `searched`. */
   | { readonly type: "search"; readonly group: string }
   /** While this is on, no resource of the group is started or restarted. */
   | { readonly type: "deferStarts"; readonly group: string; readonly on: boolean }
-  /** The own voter's state is of the past: it is moved away, and this run ends. */
+  /** The local voter state is outdated. Move it aside and exit. */
   | { readonly type: "forget"; readonly reason: string }
-  /** To one node, or to all, over every link. */
+  /** Send a frame over every link, to one node or to all (`*`). */
   | { readonly type: "send"; readonly to: string | "*"; readonly frame: Frame }
   /**
-   * Write the pending generation into the superblock, then answer `minted`. `epoch`: of the take that it
-   * is for. A Primary of an earlier one is served no more.
+   * Write the pending generation to the superblock, and answer with `minted`. If it is for a take,
+   * the replica stops accepting a Primary of an epoch before `epoch`.
    */
   | ({ readonly type: "mint" } & Mint)
-  /** The disk of this replica is a copy of another node's, `node`; empty: nothing tells which is. */
+  /**
+   * Stop using the local replica, because its disk is a copy of the one on `node`. `node` is empty
+   * if the original cannot be determined.
+   */
   | { readonly type: "disown"; readonly volume: string; readonly node: string }
   /** The own replica has no writes of its own and may be overwritten, see `groups/replica_orders.ts`. */
   | { readonly type: "giveWay"; readonly volume: string }
-  /** The group's known-chosen record, for its volumes (upToDate, epoch, generation). */
+  /**
+   * Pass the group's known-chosen record to its volumes, which need the in-sync set, the epoch and
+   * the generation.
+   */
   | { readonly type: "record"; readonly group: string; readonly record: GroupRecord }
-  /** A take was proposed and may end in a start: what changes nothing may begin ahead of it. */
+  /** A take has been proposed. Begin the preparations for a start that have no visible effect. */
   | { readonly type: "warmUp"; readonly group: string }
-  /** TAKE is known chosen: start in order, adopting what is left and not swept; `part`: only these volumes. */
+  /**
+   * The take is known to be chosen. Start the resources in sequence, adopting any that were left
+   * running and not swept. If `part` is set, start only those volumes.
+   */
   | {
     readonly type: "start";
     readonly group: string;
     readonly record: GroupRecord;
     readonly part?: readonly string[];
   }
-  /** Stop in reverse order. `forced`: deposed by a newer epoch, no time to ask; else drain and flush. */
+  /**
+   * Stop the resources in reverse order, draining and flushing the volumes. A `forced` stop skips
+   * the graceful steps, for example because a newer epoch has deposed this node.
+   */
   | {
     readonly type: "stop";
     readonly group: string;
     readonly epoch: number;
     readonly forced: boolean;
   }
-  /** The lease of the group lasts until this time (0: none, Infinity: sole). */
+  /**
+   * The group's lease lasts until `until`, which is 0 without a lease and Infinity for a sole
+   * owner.
+   */
   | {
     readonly type: "lease";
     readonly group: string;
     readonly epoch: number;
     readonly until: number;
-    /** Until then it holds whatever a later run of this node does. */
+    /** The time until which the lease remains valid even if this node's agent restarts. */
     readonly kept: number;
-    /** As `until`, or `WITHDRAWN` where another node may serve: no `sole` mark counts then. */
+    /**
+     * The same as `until`, or `WITHDRAWN` if another node may be serving, which overrides the
+     * `sole` mark.
+     */
     readonly forVolumes: number;
   }
-  /** Lease lost: addresses go at once, processes stay, I/O freezes by itself. */
+  /**
+   * The lease was lost. Remove the addresses immediately, but do not stop the processes. Volume I/O
+   * freezes automatically.
+   */
   | { readonly type: "suspend"; readonly group: string }
-  /** Lease of the own epoch is back and nobody took over. */
+  /** Resume the group, because the lease has returned and no other node has taken over. */
   | { readonly type: "resume"; readonly group: string }
-  /** Switch a node off or reset it by power; answered by `fenced` with the same attempt. */
+  /**
+   * Power off or power-cycle a node, and answer with a `fenced` event that has the same `attempt`.
+   */
   | { readonly type: "fence"; readonly node: string; readonly attempt: number }
   | { readonly type: "commandDone"; readonly id: number; readonly error?: string }
-  /** Maintenance begins or ends: while it lasts no resource is started or stopped for what it does. */
+  /**
+   * Maintenance mode begins or ends. While it is on, the state of a resource causes no start or
+   * stop.
+   */
   | { readonly type: "maintenance"; readonly on: boolean }
   /** While this is on, no resource outlives its lease, even in maintenance mode. */
   | { readonly type: "enforceLeases"; readonly on: boolean }
-  /** Another configuration runs from now on; it differs in nothing that needs a restart. */
+  /** Switch to this configuration. None of its changes requires a restart. */
   | { readonly type: "config"; readonly config: Config }
   | MigrationEffect
   | { readonly type: "shutdownDone" }
   | SharingEffect
-  /** One decision or observation, with what was known. One line in the log, one entry in the journal. */
+  /** Write a decision or an observation to the agent's log and to the event log. */
   | { readonly type: "note"; readonly note: Note };
 
-/** In the place of a lease's end: there is none, and the `sole` mark does not stand in for it. */
+/**
+ * A special end time of a lease: there is no lease, and the `sole` mark must not be used instead.
+ */
 export const WITHDRAWN = -1;

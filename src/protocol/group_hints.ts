@@ -18,9 +18,9 @@ export interface VolumeUse {
   readonly epoch: number;
 }
 
-/** Those keys of a HEARTBEAT. Empty lists are left out. */
+/** The fields of a heartbeat that concern the sender's groups. Empty lists are omitted. */
 export interface GroupHints {
-  /** Own groups that are on their way up: whoever asked for a move waits for its end. */
+  /** The sender's groups that are starting. A `move` command waits until the start has finished. */
   readonly starting?: readonly string[];
   /** Groups for whose stray copies the sender is searching its machine, see `groups/search.ts`. */
   readonly searching?: readonly string[];
@@ -30,9 +30,14 @@ export interface GroupHints {
   readonly endsMaintenance?: number;
   /** Own groups that are stopping. Other nodes only use it to measure the downtime of a move. */
   readonly stopping?: readonly string[];
-  /** Own groups with ties that stop, or wait for their turn to. */
+  /**
+   * The sender's groups that have constraints and are stopping or waiting for their turn to stop.
+   */
   readonly leaving?: readonly string[];
-  /** Own groups of which only volumes are started: for a resync, or since an operator stopped them. */
+  /**
+   * The sender's groups of which only the volumes are started, for a resync or because an
+   * administrator stopped the group.
+   */
   readonly volumesOnly?: readonly string[];
   /** The node has no quorum, so no group is released to it and no place is kept for it. */
   readonly cutOff?: boolean;

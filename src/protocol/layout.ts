@@ -17,13 +17,19 @@ export function layoutOf(config: Config): Layout {
   return layout;
 }
 
-/** A file that has a link-local address only once knows it without its interface. */
+/**
+ * A link-local address also gets a digest without its interface, because a configuration that uses
+ * the address only once identifies it that way.
+ */
 function digestsOf(resource: ResourceConfig): string[] {
   if (resource.kind !== "ip" || !resource.id.includes("%")) return [digestOf(resource)];
   return [resource, { ...resource, id: `ip:${resource.address}` }].map(digestOf);
 }
 
-/** Part of the protocol: other releases compare it with their own. */
+/**
+ * Returns the digest of a resource. It must not change, because other releases compare it with
+ * their own.
+ */
 export function digestOf(resource: ResourceConfig): string {
   return createHash("sha256").update(identityOf(resource)).digest("hex").slice(0, 8);
 }

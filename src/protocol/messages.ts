@@ -14,18 +14,21 @@ import type { Rule } from "../journal/rules.ts";
 import type { StatedNetwork } from "./client_network.ts";
 import type { EndpointReports } from "./endpoint_reports.ts";
 
-/** One run of an agent: incarnation is durable and raised at each start. */
+/** Identifies one agent process. The incarnation is stored durably and increases at each start. */
 export interface NodeIncarnation {
   readonly node: string;
   readonly incarnation: number;
 }
 
-/** Never used twice. Ordered by n, then node, then incarnation. */
+/**
+ * Identifies one attempt to read or change a register, and is never reused. Ballots are ordered by
+ * `n`, then `node`, then `incarnation`.
+ */
 export interface Ballot extends NodeIncarnation {
   readonly n: number;
 }
 
-/** Versions of the cluster protocol that an agent speaks, both included. */
+/** The inclusive range of cluster protocol versions that an agent supports. */
 export interface ProtocolRange {
   readonly least: number;
   readonly newest: number;
@@ -34,101 +37,141 @@ export interface ProtocolRange {
 /** The name of a CASPaxos register: `cluster`, or `group:NAME`. */
 export type RegisterName = "cluster" | `group:${string}`;
 
-/** What the cluster agrees on about one volume. */
+/** The part of a group's record that describes one volume. */
 export interface VolumeRecord {
-  /** Hex id of the data's present generation; only a replica that bears it may take. */
+  /**
+   * The hexadecimal ID of the data's current generation. Only a replica with this generation may
+   * become Primary.
+   */
   readonly generation: string;
-  /** Replica ids (from superblocks, not node names) that hold every acknowledged write. */
+  /**
+   * The in-sync set: the replicas that have every acknowledged write. These are IDs from the
+   * superblocks, not node names.
+   */
   readonly upToDate: readonly string[];
 }
 
-/** The record of a group. `owner: null` means released: anybody eligible may take at once. */
+/**
+ * The record of a group. If `owner` is null, the group is released and any eligible node may take
+ * it immediately.
+ */
 export interface GroupRecord {
   readonly version: number;
   readonly epoch: number;
   readonly owner: NodeIncarnation | null;
   readonly volumes: Readonly<Record<string, VolumeRecord>>;
-  /** Where an operator moved the group: goes before `prefer`, and nothing fails back from it. */
+  /**
+   * The target of a manual move. It overrides `prefer`, and the group does not fail back from it.
+   */
   readonly wanted?: string;
-  /** Raised by every `cleanup`: a node that failed the group under a lower number may run it again. */
+  /** The number of `cleanup` commands. A ban that began under a lower number has been lifted. */
   readonly cleanups?: number;
-  /** Of the group's data since its last forced promotion; before one, the cluster's. */
+  /**
+   * The lineage of the group's data since its last forced promotion. The default is the cluster's
+   * lineage.
+   */
   readonly lineage?: string;
-  /** Since version 2. An operator has stopped it: an owner starts nothing but its volumes. */
+  /**
+   * An administrator has stopped the group, so an owner starts only its volumes. Requires protocol
+   * version 2.
+   */
   readonly stopped?: boolean;
-  /** Since version 2. It was stopped when this epoch was taken: the epoch is for its volumes only, whatever follows. */
+  /**
+   * The group was stopped when this epoch was taken, so only its volumes run in this epoch, even if
+   * `stopped` is cleared. Requires protocol version 2.
+   */
   readonly bare?: boolean;
-  /** Since version 2. The node that released it for a stop or a start: it goes before `prefer` at the next take. */
+  /**
+   * The node that released the group for a `stop` or `start` command. It overrides `prefer` at the
+   * next take. Requires protocol version 2.
+   */
   readonly last?: string;
 }
 
-/** A voter is a node with the random id of its state; lost state means another id. */
+/** A node and the random ID of its voter state. A node that loses its state gets a new ID. */
 export interface Voter {
   readonly node: string;
   readonly voterId: string;
 }
 
-/** The record of the cluster itself. */
+/** The value of the `cluster` register. */
 export interface ClusterRecord {
   readonly version: number;
   readonly voters: readonly Voter[];
   readonly votersVersion: number;
-  /** Minted at the first record. A forced promotion gives its group another, see {@linkcode GroupRecord}. */
+  /**
+   * Identifies the history of the cluster's data, and is generated with the first record. A forced
+   * promotion gives a group its own lineage (see {@linkcode GroupRecord}).
+   */
   readonly lineage: string;
   readonly standby: readonly string[];
   readonly maintenance: boolean;
-  /** Version of the protocol in force: 1 unless it says otherwise, raised only, never lowered. */
+  /** The version of the cluster protocol in use. The default is 1, and it is never lowered. */
   readonly protocol?: number;
   /** Hash of the configuration that an operator pushed last. */
   readonly config?: string;
   /**
-   * `fencing`: the node that decides alone, because the other was switched off, or stopped and left it
-   * its vote. It ends when the other has copied every register and votes again.
+   * In `fencing` mode, the node that decides alone because its peer was fenced or handed over its
+   * vote at shutdown. It is removed when the peer has copied every register and votes again.
    */
   readonly solo?: string;
   /**
-   * Raised when a promotion was forced without a quorum: every register begins anew, and whoever is in
-   * a lower era freezes until it is admitted. No two nodes ever make the same. Default 0.
+   * Increases when an administrator overrides a missing quorum. All registers then start empty, and
+   * nodes in a lower era freeze until they are admitted. Two nodes never generate the same era. The
+   * default is 0.
    */
   readonly era?: number;
-  /** Voters that such a promotion left behind: they are admitted again when they are heard. */
+  /**
+   * The nodes that lost their vote when the era began. They are readmitted once they are reachable.
+   */
   readonly dropped?: readonly string[];
-  /** Where one voter takes the place of another: the voters before, see `register/voter_swap.ts`. */
+  /**
+   * The previous voter list, if this record replaces one voter with another. See
+   * `register/voter_swap.ts`.
+   */
   readonly former?: readonly Voter[];
 }
 
-/** The owner that a value removes; stored with the value, so every ACCEPT of it is subject to refusal. */
+/**
+ * The owner from which a proposal takes a group. It is stored with the value, so that voters can
+ * refuse any ACCEPT of that value while they still grant the owner's lease.
+ */
 export interface Takes extends NodeIncarnation {
   readonly epoch: number;
 }
 
-/** A generation that must be durable in an own replica before the record that names it is proposed. */
+/**
+ * A generation that must be durable on the local replica before a record that names it is proposed.
+ */
 export interface Mint {
   readonly volume: string;
   readonly generation: string;
-  /** Of the take that it is for. */
+  /** The epoch of the take that needs the generation. */
   readonly epoch?: number;
 }
 
-/** What an acceptor stores: the value and whom it takes the group from. */
+/** A proposed value as a voter stores it, with the owner from which it takes the group. */
 export interface Proposal {
   readonly value: GroupRecord | ClusterRecord;
   readonly takes?: Takes;
 }
 
-/** A voter's statement that it will not let anybody take `group` from this run for deadtime. */
+/** A voter's promise to let no other node take a group from this owner for at least `deadtime`. */
 export interface Grant extends NodeIncarnation {
   readonly epoch: number;
   /** Sequence number of the owner's heartbeat that is granted. */
   readonly seq: number;
-  /** Milliseconds for which it refuses, whichever run of that node is named. The first release states none. */
+  /**
+   * For how many milliseconds the voter refuses takes from any incarnation of that node. The first
+   * release does not send it.
+   */
   readonly window?: number;
 }
 
-/** Disk states in the field's words. */
+/** The states of a replica's disk, named as in DRBD. */
 export type DiskState = "UpToDate" | "Consistent" | "Outdated" | "Inconsistent" | "Diskless";
 
-/** What a node tells the others about its replica of a volume: hints, never proof. */
+/** The state of a replica as its node reports it in heartbeats. It is a hint and proves nothing. */
 export interface ReplicaHealth {
   /** Empty when there is no readable metadata. */
   readonly replicaId: string;
@@ -137,13 +180,22 @@ export interface ReplicaHealth {
   readonly generation: string;
   /** Durable epoch in the superblock. */
   readonly epoch: number;
-  /** A boot without clean mark on a volatile cache: its last writes may be missing. */
+  /**
+   * The last writes may be missing, because the disk has a volatile cache and the machine rebooted
+   * without a clean shutdown.
+   */
   readonly unclean: boolean;
-  /** `zero`: never written and known to read as zeroes; `unknown`: never written by us, content unknown. */
+  /**
+   * Whether bascule has never written to the replica. With `zero` it is known to read as zeroes,
+   * and with `unknown` its content is unknown.
+   */
   readonly blank: "no" | "zero" | "unknown";
-  /** The disk said before this run of the agent that it is this node's. */
+  /** The disk was already labelled as belonging to this node before the agent started. */
   readonly bound?: boolean;
-  /** Grows on all members while they are written to: an old copy of a disk shows by an older one. */
+  /**
+   * A counter that advances on all members while the volume is written. A lower value reveals an
+   * old copy of a disk.
+   */
   readonly mark?: number;
   /** Present while the other replica is absent: the earlier generations that it may have. */
   readonly aheadOf?: readonly string[];
@@ -153,82 +205,112 @@ export interface ReplicaHealth {
   readonly blocked?: boolean;
 }
 
-/** What keeps a group off a node that failed it, as that node tells the others. */
+/** The ban of a node from running a group, as that node reports it. */
 export interface GroupFailure {
   readonly reason: string;
   /** After an unclean stop: the failure that made the stop necessary. */
   readonly cause?: string;
   /** Failures since the last cleanup that have not aged out. */
   readonly count: number;
-  /** Milliseconds until it may try again by itself; absent: only after a cleanup. */
+  /** Milliseconds until the ban ends. If it is absent, only a cleanup ends the ban. */
   readonly againIn?: number;
-  /** Its volumes are Secondary there: whatever may still run of the group writes to none of them. */
+  /**
+   * The group's volumes are Secondary on that node, so resources that may still be running cannot
+   * write to them.
+   */
   readonly released?: boolean;
 }
 
-/** Life of an agent as the others see it; `stopping` announces a planned stop. */
+/** The phase of an agent as its peers see it. `stopping` announces a planned shutdown. */
 export type AgentPhase = "starting" | "running" | "stopping";
 
-/** How far a voter was under an id, in the run with this incarnation. */
+/** The progress (`votes`) that was observed of a voter, with its ID and its incarnation (`run`). */
 export interface SeenVotes {
   readonly voterId: string;
   readonly run: number;
   readonly votes: number;
-  /** Absent: the first one. */
+  /** The voter's era. It is omitted if it is 0. */
   readonly era?: number;
   /** Only for the own voter, and never sent: see `isFilled` in `register/blank_voters.ts`. */
   readonly filled?: { readonly votersVersion: number; readonly registers: number };
 }
 
-/** HEARTBEAT. Sent every keepalive on every link, and at once when something changed. */
+/**
+ * The message that a node sends on every link once per `keepalive`, and immediately when its state
+ * changes.
+ */
 export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
   readonly type: "HEARTBEAT";
-  /** Newest frame heard of each peer. */
+  /** The newest frame that the sender has received from each peer. */
   readonly heard: Readonly<Record<string, { readonly incarnation: number; readonly seq: number }>>;
-  /** Own groups, by epoch, for which the lease is asked. */
+  /** The lease requests: the epoch of each group that the sender owns. */
   readonly asks: Readonly<Record<string, number>>;
-  /** The window that is asked for them, in milliseconds, before a restart in place. */
+  /**
+   * The longer window that the sender requests for its leases before a restart in place, in
+   * milliseconds.
+   */
   readonly hold?: number;
-  /** By group. */
+  /** The leases that the sender's voter has granted, by group. */
   readonly grants: Readonly<Record<string, Grant>>;
-  /** Newest known-chosen version of every register; whoever sees a higher one reads. */
+  /**
+   * The newest known-chosen version of each register. A node that sees a higher version than its
+   * own reads the register.
+   */
   readonly known: Readonly<
     Record<string, { readonly version: number; readonly ballot: Ballot }>
   >;
-  /** Milliseconds: leases of two lengths in one cluster would allow two owners. */
+  /**
+   * The sender's `deadtime` in milliseconds. It must match, because leases of different lengths
+   * would allow two owners.
+   */
   readonly deadtime: number;
   readonly voterId: string;
-  /** Of the cluster's record that this voter accepted last, if it is not 0. */
+  /** The version of the voter list that the sender's voter accepted last. */
   readonly votersVersion?: number;
-  /** Registers with a record of which this voter holds nothing: it makes no quorum there yet. */
+  /**
+   * The number of registers that have a record which this voter does not hold. It does not count
+   * towards their quorums yet.
+   */
   readonly lacks: number;
-  /** Groups' registers of which it holds something: a voter that joins must not bring any of an old time. */
+  /**
+   * The number of group registers in which this voter holds a value. A joining voter must hold none
+   * from an earlier membership.
+   */
   readonly holds: number;
   readonly speaks: ProtocolRange;
-  /** Of the cluster's record that this voter accepted last, if it is not 0. */
+  /**
+   * The era of the cluster record that the sender's voter accepted last. It is omitted if it is 0.
+   */
   readonly era?: number;
   readonly phase: AgentPhase;
   /** See `groups/shutdown_plan.ts`. */
   readonly shutdown?: StatedShutdown;
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
-  /** Groups that may not run here for now. */
+  /** The groups that the sender is currently banned from running. */
   readonly failed: Readonly<Record<string, GroupFailure>>;
-  /** By ping target: whether it answers this node; those that were not measured yet are left out. */
+  /**
+   * Whether each ping target responds to the sender, and whether each check (`check:NAME`) passes.
+   * Those without a result are omitted.
+   */
   readonly reach: Readonly<Record<string, boolean>>;
   readonly network?: StatedNetwork;
   /** `age`: the milliseconds since the reports were made. */
   readonly endpoints?: { readonly age: number; readonly groups: EndpointReports };
-  /** Milliseconds that its votes take to be durable, where that is long. */
+  /**
+   * The milliseconds that the sender needs to make a vote durable. It is sent only if that is slow.
+   */
   readonly voteTime?: number;
-  /** Why this node may run no group; absent: it may. */
+  /** The reason why the sender may not run any group, if there is one. */
   readonly unfit?: string;
   /** Absent if the node has no UPS. */
   readonly power?: StatedPower;
-  /** How far this voter was when its run began, and is now, see `voters/seen_votes.ts`. */
+  /** This voter's progress when its agent started, and now. See `voters/seen_votes.ts`. */
   readonly votes?: { readonly begun: number; readonly now: number };
-  /** Voters that were further than they say now. */
+  /** The voters that have lost votes, each with the progress that the sender saw earlier. */
   readonly forgot?: Readonly<Record<string, SeenVotes>>;
-  /** Ids of the cluster's keys that it holds, where there are several: see `agent/links/key_ring.ts`. */
+  /**
+   * The IDs of the sender's cluster keys, if it has more than one. See `agent/links/key_ring.ts`.
+   */
   readonly keys?: readonly number[];
   /** The data of the notifier, which validates it. The core ignores it. See `status/notify`. */
   readonly notices?: unknown;
@@ -246,18 +328,20 @@ export interface LinkProbe {
   readonly echo: Readonly<Record<string, readonly (number | null)[]>>;
 }
 
-/** PREPARE. `takes` announces a takeover so that it can be refused early. */
+/**
+ * The first phase of an operation. `takes` announces a take, so that a voter can refuse it early.
+ */
 export interface Prepare {
   readonly type: "PREPARE";
   readonly register: RegisterName;
   readonly votersVersion: number;
-  /** Of the voters, if it is not 0. */
+  /** The era of the assumed voter list. It is omitted if it is 0. */
   readonly era?: number;
   readonly ballot: Ballot;
   readonly takes?: Takes;
 }
 
-/** PROMISE, with what the acceptor holds. */
+/** A voter's positive answer to PREPARE, with the value that it accepted last. */
 export interface PromiseMessage {
   readonly type: "PROMISE";
   readonly register: RegisterName;
@@ -266,18 +350,21 @@ export interface PromiseMessage {
   readonly accepted?: { readonly ballot: Ballot; readonly proposal: Proposal };
 }
 
-/** ACCEPT. */
+/** The second phase of an operation, which asks a voter to store a value. */
 export interface Accept {
   readonly type: "ACCEPT";
   readonly register: RegisterName;
   readonly votersVersion: number;
-  /** Of the voters, if it is not 0. */
+  /** The era of the assumed voter list. It is omitted if it is 0. */
   readonly era?: number;
   readonly ballot: Ballot;
   readonly proposal: Proposal;
 }
 
-/** ACCEPTED. An ACCEPTED TAKE is a grant, dated at the ACCEPT's sending. */
+/**
+ * A voter's positive answer to ACCEPT. For a take, it counts as a grant from the time at which the
+ * ACCEPT was sent.
+ */
 export interface Accepted {
   readonly type: "ACCEPTED";
   readonly register: RegisterName;
@@ -286,12 +373,13 @@ export interface Accepted {
 }
 
 /**
- * REFUSED: another ballot, another votersVersion (or a voter that is not listed in it), an owner still
- * granted, a voter still in its wait after a restart.
+ * A voter's negative answer. The voter has promised a higher `ballot`, has a different
+ * `votersVersion` or is not listed, has recently `granted` the owner's lease, or has just
+ * `restarted`.
  *
- * `noState` answers a PREPARE only: the promise is kept, but this voter holds nothing in the register
- * and, since a voter has been replaced in this cluster, cannot tell whether it should. Such answers
- * count only by the rules in `register/blank_voters.ts`.
+ * `noState` only answers a PREPARE. The voter keeps the promise, but holds no value in the
+ * register, and cannot tell whether it should because the voters have changed. Such answers count
+ * only under the rules in `register/blank_voters.ts`.
  */
 export interface Refused {
   readonly type: "REFUSED";
@@ -300,9 +388,12 @@ export interface Refused {
   readonly ballot: Ballot;
   readonly phase: "PREPARE" | "ACCEPT";
   readonly why: "ballot" | "votersVersion" | "granted" | "restarted" | "noState";
-  /** The higher promise, for `ballot`. */
+  /** The higher ballot that the voter has promised, if `why` is `ballot`. */
   readonly promised?: Ballot;
-  /** For `granted` and `restarted`: milliseconds until this voter refuses no longer, as it stands now. */
+  /**
+   * For `granted` and `restarted`: the milliseconds until the refusal ends, unless a further grant
+   * extends it.
+   */
   readonly waitMs?: number;
   readonly votersVersion: number;
 }
@@ -312,23 +403,31 @@ export type Message = Heartbeat | Prepare | PromiseMessage | Accept | Accepted |
 
 /** An authenticated frame. The codec is in `wire`, replay and incarnation checks are in the core. */
 export interface Frame extends NodeIncarnation {
-  /** Grows by one with every frame of this run, whatever its type and addressee. */
+  /**
+   * Increases by one with every frame of this agent process, regardless of its type and recipient.
+   */
   readonly seq: number;
-  /** Version of the protocol that the body is written in: the one in force at its sender. */
+  /** The protocol version of the body, which is the version that the sender currently uses. */
   readonly protocol: number;
   readonly body: Message;
 }
 
-/** What the local replica's worker says; sent when anything in it changed. */
+/** The state of a local replica, which its worker thread reports whenever it changes. */
 export interface ReplicaReport extends ReplicaHealth {
   readonly role: "Primary" | "Secondary";
-  /** Epoch of the `sole` mark in the superblock, if it stands and was made in this boot (or sole_boot). */
+  /**
+   * The epoch of the superblock's `sole` mark, or null. The mark counts only if it was written
+   * since the last boot or `sole_boot` is set.
+   */
   readonly sole: number | null;
-  /** Pending generation in the superblock, kept beside the present one until it is known chosen. */
+  /**
+   * The pending generation, which the superblock stores beside the current one until it is known to
+   * be chosen.
+   */
   readonly pending: string | null;
-  /** Of its data; absent: it has none yet. */
+  /** The lineage of the replica's data, if it has one yet. */
   readonly lineage?: string;
-  /** A Primary without a disk serves through its peer's, or is about to. */
+  /** The Primary's disk has failed, and it serves or is about to serve from its peer's disk. */
   readonly throughPeer?: boolean;
   /** A Primary that answers no request for lack of a lease. */
   readonly frozen?: boolean;
@@ -338,18 +437,21 @@ export interface ReplicaReport extends ReplicaHealth {
   readonly givesWay?: boolean;
 }
 
-/** A decision that explains itself. */
+/** An entry for the event log: a decision or an observation, with the facts behind it. */
 export interface Note {
   readonly level: "debug" | "info" | "warning" | "error";
-  /** Stable word for the kind of event: `peer-dead`, `take`, `lease-lost`, `deposed`, … */
+  /** The stable name of the kind of event, such as `peer-dead`, `take` or `lease-lost`. */
   readonly rule: Rule;
   readonly group?: string;
   readonly node?: string;
-  /** One sentence for a person at 3 a.m. */
+  /** The message for the administrator. */
   readonly text: string;
-  /** What was known. */
+  /** The facts that were known at the time. */
   readonly known: Readonly<Record<string, string | number | boolean>>;
-  /** Only for the log: such notes may be so many that a journal would hold no others. */
+  /**
+   * Write the entry only to the agent's log. Such entries can be so frequent that they would
+   * displace all others from the event log.
+   */
   readonly fleeting?: true;
 }
 
@@ -362,14 +464,16 @@ export type VoterLogRecord =
     readonly register: RegisterName;
     readonly ballot: Ballot;
     readonly proposal: Proposal;
-    /** In a group's register: of the cluster's record, if it is not 0. */
+    /**
+     * For a group's register, the era in which the value was accepted. It is omitted if it is 0.
+     */
     readonly era?: number;
   };
 
 /** State of a node as `status` shows it. */
 export type NodeState = "online" | "late" | "offline" | "standby";
 
-/** State of a group on this node, or as far as it is known from the record. */
+/** The state of a group on this node, or its state elsewhere as far as the record shows it. */
 export type GroupState =
   | "stopped"
   | "taking"
@@ -378,5 +482,5 @@ export type GroupState =
   | "stopping"
   | "frozen"
   | "failed"
-  /** Its owner on record, or who may be that, is not heard: it may well serve. */
+  /** The recorded or possible owner is unreachable, and may still be serving the group. */
   | "unknown";

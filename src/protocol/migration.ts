@@ -36,9 +36,9 @@ export interface MoveRequest {
 
 /** These keys of a HEARTBEAT are absent unless a migration is requested or in progress. */
 export interface MigrationHints {
-  /** By group. */
+  /** The migrations away from the sender, by group. */
   readonly departures?: Readonly<Record<string, StatedDeparture>>;
-  /** By group. */
+  /** The migrations to the sender, by group. */
   readonly arrivals?: Readonly<Record<string, StatedArrival>>;
   readonly moveRequests?: readonly MoveRequest[];
 }

@@ -8,7 +8,7 @@ export interface Random {
   word: number;
 }
 
-/** A generator from a seed; any finite number will do. */
+/** Creates a generator from a seed, which may be any finite number. */
 export function createRandom(seed: number): Random {
   return { word: seed >>> 0 };
 }
@@ -22,7 +22,7 @@ export function nextRandom(random: Random): number {
   return ((t ^ (t >>> 14)) >>> 0) / 4294967296;
 }
 
-/** Uniform in [low, high). */
+/** Returns a uniformly distributed value in [low, high). */
 export function nextBetween(random: Random, low: number, high: number): number {
   return low + nextRandom(random) * (high - low);
 }

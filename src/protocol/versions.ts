@@ -9,28 +9,31 @@
  */
 import type { ClusterRecord, ProtocolRange } from "./messages.ts";
 
-/** This program does not speak what the cluster speaks; the message says the mend. */
+/**
+ * This program does not support the cluster's protocol version. The message includes the remedy.
+ */
 export class UnfitProgram extends Error {
   override readonly name = "UnfitProgram";
 }
 
-/** What this program speaks. */
+/** The versions of the cluster protocol that this program supports. */
 export const SUPPORTED_PROTOCOLS: ProtocolRange = { least: 1, newest: 2 };
 
 /**
- * The version whose records can say that a group is stopped. It brings nothing else, so the first stop raises it and
- * not the leader: until then a node can go back to an older program.
+ * The first protocol version in which a record can mark a group as stopped. It adds nothing else,
+ * so the first `stop` command activates it and the leader does not. Until then, nodes can be
+ * downgraded.
  */
 export const WITH_STOPS = 2;
 
-/** The version of a record: those of the first version do not say it. */
+/** Returns the protocol version of a cluster record. Records of version 1 omit the field. */
 export function protocolOf(record: ClusterRecord | null): number {
   return record?.protocol ?? 1;
 }
 
 /**
- * The error for a program that is too old, or too new, for a cluster whose record this voter has
- * accepted; null: it fits.
+ * Returns an error message if the supported range excludes the record's protocol version, and
+ * otherwise null.
  */
 export function unfitFor(record: ClusterRecord | null, speaks: ProtocolRange): string | null {
   const inForce = protocolOf(record);

@@ -15,48 +15,51 @@
  * computed only where it avoids a transfer.
  */
 
-/** Bytes of a block. */
+/** The size of a block in bytes. */
 const BLOCK = 4096;
-/** Most blocks of one such frame: 1 MiB. */
+/** The maximum number of blocks in one frame, which amounts to 1 MiB. */
 export const MAX_BATCH_BLOCKS = 256;
-/** Bytes of a SHA-256. */
+/** The length of a SHA-256 digest. */
 export const DIGEST_BYTES = 32;
 const RUN_BYTES = 8;
 
-/** Bytes of bits for so many blocks. */
+/** Returns the size in bytes of a bitmap with one bit per block. */
 function bitBytes(blocks: number): number {
   return (blocks + 7) >> 3;
 }
 
-/** Most bytes before the data of any frame. */
+/** The maximum size of the head that precedes a frame's data. */
 export const MAX_HEAD_BYTES = MAX_BATCH_BLOCKS * (RUN_BYTES + 4) + bitBytes(MAX_BATCH_BLOCKS);
 
-/** What a side knows of the content of some blocks. */
+/** A summary of the content of some blocks, for comparison with the other replica. */
 export interface BlockSums {
-  /** CRC-32 by block. */
+  /** The CRC-32 of each block. */
   readonly crcs: Uint32Array;
-  /** 1 for a block of zeroes. */
+  /** For each block, 1 if it contains only zeroes. */
   readonly zeroes: Uint8Array;
 }
 
-/** Runs of blocks: [first block, blocks, first block, …]. */
+/** Ranges of consecutive blocks, as a flat list: [first block, count, first block, count, …]. */
 export type Runs = readonly number[];
 
-/** Blocks in all runs. */
+/** Returns the total number of blocks in the runs. */
 export function blocksOf(runs: Runs): number {
   let blocks = 0;
   for (let i = 1; i < runs.length; i += 2) blocks += runs[i]!;
   return blocks;
 }
 
-/** Head of a RESYNC. `runs` are blocks of the volume; the header's offset is that of the first. */
+/**
+ * Encodes the head of a RESYNC frame. `runs` has absolute block numbers, and the frame's offset
+ * must be that of the first block.
+ */
 export function encodeRuns(runs: Runs): Uint8Array {
   const bytes = new Uint8Array(4 * runs.length);
   putRuns(new DataView(bytes.buffer), runs);
   return bytes;
 }
 
-/** Head of a SUMS. */
+/** Encodes the head of a SUMS frame. */
 export function encodeSums(runs: Runs, { crcs, zeroes }: BlockSums): Uint8Array {
   const from = 4 * runs.length;
   const bytes = new Uint8Array(from + 4 * crcs.length + bitBytes(crcs.length));
@@ -67,7 +70,10 @@ export function encodeSums(runs: Runs, { crcs, zeroes }: BlockSums): Uint8Array 
   return bytes;
 }
 
-/** Head of a DIFFERS; `differs`: 1 by block, `digest` of the others. */
+/**
+ * Encodes the head of a DIFFERS frame. `differs` is 1 for each block that differs, and `digest`
+ * covers the other blocks.
+ */
 export function encodeDiffers(differs: Uint8Array, digest: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(bitBytes(differs.length) + DIGEST_BYTES);
   putBits(bytes, 0, differs);
@@ -75,12 +81,18 @@ export function encodeDiffers(differs: Uint8Array, digest: Uint8Array): Uint8Arr
   return bytes;
 }
 
-/** Runs of a RESYNC of `length` bytes at `offset`; null if the head is not what it should be. */
+/**
+ * Decodes the head of a RESYNC frame with the given offset and length. Returns null if it is
+ * malformed.
+ */
 export function decodeRuns(head: Uint8Array, offset: number, length: number): Runs | null {
   return takeRuns(head, head.length, offset, length / BLOCK);
 }
 
-/** Content of a SUMS about `length` bytes; null if the head is not what it should be. */
+/**
+ * Decodes the head of a SUMS frame with the given offset and length. Returns null if it is
+ * malformed.
+ */
 export function decodeSums(
   head: Uint8Array,
   offset: number,
@@ -96,7 +108,9 @@ export function decodeSums(
   return { runs, sums: { crcs, zeroes: takeBits(head, from + 4 * blocks, blocks) } };
 }
 
-/** Content of a DIFFERS about `blocks` blocks; null if the head is not what it should be. */
+/**
+ * Decodes the head of a DIFFERS frame that covers `blocks` blocks. Returns null if it is malformed.
+ */
 export function decodeDiffers(
   head: Uint8Array,
   blocks: number,

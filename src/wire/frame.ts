@@ -42,7 +42,10 @@ import { name, ShapeError } from "./shape.ts";
 
 /** Largest datagram in bytes; below the 65 507 that UDP over IPv4 carries. */
 export const MAX_DATAGRAM = 60 * 1024;
-/** Newest version of the protocol that this codec reads and writes; a frame says its own. */
+/**
+ * The newest protocol version that this codec reads and writes. Each frame specifies its own
+ * version.
+ */
 export const FRAME_VERSION = 2;
 
 const MAGIC = 0x4253434c;
@@ -61,15 +64,18 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const clusterHashes = new Map<string, Uint8Array>();
 
-/** Why a datagram was not taken, in the order of the checks. */
+/** The reasons for rejecting a datagram, in the order in which they are checked. */
 export type FrameError = "short" | "magic" | "version" | "cluster" | "key" | "hmac" | "body";
 
-/** A genuine frame, or why it is none. */
+/** An authenticated frame, or the reason why the datagram was rejected. */
 export type OpenedFrame =
   | { readonly frame: Frame; readonly keyId: number; readonly error?: never }
   | { readonly frame?: never; readonly error: FrameError; readonly detail: string };
 
-/** First 8 bytes of SHA-256 of the cluster's name: tells clusters apart on a shared network. */
+/**
+ * Returns the first 8 bytes of the SHA-256 of the cluster name, which distinguish clusters on a
+ * shared network.
+ */
 export function clusterHash(clusterName: string): Uint8Array {
   const hash = clusterHashes.get(clusterName) ??
     createHash("sha256").update(clusterName, "utf8").digest().subarray(0, CLUSTER_BYTES);
@@ -78,8 +84,9 @@ export function clusterHash(clusterName: string): Uint8Array {
 }
 
 /**
- * The datagram of a frame. `keyId` is 0..2^32 − 1. Throws on a frame that no receiver would take:
- * larger than {@linkcode MAX_DATAGRAM}, a name that is empty or over 255 bytes, unsafe numbers.
+ * Encodes and authenticates a frame. `keyId` must be between 0 and 2^32 − 1. Throws if every
+ * receiver would reject the frame: it exceeds {@linkcode MAX_DATAGRAM}, the node name is empty or
+ * longer than 255 bytes, or a number is not a safe integer.
  */
 export function sealFrame(
   keyId: number,
@@ -126,7 +133,7 @@ export function sealFrame(
   return datagram;
 }
 
-/** Checks a datagram and gives the frame in it. Never throws, whatever the bytes. */
+/** Authenticates and decodes a datagram. No input makes it throw. */
 export function openFrame(
   keys: ReadonlyMap<number, Uint8Array>,
   clusterName: string,

@@ -15,7 +15,10 @@ import { PROOFS_SINCE } from "./link_versions.ts";
 const PROOF_AT = 36;
 const PROOF_BYTES = 16;
 
-/** Writes to `tag` the AES-256-GMAC of the parts, one behind the other. A key's bytes never change. */
+/**
+ * Writes the AES-256-GMAC of the concatenated parts to `tag`. Callers never modify the bytes of a
+ * key.
+ */
 export type Gmac = (
   key: Uint8Array,
   nonce: Uint8Array,
@@ -23,7 +26,7 @@ export type Gmac = (
   tag: Uint8Array,
 ) => void;
 
-/** The one that is always there, and slow. */
+/** A slow implementation that needs no system library. */
 export const PLAIN_GMAC: Gmac = (key, nonce, parts, tag) => {
   const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
@@ -37,7 +40,9 @@ export const PLAIN_GMAC: Gmac = (key, nonce, parts, tag) => {
   tag.set(cipher.getAuthTag());
 };
 
-/** The proofs of one direction, in order. Allocates nothing for a frame. */
+/**
+ * Computes the proofs of successive frames in one direction, without allocating memory per frame.
+ */
 class Direction {
   readonly #keys: KeySchedule;
   readonly #gmac: Gmac;
@@ -63,25 +68,31 @@ class Direction {
   }
 }
 
-/** One end of a link. A payload is given in two parts, of which each may be empty. */
+/**
+ * Creates and verifies the proofs at one end of a link. A payload is passed as a head and data,
+ * either of which may be empty.
+ */
 export class FrameProofs {
   readonly #sent: Direction;
   readonly #received: Direction;
   readonly #claimed = new Uint8Array(PROOF_BYTES);
 
-  /** `gmac`: null where the system has none. */
+  /** If `gmac` is null, the slow built-in implementation is used. */
   constructor(keys: SealKeys, gmac: Gmac | null) {
     this.#sent = new Direction(keys.send, gmac ?? PLAIN_GMAC);
     this.#received = new Direction(keys.receive, gmac ?? PLAIN_GMAC);
   }
 
-  /** Puts its proof into the encoded header of the frame that is sent next. */
+  /** Writes the proof into the encoded header of the next outgoing frame. */
   prove(header: Uint8Array, head: Uint8Array, data: Uint8Array): void {
     this.#sent.begin(header, 0);
     header.set(this.#sent.end(head, data), PROOF_AT);
   }
 
-  /** Takes the proof out of the header that came at `at`, which can be decoded then. */
+  /**
+   * Saves the proof of the received header at offset `at` and zeroes it, so that the header can be
+   * decoded.
+   */
   take(bytes: Uint8Array, at: number): void {
     this.#received.begin(bytes, at);
     for (let i = 0; i < PROOF_BYTES; i++) {
@@ -90,7 +101,10 @@ export class FrameProofs {
     }
   }
 
-  /** Whether that header and this payload are what the peer sent next. Once for each frame. */
+  /**
+   * Whether the saved proof matches the last header and this payload. It must be called exactly
+   * once for each frame.
+   */
   holds(head: Uint8Array, data: Uint8Array): boolean {
     const due = this.#received.end(head, data);
     let differences = 0;

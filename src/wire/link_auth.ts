@@ -63,16 +63,19 @@ import { RELAY_PREFIX } from "./attachment_frames.ts";
 export { LINK_VERSIONS };
 export type { LinkRefusal };
 
-/** Bytes of a nonce; it must come from a cryptographic source and never be used twice. */
+/** The length of a nonce. A nonce must be cryptographically random and must never be reused. */
 export const NONCE_BYTES = 32;
 
-/** The keys that a node holds. The initiator proves with the active one. */
+/** A node's cluster keys. An initiator authenticates with the active key. */
 export interface LinkKeys {
   readonly active: number;
   readonly keys: ReadonlyMap<number, Uint8Array>;
 }
 
-/** Who speaks, and whom it will talk to. Names have 1 to 255 bytes of UTF-8. */
+/**
+ * The identity of this end of a link, and the connections that it accepts. Names have 1 to 255
+ * bytes of UTF-8.
+ */
 export interface LinkNames {
   readonly cluster: string;
   readonly node: string;
@@ -80,15 +83,21 @@ export interface LinkNames {
   readonly peers: readonly string[];
   /** The relay of any node may connect as well. */
   readonly relays?: boolean;
-  /** Initiator: the one volume that it wants. Acceptor: the volumes served here. */
+  /**
+   * For an initiator, the single volume that it requests. For an acceptor, the volumes that it
+   * serves.
+   */
   readonly volumes: readonly string[];
-  /** What follows is to be encrypted; both ends must want the same. */
+  /** Encrypt all traffic after the handshake. Both ends must have the same setting. */
   readonly encrypt?: boolean;
-  /** Frames must have proofs, unless they are encrypted. */
+  /** Require each frame to be authenticated, unless the link is encrypted. */
   readonly authenticate?: boolean;
 }
 
-/** What a step of the challenge came to. `send` goes out first, also when refused. */
+/**
+ * The result of one step of the handshake. The caller must transmit `send` first, even after a
+ * refusal.
+ */
 export type LinkStep =
   | { readonly verdict: "more"; readonly send: Uint8Array }
   | ConnectionKeys & {
@@ -97,7 +106,9 @@ export type LinkStep =
     readonly peer: string;
     readonly volume: string;
     readonly version: number;
-    /** Bytes after the challenge: the first of the replication frames. */
+    /**
+     * The bytes received after the end of the handshake, which begin the first replication frame.
+     */
     readonly rest: Uint8Array;
   }
   | {
@@ -107,17 +118,24 @@ export type LinkStep =
     readonly detail: string;
   };
 
-/** One side of a challenge. */
+/** One side of the authentication handshake. */
 export interface LinkChallenge {
-  /** What this side says before it hears anything: HELLO, or nothing. */
+  /**
+   * The bytes to send before anything is received: HELLO for the initiator, and none for the
+   * acceptor.
+   */
   readonly opening: Uint8Array;
-  /** Takes bytes as they come, in any pieces. After `ok` or `refused` it must not be called again. */
+  /**
+   * Processes received bytes, in chunks of any size. It must not be called again after `ok` or
+   * `refused`.
+   */
   consume(bytes: Uint8Array): LinkStep;
 }
 
 /**
- * One side of the challenge. `nonce` is {@linkcode NONCE_BYTES} fresh random bytes. Throws if the
- * keys lack the active one, a name does not fit, or an initiator asks for other than one volume.
+ * Creates one side of the handshake. `nonce` must be {@linkcode NONCE_BYTES} fresh random bytes.
+ * Throws if the active key is missing, a name is empty or too long, or an initiator does not
+ * request exactly one volume.
  */
 export function createChallenge(
   role: "initiator" | "acceptor",
@@ -139,7 +157,7 @@ export function createChallenge(
     : new Acceptor(keys, names, nonce.slice());
 }
 
-/** Gathers messages from pieces and hands them on one at a time. */
+/** Reassembles messages from received chunks, and passes each to `handle`. */
 abstract class Side implements LinkChallenge {
   abstract readonly opening: Uint8Array;
   #buffer = new Uint8Array(0);
@@ -172,7 +190,7 @@ abstract class Side implements LinkChallenge {
   }
 
   protected abstract handle(message: MessageBytes): LinkStep;
-  /** What the other side is told of a refusal. */
+  /** Returns the bytes that inform the peer of a refusal. */
   protected abstract farewell(reason: LinkRefusal): Uint8Array;
 
   #next(): MessageBytes | undefined {
@@ -272,7 +290,10 @@ class Acceptor extends Side {
   readonly #keys: LinkKeys;
   readonly #names: LinkNames;
   readonly #nonce: Uint8Array;
-  /** Set once HELLO was taken: what the initiator's proof must be, and what it opens. */
+  /**
+   * The expected proof of the initiator and the connection that it will establish. It is set once
+   * HELLO is accepted.
+   */
   #due: Due | undefined;
 
   constructor(keys: LinkKeys, names: LinkNames, nonce: Uint8Array) {
@@ -359,7 +380,10 @@ class Acceptor extends Side {
     return { verdict: "ok", send: NOTHING, peer, volume, version, ...keys, rest: NOTHING };
   }
 
-  /** After CHALLENGE an honest peer is done with the challenge: it would take a code for a frame. */
+  /**
+   * Sends no REFUSED after CHALLENGE, because a legitimate peer has then finished the handshake and
+   * would parse it as a frame.
+   */
   protected override farewell(reason: LinkRefusal): Uint8Array {
     if (this.#due !== undefined) return NOTHING;
     return message(Type.Refused, Uint8Array.of(REASONS.indexOf(reason) + 1));
@@ -370,7 +394,7 @@ function wishOf({ encrypt, authenticate }: LinkNames): Protection {
   return encrypt ? Protection.Encrypted : authenticate ? Protection.Proved : Protection.None;
 }
 
-/** Never less than this node wants. */
+/** Negotiates the protection of the link. The result is never weaker than the local setting. */
 function agree(names: LinkNames, peer: string, flags: number, version: number): Protection {
   const own = wishOf(names);
   if (flags > Protection.Proved) {

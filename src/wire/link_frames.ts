@@ -25,32 +25,38 @@ export const enum FrameKind {
   Data = 13,
 }
 
-/** Generation identifiers of a replica, hex, as in DRBD: present data, since when a peer is missing, past. */
+/** The generation IDs of a replica in hexadecimal, as in DRBD. */
 export interface Generations {
   readonly current: string;
-  /** The generation that the absent peer last shared; empty when none is absent. */
+  /** The last generation shared with the absent peer. It is empty if the peer is not absent. */
   readonly bitmap: string;
-  /** Newest first, a few. */
+  /** A few earlier generations, newest first. */
   readonly history: readonly string[];
 }
 
-/** What a side of a parting holds. */
+/** A summary of one replica's data after a split brain. */
 export interface SplitView {
-  /** Blocks written since both were the same, as far as they are known. */
+  /** The number of blocks that are known to have been written since the replicas diverged. */
   readonly dirtyBlocks: number;
-  /** Wall clock of its newest write as Primary, to half a minute; 0: none, or not known. */
+  /**
+   * The wall-clock time of the last write as Primary, accurate to 30 s. It is 0 if there was none
+   * or it is unknown.
+   */
   readonly lastWrite: number;
-  /** Wall clock of its last promotion; 0: never, or not known. */
+  /** The wall-clock time of the last promotion. It is 0 if there was none or it is unknown. */
   readonly primarySince: number;
 }
 
-/** A client's connection over TCP, as its server sees it. */
+/** The two endpoints of a client's TCP connection. `local` is the server's end. */
 export interface ClientEnds {
   readonly local: { readonly host: string; readonly port: number };
   readonly peer: { readonly host: string; readonly port: number };
 }
 
-/** Control frames: rare, JSON on the wire, in FIFO order with the data frames of the session. */
+/**
+ * The infrequent control messages. They are encoded as JSON, and keep their order relative to the
+ * data frames.
+ */
 export type ControlMessage =
   /** Primary → replica, first frame after authentication. */
   | {
@@ -68,7 +74,7 @@ export type ControlMessage =
     readonly protocol: ReplicationProtocol;
     /** Only for a shared volume, see the superblock. */
     readonly continuity?: string;
-    /** Minted by the Primary for this session. */
+    /** The ID that the Primary generated for this session. */
     readonly session: number;
   }
   /** Replica → Primary: it has demoted itself, drained its disk and persisted the epoch. */
@@ -82,33 +88,39 @@ export type ControlMessage =
     readonly storage: string;
     readonly inconsistent: boolean;
     readonly unclean: boolean;
-    /** Never written by us: nothing would be lost by a full resync. */
+    /** bascule has never written to the replica, so a full resync would lose nothing. */
     readonly blank: boolean;
     readonly lastWrite?: number;
     readonly primarySince?: number;
-    /** A person said there that its data may be given up. */
+    /** An administrator has allowed this replica's data to be discarded. */
     readonly discard?: boolean;
     /** No volume of its group has acknowledged a write since `generations.bitmap`. */
     readonly givesWay?: boolean;
     readonly audit?: Audit;
-    /** See the superblock's. */
+    /** The superblock's `mark`, by which an old copy of a disk is detected. */
     readonly mark?: number;
     readonly session: number;
   }
-  /** Replica → Primary: lower epoch, other lineage, other size…; the Primary reads the register. */
+  /**
+   * Replica → Primary: rejects a HELLO, for example for an older epoch or a different lineage or
+   * size. The Primary then reads the register.
+   */
   | {
     readonly type: "DECLINE";
     readonly why: string;
     readonly epoch: number;
-    /** It has data of another history: what it holds. */
+    /** A summary of the replica's data, if its history has diverged. */
     readonly parted?: SplitView;
   }
-  /** Source → target: both have data of their own. The target hangs up. */
+  /**
+   * Source → target: both replicas have independent changes (split brain). The target closes the
+   * connection.
+   */
   | {
     readonly type: "SPLIT";
     readonly session: number;
     readonly why: string;
-    /** The dirty blocks of both name every difference. */
+    /** The dirty blocks of the two replicas together cover every difference. */
     readonly tracked: boolean;
     readonly source: SplitView;
   }
@@ -119,7 +131,10 @@ export type ControlMessage =
     readonly runs: readonly number[];
     readonly last: boolean;
   }
-  /** Source → target: which resync follows; the target is Inconsistent (durably) before it answers. */
+  /**
+   * Source → target: announces a resync. If `inconsistent` is set, the target durably marks itself
+   * Inconsistent before it answers.
+   */
   | {
     readonly type: "SYNC";
     readonly session: number;
@@ -135,7 +150,7 @@ export type ControlMessage =
     readonly generations: Generations;
   }
   | { readonly type: "JOINED"; readonly session: number; readonly epoch: number }
-  /** Primary → replicas: the known-chosen set, so that both sides show the same. */
+  /** Primary → replica: the known-chosen in-sync set, so that both sides report the same state. */
   | {
     readonly type: "RECORD";
     readonly session: number;
@@ -143,30 +158,38 @@ export type ControlMessage =
     readonly generation: string;
     readonly upToDate: readonly string[];
     readonly audit?: Audit;
-    /** To be written down. */
+    /** The new `mark` for the replica to store in its superblock. */
     readonly mark?: number;
   }
   /**
-   * Primary → replica: its own disk has failed. The replica takes all blocks as dirty about it, durably,
-   * before it answers. Also in place of SYNC in a later session.
+   * Primary → replica: the Primary's disk has failed. Before it answers, the replica durably marks
+   * all blocks as dirty for that disk. In later sessions, this message is sent instead of SYNC.
    */
   | { readonly type: "DETACH"; readonly session: number; readonly epoch: number }
   | { readonly type: "DETACHED"; readonly session: number }
-  /** Replica → Primary: what this READ asked for cannot be read here. */
+  /** Replica → Primary: the READ with this sequence number failed on the replica's disk. */
   | { readonly type: "UNREADABLE"; readonly session: number; readonly seq: number }
-  /** Primary → replica: it is to hold `size` bytes, and zeroes from `from` on, where the Primary ends now. */
+  /**
+   * Primary → replica: grow to `size` bytes, with zeroes from offset `from`, which is the Primary's
+   * current size.
+   */
   | {
     readonly type: "RESIZE";
     readonly session: number;
     readonly from: number;
     readonly size: number;
   }
-  /** Replica → Primary: it does, durably, or what stands against it. */
+  /**
+   * Replica → Primary: the new size is durable, or `problem` explains why the replica cannot grow.
+   */
   | { readonly type: "RESIZED"; readonly session: number; readonly problem: string | null }
   | { readonly type: "PING" | "PONG"; readonly session: number }
-  /** Replica → Primary, from one data plane to the other: its disk would write a TRIM as zeroes. */
+  /**
+   * Replica → Primary, handled by the data plane: the replica's disk cannot deallocate blocks, so
+   * it would write zeroes for a TRIM.
+   */
   | { readonly type: "NO_HOLES" }
-  /** Primary → replica, from one data plane to the other: its clients over TCP. */
+  /** Primary → replica, handled by the data plane: the Primary's TCP clients. */
   | { readonly type: "CLIENTS"; readonly clients: readonly ClientEnds[] }
   | AttachmentMessage
   | SnapshotMessage;

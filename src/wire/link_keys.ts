@@ -2,11 +2,13 @@
 import { createHash, createHmac, hkdfSync } from "node:crypto";
 import { uint32 } from "./link_messages.ts";
 
-/** What follows the challenge; the flags of HELLO and CHALLENGE. */
+/**
+ * How traffic is protected after the handshake. The values are the flags in HELLO and CHALLENGE.
+ */
 export const enum Protection {
   None = 0,
   Encrypted = 1,
-  /** Each frame has a proof: frame_proofs.ts. */
+  /** Each frame is authenticated. See `frame_proofs.ts`. */
   Proved = 2,
 }
 
@@ -16,15 +18,15 @@ export interface SealKeys {
   readonly receive: Uint8Array;
 }
 
-/** The keys of a connection, by their use; it has one at most. */
+/** The session keys of a connection. At most one of the two pairs is set. */
 export interface ConnectionKeys {
-  /** null: the link is not encrypted. */
+  /** The encryption keys, or null if the link is not encrypted. */
   readonly seal: SealKeys | null;
-  /** null: its frames have no proofs of their own. */
+  /** The keys that authenticate unencrypted frames, or null if they are not used. */
   readonly proofs: SealKeys | null;
 }
 
-/** Of the end with this role. */
+/** Derives the session keys for the end that has the given role. */
 export function connectionKeys(
   key: Uint8Array,
   hello: Uint8Array,
@@ -45,7 +47,10 @@ export function connectionKeys(
   };
 }
 
-/** Labels keep the two directions, and every other use of the key, apart. */
+/**
+ * Computes a handshake proof. Its label prevents reuse in the other direction or for any other
+ * purpose of the key.
+ */
 export function proofOf(
   key: Uint8Array,
   role: "initiator" | "acceptor",

@@ -3,17 +3,15 @@
  */
 
 const MAGIC = 0x42534c4b;
-/** Bytes before the payload of every message. */
 const HEADER_BYTES = 8;
-/** Bytes of a proof: HMAC-SHA256. */
+/** The length of a proof, which is an HMAC-SHA256. */
 export const PROOF_BYTES = 32;
-/** Bytes of the cluster hash. */
+/** The length of the hash of the cluster name. */
 export const CLUSTER_BYTES = 8;
 const MAX_PAYLOAD = 1024;
-/** Longest name in bytes: its length travels in one. */
+/** The maximum length of a name in bytes, because the length is encoded in one byte. */
 export const NAME_MAX = 255;
 
-/** Message types. */
 export const enum Type {
   Hello = 1,
   Challenge = 2,
@@ -21,7 +19,10 @@ export const enum Type {
   Refused = 4,
 }
 
-/** Why a link was refused. The codes of REFUSED are the places in this list, from 1. */
+/**
+ * The reasons for refusing a link. The code in a REFUSED message is the position in this list,
+ * starting at 1.
+ */
 export const REASONS = [
   "protocol",
   "version",
@@ -34,10 +35,10 @@ export const REASONS = [
   "encryption",
 ] as const;
 
-/** Why a link was refused: what failed, by the side that saw it. */
+/** The check that failed, according to the side that refused the link. */
 export type LinkRefusal = typeof REASONS[number];
 
-/** A refusal on the way out of the message handlers. */
+/** Thrown by a message handler to refuse the link. */
 export class Refusal extends Error {
   constructor(readonly reason: LinkRefusal, readonly detail: string) {
     super(detail);
@@ -50,7 +51,10 @@ export interface MessageBytes {
   readonly whole: Uint8Array;
 }
 
-/** The first message in these bytes, if it is there whole. Throws {@linkcode Refusal} at once on noise. */
+/**
+ * Returns the first message in the buffer, or undefined if it is incomplete. Throws {@linkcode
+ * Refusal} as soon as the bytes cannot begin a valid message.
+ */
 export function takeMessage(buffer: Uint8Array): MessageBytes | undefined {
   const magic = uint32(MAGIC);
   if (magic.some((byte, at) => at < buffer.length && buffer[at] !== byte)) {
@@ -67,7 +71,10 @@ export function takeMessage(buffer: Uint8Array): MessageBytes | undefined {
   return { type: view.getUint8(4), whole: buffer.slice(0, end) };
 }
 
-/** Reads the payload of one message; whatever does not fit is refused. */
+/**
+ * Reads the payload of one message, in which numbers are big-endian. Malformed input throws
+ * {@linkcode Refusal}.
+ */
 export class Reader {
   /** Offset of the next byte in the whole message. */
   at = HEADER_BYTES;
@@ -77,7 +84,6 @@ export class Reader {
     this.#bytes = whole;
   }
 
-  /** The next so many bytes. */
   bytes(size: number): Uint8Array {
     const end = this.at + size;
     if (end > this.#bytes.length) throw new Refusal("protocol", "a message is truncated");
@@ -86,22 +92,19 @@ export class Reader {
     return found;
   }
 
-  /** Big-endian, as all numbers. */
   uint8(): number {
     return this.bytes(1)[0]!;
   }
 
-  /** Two bytes. */
   uint16(): number {
     return this.uint8() * 0x100 + this.uint8();
   }
 
-  /** Four bytes. */
   uint32(): number {
     return this.uint16() * 0x1_0000 + this.uint16();
   }
 
-  /** A name with its length before it. */
+  /** Reads a name with a one-byte length prefix. */
   name(): string {
     const bytes = this.bytes(this.uint8());
     if (bytes.length === 0) throw new Refusal("protocol", "a name is empty");
@@ -112,16 +115,19 @@ export class Reader {
     }
   }
 
-  /** The payload must be read to its end. */
+  /** Checks that the whole payload has been read. */
   end(): void {
     if (this.at !== this.#bytes.length) throw new Refusal("protocol", "a message is too long");
   }
 }
 
-/** No bytes. */
+/** The output of a handshake step that has nothing to send. */
 export const NOTHING = new Uint8Array(0);
 
-/** A message of these parts; a number announces that many bytes which the caller appends. */
+/**
+ * Builds a message from its parts. A numeric part adds to the declared length, for bytes that the
+ * caller appends later.
+ */
 export function message(type: Type, ...parts: readonly (Uint8Array | number)[]): Uint8Array {
   const known = parts.filter((part) => typeof part !== "number");
   const announced = parts.reduce<number>(
@@ -131,28 +137,27 @@ export function message(type: Type, ...parts: readonly (Uint8Array | number)[]):
   return concat(uint32(MAGIC), Uint8Array.of(type, 0), uint16(announced), ...known);
 }
 
-/** A name with its length before it. */
+/** Encodes a name with a one-byte length prefix. */
 export function prefixed(text: string): Uint8Array {
   const bytes = encode(text);
   return concat(Uint8Array.of(bytes.length), bytes);
 }
 
-/** UTF-8. */
+/** Encodes text as UTF-8. */
 export function encode(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** Big-endian. */
 export function uint16(value: number): Uint8Array {
   return Uint8Array.of(value >>> 8, value);
 }
 
-/** Big-endian. */
+/** Encodes a number as four big-endian bytes. */
 export function uint32(value: number): Uint8Array {
   return Uint8Array.of(value >>> 24, value >>> 16, value >>> 8, value);
 }
 
-/** All parts, one after the other. */
+/** Concatenates the parts into a new buffer. */
 export function concat(...parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
@@ -163,7 +168,7 @@ export function concat(...parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer>
   return whole;
 }
 
-/** For bytes that are no secret. */
+/** Compares bytes in variable time, so it must not be used for secrets. */
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }

@@ -17,15 +17,15 @@
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { RENEWAL_SINCE } from "./link_versions.ts";
 
-/** Most bytes of plain text in a record. */
+/** The maximum size of the plaintext in one record. */
 export const SEAL_BYTES = 16 * 1024;
-/** Bytes of a record beyond its plain text. */
+/** The bytes that a record adds to its plaintext: the length and the tag. */
 export const SEAL_OVERHEAD = 20;
 
 const TAG_BYTES = 16;
 const LENGTH_BYTES = 4;
 
-/** AES-256-GCM. `key`: 32 bytes, `nonce`: 12. */
+/** An implementation of AES-256-GCM, with keys of 32 bytes and nonces of 12 bytes. */
 export interface Gcm {
   /** Writes ciphertext and tag to `into`, which has room for 16 bytes more than `plain`. */
   seal(
@@ -35,7 +35,7 @@ export interface Gcm {
     plain: Uint8Array,
     into: Uint8Array,
   ): void;
-  /** The plain text of ciphertext and tag; null: they are not what was sealed. */
+  /** Decrypts a ciphertext that is followed by its tag. Returns null if authentication fails. */
   open(
     key: Uint8Array,
     nonce: Uint8Array,
@@ -44,7 +44,7 @@ export interface Gcm {
   ): Uint8Array | null;
 }
 
-/** The one that is always there, and slow: some 50 MB/s. */
+/** A slow implementation (about 50 MB/s) that needs no system library. */
 export const PLAIN_GCM: Gcm = {
   seal(key, nonce, aad, plain, into) {
     const cipher = createCipheriv("aes-256-gcm", key, nonce);
@@ -68,12 +68,15 @@ export const PLAIN_GCM: Gcm = {
   },
 };
 
-/** Records under one key on a link of this version: within the 2^24.5 of RFC 8446 §5.5, 128 GiB at most. */
+/**
+ * Returns the number of records after which a link of this version changes its key. That is at most
+ * 128 GiB, and within the limit of 2^24.5 records in RFC 8446 §5.5.
+ */
 export function recordsPerKey(version: number): number {
   return version >= RENEWAL_SINCE ? 2 ** 23 : Infinity;
 }
 
-/** Key and nonce of the records of one direction. */
+/** Provides the key and the nonce for each successive record in one direction. */
 export class KeySchedule {
   key: Uint8Array;
   readonly nonce = new Uint8Array(12);
@@ -86,7 +89,7 @@ export class KeySchedule {
     this.#perKey = perKey;
   }
 
-  /** Goes on to the next record. */
+  /** Computes the key and the nonce of the next record. */
   advance(): this {
     if (this.#next > 0 && this.#next % this.#perKey === 0) {
       this.key = createHmac("sha256", this.key).update("bascule link 5 next key").digest();
@@ -97,18 +100,18 @@ export class KeySchedule {
   }
 }
 
-/** The sending end of one direction. */
+/** Encrypts the outgoing records of a link. */
 export class Sealer {
   readonly #keys: KeySchedule;
   readonly #gcm: Gcm;
 
-  /** `key`: 32 bytes; `perKey`: see {@linkcode recordsPerKey}. */
+  /** `key` has 32 bytes. For `perKey`, see {@linkcode recordsPerKey}. */
   constructor(key: Uint8Array, gcm: Gcm = PLAIN_GCM, perKey = Infinity) {
     this.#keys = new KeySchedule(key, perKey);
     this.#gcm = gcm;
   }
 
-  /** The record of at most {@linkcode SEAL_BYTES} bytes. */
+  /** Encrypts at most {@linkcode SEAL_BYTES} bytes as one record. */
   seal(plain: Uint8Array): Uint8Array {
     const record = new Uint8Array(plain.length + SEAL_OVERHEAD);
     const length = record.subarray(0, LENGTH_BYTES);
@@ -120,20 +123,20 @@ export class Sealer {
   }
 }
 
-/** The receiving end of one direction. */
+/** Decrypts the incoming records of a link. */
 export class Opener {
   readonly #keys: KeySchedule;
   readonly #gcm: Gcm;
 
-  /** `key`: 32 bytes; `perKey`: see {@linkcode recordsPerKey}. */
+  /** `key` has 32 bytes. For `perKey`, see {@linkcode recordsPerKey}. */
   constructor(key: Uint8Array, gcm: Gcm = PLAIN_GCM, perKey = Infinity) {
     this.#keys = new KeySchedule(key, perKey);
     this.#gcm = gcm;
   }
 
   /**
-   * Bytes of the record that `bytes` begin with; 0: not known yet, or not all there. -1: no record is so
-   * long, the connection is of no more use.
+   * Returns the size of the record at the start of `bytes`, or 0 if it is incomplete. Returns -1
+   * for an invalid length, after which the connection must be closed.
    */
   sizeOf(bytes: Uint8Array): number {
     if (bytes.length < LENGTH_BYTES) return 0;
@@ -142,7 +145,7 @@ export class Opener {
     return bytes.length < LENGTH_BYTES + length ? 0 : LENGTH_BYTES + length;
   }
 
-  /** The plain text of a whole record; null: it is not what the peer sealed. */
+  /** Decrypts a complete record. Returns null if authentication fails. */
   open(record: Uint8Array): Uint8Array | null {
     const length = record.subarray(0, LENGTH_BYTES);
     const { key, nonce } = this.#keys.advance();
@@ -150,7 +153,10 @@ export class Opener {
   }
 }
 
-/** Both directions of a link of this version. `gcm`: null where the system has none. */
+/**
+ * Sets up encryption for both directions of a link. If `gcm` is null, the slow built-in
+ * implementation is used.
+ */
 export function sealsOf(
   keys: { readonly send: Uint8Array; readonly receive: Uint8Array },
   version: number,

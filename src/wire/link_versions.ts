@@ -1,17 +1,17 @@
 /**
- * Versions of the replication link's protocol. Both ends say which they speak in the challenge, and use
- * the newest that both know.
+ * Versions of the replication protocol. Both ends announce their supported versions in the
+ * handshake, and use the newest common one.
  *
- * - 1: as of the first release.
- * - 2: DETACH and READ: a Primary whose disk fails goes on through its peer.
- * - 3: RESIZE: volumes grow while they are in use.
- * - 4: CLIENTS: the replica's node knows who is connected to the Primary.
- * - 5: NO_HOLES, and keys of an encrypted link are renewed.
- * - 6: frames may have proofs.
+ * - 1: the first release.
+ * - 2: DETACH and READ, with which a Primary whose disk has failed serves through its peer.
+ * - 3: RESIZE, which grows a volume while it is in use.
+ * - 4: CLIENTS, which tells the Secondary about the Primary's clients.
+ * - 5: NO_HOLES, and periodic renewal of encryption keys.
+ * - 6: optional authentication of each frame.
  * - 7: the messages about snapshots, which only a replica with a snapshot store sends.
  */
 
-/** Oldest and newest version of the replication link that this code speaks. */
+/** The range of replication protocol versions that this program supports. */
 export const LINK_VERSIONS = { oldest: 1, newest: 7 } as const;
 
 /** The first version with CLIENTS. */

@@ -47,8 +47,8 @@ import {
 import { endpoints, network } from "./network_shapes.ts";
 
 /**
- * The shape of a T. It does not compile when T has a field, optional ones too, that the shape lacks:
- * such a field would be dropped or refused on the way.
+ * Checks at compile time that a shape covers every field of T, including optional ones. A missing
+ * field would be dropped or rejected on receipt.
  */
 function shapeOf<T>() {
   return <U extends T>(shape: [keyof T] extends [keyof U] ? Shape<U> : never): Shape<T> => shape;
@@ -64,7 +64,7 @@ const registerName: Shape<RegisterName> = (value, path) => {
   throw new ShapeError(`${path} must be "cluster" or "group:NAME"`);
 };
 
-/** Ids and hashes: may be empty where a node has none yet. */
+/** An ID or a hash. It is empty if a node has none yet. */
 const id = text(0, NAME_MAX);
 
 const nodeRun = object({ node: name, incarnation: count }, "refuse");
@@ -103,7 +103,10 @@ const clusterRecord = shapeOf<ClusterRecord>()(object({
   former: optional(voters),
 }, "refuse"));
 
-/** The value of a register, by the register's name. The `cluster` register has no owner to take from. */
+/**
+ * Returns the shape of a proposal for a register. The `cluster` register has no owner, so it allows
+ * no `takes`.
+ */
 function proposalOf(register: RegisterName): Shape<Proposal> {
   return register === "cluster"
     ? object({ value: clusterRecord }, "refuse")
@@ -262,7 +265,7 @@ const accepted = shapeOf<Accepted>()(object({
   voterId: id,
 }, "refuse"));
 
-/** The register that a value names, before the rest of it is looked at. */
+/** Extracts only the register name, which determines the shape of the rest of the value. */
 function registerIn(value: unknown, path: string): RegisterName {
   return object({ register: registerName }, "drop")(value, path).register;
 }

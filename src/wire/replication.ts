@@ -9,14 +9,14 @@
  *  4     1   protocol version, 1
  *  5     1   kind: 0 control, else a FrameKind
  *  6     2   flags: 1 = FUA, 2 = only compare (SUMS); others must be 0
- *  8     4   session, minted by the Primary's HELLO
+ *  8     4   session ID, from the HELLO of the Primary
  * 12     4   seq: chosen by the asking side, echoed in the answer
  * 16     8   offset in the volume, bytes, at most 2^53 - 1
  * 24     4   length of the range, bytes
  * 28     4   payload bytes: as length for WRITE and DATA, JSON bytes for control; for RESYNC, SUMS and
  *            DIFFERS a head (block_frames.ts), for RESYNC followed by `length` bytes of data; else 0
  * 32     4   CRC-32 of the payload, 0 without payload
- * 36    24   zero, but for a proof on the way: frame_proofs.ts
+ * 36    24   zero, except for the proof of an authenticated frame (frame_proofs.ts)
  * 60     4   CRC-32 of bytes 0..59
  * ```
  *
@@ -44,7 +44,7 @@ import {
 import { SNAPSHOT_SHAPES } from "./snapshot_frames.ts";
 import { ATTACHMENT_SHAPES } from "./attachment_frames.ts";
 
-/** Bytes of a header. */
+/** The size of a frame header. */
 export const REPLICATION_HEADER_BYTES = 64;
 /** Version of the layout above and of the messages' meaning. */
 export const REPLICATION_VERSION = 1;
@@ -54,37 +54,43 @@ export const CONTROL_KIND = 0;
 export const MAX_DATA_PAYLOAD = 1024 * 1024;
 /** Largest range of a TRIM or ZERO, bytes. */
 export const MAX_RANGE = 32 * 1024 * 1024;
-/** Largest payload of a control frame, bytes of JSON. */
+/** The maximum size of a control frame's JSON payload, in bytes. */
 export const MAX_CONTROL_PAYLOAD = 64 * 1024;
-/** Most numbers in the runs of one DIRTY message: with 13 digits each it fits a control frame. */
+/**
+ * The maximum length of `runs` in one DIRTY message. This fits into a control frame even if every
+ * number has 13 digits.
+ */
 export const MAX_DIRTY_NUMBERS = 4096;
-/** Header flag: stable on the medium before it is answered. */
+/** The header flag that requires a write to be durable before it is acknowledged. */
 export const FLAG_FUA = 1;
-/** Header flag of SUMS: nothing is to be changed, it is a verify. */
+/** The header flag that marks a SUMS frame as part of a verify, which must not change any data. */
 export const FLAG_COMPARE = 2;
 
-/** Of frames without one. */
+/** The empty head, for kinds of frames that have none. */
 export const NO_HEAD: Uint8Array = new Uint8Array(0);
 
 const MAGIC = 0x42535250;
 const HIGH = 0x1_0000_0000;
 const CRC_AT = 60;
 const RESERVED_FROM = 36;
-/** What each byte does to a CRC-32 whose register is zero. */
+/** The lookup table for computing CRC-32 one byte at a time. */
 const CRC_STEPS = Int32Array.from({ length: 256 }, (_, n) => ~crc32(Uint8Array.of(n), 0xffff_ffff));
 
-/** What a data frame is about. Who is given one reads it at once: it is filled anew for the next frame. */
+/**
+ * The header fields of a data frame. A recipient must not keep the object, because it is reused for
+ * the next frame.
+ */
 export interface DataHeader {
   readonly kind: number;
   readonly flags: number;
   readonly session: number;
   readonly seq: number;
-  /** Of the volume, bytes; 0 for answers and FLUSH, as the length. */
+  /** The byte offset in the volume. Both it and the length are 0 in acknowledgements and FLUSH. */
   readonly offset: number;
   readonly length: number;
 }
 
-/** A header; one object is filled again and again. */
+/** A mutable frame header, which is reused to avoid allocations. */
 export class FrameHeader implements DataHeader {
   /** {@linkcode CONTROL_KIND} or a FrameKind. */
   kind = 0;
@@ -97,7 +103,7 @@ export class FrameHeader implements DataHeader {
   payload = 0;
   payloadCrc = 0;
 
-  /** Fills it for a frame that is to be sent. */
+  /** Sets the fields for an outgoing frame. */
   of(kind: number, session: number, seq: number, offset = 0, length = 0, flags = 0): this {
     this.kind = kind;
     this.session = session;
@@ -109,7 +115,7 @@ export class FrameHeader implements DataHeader {
   }
 }
 
-/** Why a header or a payload was not taken; the connection is of no more use. */
+/** The reason why a header or payload was rejected. The connection must then be closed. */
 export type ReplicationError =
   | "magic"
   | "version"
@@ -129,7 +135,9 @@ export function carriesHead(kind: number): boolean {
   return kind === FrameKind.Resync || kind === FrameKind.Sums || kind === FrameKind.Differs;
 }
 
-/** Bytes of the payload that are no data: the head of a frame about scattered blocks. */
+/**
+ * Returns the size of the head, which is the part of the payload that describes scattered blocks.
+ */
 export function headBytes({ kind, payload, length }: FrameHeader): number {
   return carriesHead(kind) ? (carriesData(kind) ? payload - length : payload) : 0;
 }
@@ -141,15 +149,15 @@ export function namesRange(kind: number): boolean {
     kind === FrameKind.Data || carriesHead(kind);
 }
 
-/** CRC-32 (ISO 3309) of a payload, as the header carries it; `head` stands before it. */
+/** Returns the CRC-32 (ISO 3309) of `head` followed by `payload`, for the frame header. */
 export function payloadChecksum(payload: Uint8Array, head: Uint8Array = NO_HEAD): number {
   if (head.length > 0) return crc32(payload, crc32(head));
   return payload.length === 0 ? 0 : crc32(payload);
 }
 
 /**
- * Writes a header of {@linkcode REPLICATION_HEADER_BYTES} into `view` at `at`; `payload` bytes follow, with
- * `payloadCrc`. Nothing is checked: the caller sends what it made itself.
+ * Writes a header into `view` at offset `at`, for a payload of `payload` bytes with the checksum
+ * `payloadCrc`. The arguments are not validated, because they are generated locally.
  */
 export function encodeHeader(
   view: DataView,
@@ -174,8 +182,8 @@ export function encodeHeader(
 }
 
 /**
- * Fills `header` from `view` at `at`, or says what is wrong with it. After an error the content of
- * `header` means nothing. Whether the range lies in the volume is the volume's business.
+ * Decodes the header at offset `at` into `header`, or returns an error, after which the content of
+ * `header` is undefined. The volume checks whether the range is within its size.
  */
 export function decodeHeader(
   view: DataView,
@@ -231,7 +239,7 @@ export function decodeHeader(
     : undefined;
 }
 
-/** For so few bytes the call of zlib costs more than the sum. */
+/** Computes the CRC-32 in JavaScript, which is faster than a call to zlib for so few bytes. */
 function headerChecksum(view: DataView, at: number): number {
   let crc = -1;
   for (let i = 0; i < CRC_AT; i++) {
@@ -241,8 +249,8 @@ function headerChecksum(view: DataView, at: number): number {
 }
 
 /**
- * A control frame, header and payload. Throws if the message exceeds
- * {@linkcode MAX_CONTROL_PAYLOAD}: DIRTY lists are chunked by their sender.
+ * Encodes a complete control frame. Throws if the message exceeds {@linkcode MAX_CONTROL_PAYLOAD},
+ * so the caller must split long DIRTY lists.
  */
 export function encodeControl(message: ControlMessage): Uint8Array {
   const payload = new TextEncoder().encode(JSON.stringify(message));
@@ -260,7 +268,7 @@ export function encodeControl(message: ControlMessage): Uint8Array {
   return frame;
 }
 
-/** A checked control message, or why the payload is none. */
+/** A validated control message, or the reason why the payload is invalid. */
 export type DecodedControl =
   | { readonly message: ControlMessage; readonly error?: never }
   | { readonly message?: never; readonly error: string };

@@ -4,12 +4,12 @@
  * strings, numbers and booleans of the parsed JSON are kept.
  */
 
-/** What is wrong, and where in the value. */
+/** A validation error. Its message names the problem and its path within the value. */
 export class ShapeError extends Error {
   override readonly name = "ShapeError";
 }
 
-/** Checks a value found at `path` and gives it back rebuilt. Throws {@linkcode ShapeError}. */
+/** Validates the value at `path` and returns a rebuilt copy. Throws {@linkcode ShapeError}. */
 export type Shape<T> = (value: unknown, path: string) => T;
 
 /** A field that may be absent. Absent and `undefined` are the same; `null` is not. */
@@ -27,7 +27,7 @@ type ValueOf<F> = F extends Shape<infer T> ? T : F extends OptionalField<infer T
 export const NAME_MAX = 255;
 /** Longest free text (reasons), in UTF-16 units. */
 export const TEXT_MAX = 4096;
-/** Most entries of one map or list. */
+/** The maximum number of entries in a map or list. */
 export const ENTRIES_MAX = 1024;
 
 function refuse(path: string, wanted: string, value: unknown): never {
@@ -53,7 +53,10 @@ export function text(min: number, max: number): Shape<string> {
 
 const nameText = text(1, NAME_MAX);
 
-/** A name: never empty, never long, and never `__proto__`, which no map can hold safely. */
+/**
+ * Accepts a nonempty name of limited length. `__proto__` is rejected because it is unsafe as an
+ * object key.
+ */
 export const name: Shape<string> = (value, path) => {
   const checked = nameText(value, path);
   if (checked === "__proto__") throw new ShapeError(`${path} must not be "__proto__"`);
@@ -66,17 +69,17 @@ export const count: Shape<number> = (value, path) =>
     ? (value as number) + 0
     : refuse(path, "a whole number from 0 to 2^53 - 1", value);
 
-/** `true` or `false`. */
+/** Accepts a boolean. */
 export const flag: Shape<boolean> = (value, path) =>
   typeof value === "boolean" ? value : refuse(path, "true or false", value);
 
-/** One of a few words. */
+/** Accepts one of the given strings. */
 export function oneOf<const W extends string>(...words: readonly W[]): Shape<W> {
   return (value, path) =>
     words.includes(value as W) ? value as W : refuse(path, `one of ${words.join(", ")}`, value);
 }
 
-/** The shape, or `null`. */
+/** Accepts `null` or a value of the given shape. */
 export function orNull<T>(shape: Shape<T>): Shape<T | null> {
   return (value, path) => value === null ? null : shape(value, path);
 }
@@ -86,7 +89,7 @@ export function optional<T>(shape: Shape<T>): OptionalField<T> {
   return { optional: shape };
 }
 
-/** A list of at most {@linkcode ENTRIES_MAX}. */
+/** Accepts a list of at most {@linkcode ENTRIES_MAX} values of the given shape. */
 export function list<T>(shape: Shape<T>): Shape<readonly T[]> {
   return (value, path) => {
     if (!Array.isArray(value) || value.length > ENTRIES_MAX) {
@@ -120,8 +123,8 @@ export function map<K extends string, T>(
 }
 
 /**
- * An object with these fields. `unknown` fields are dropped where they are mere hints of a newer
- * peer, and refused where the value is stored: a voter keeps exactly what it accepted, or nothing.
+ * Accepts an object with these fields. Use `drop` for unknown fields that are only hints from a
+ * newer peer. Use `refuse` for stored values, because a voter must store exactly what it accepted.
  */
 export function object<const F extends Record<string, Field>>(
   fields: F,

@@ -8,9 +8,9 @@ const ESCAPE = 0xdb;
 const ESCAPED_END = 0xdc;
 const ESCAPED_ESCAPE = 0xdd;
 
-/** A datagram as it goes over the line. */
+/** Escapes and delimits a datagram for the serial line. */
 export function encodeSlip(datagram: Uint8Array): Uint8Array<ArrayBuffer> {
-  // The first END closes whatever noise came before.
+  // A leading END separates the datagram from any preceding line noise.
   const line = [END];
   for (const byte of datagram) {
     if (byte === END) line.push(ESCAPE, ESCAPED_END);
@@ -21,18 +21,18 @@ export function encodeSlip(datagram: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(line);
 }
 
-/** Takes the line apart again, however its bytes arrive. */
+/** Extracts datagrams from a byte stream that arrives in chunks of any size. */
 export class SlipReader {
   readonly #datagram: Uint8Array;
   #length = 0;
   #escaped = false;
 
-  /** What is longer than so many bytes was no datagram: it is dropped. */
+  /** Datagrams longer than `longest` bytes are dropped as noise. */
   constructor(longest: number) {
     this.#datagram = new Uint8Array(longest);
   }
 
-  /** Gives the datagrams that these bytes complete. */
+  /** Returns the datagrams that these bytes complete. */
   read(bytes: Uint8Array): Uint8Array[] {
     const complete: Uint8Array[] = [];
     for (const byte of bytes) {

@@ -3,23 +3,23 @@
  * view costs more than most operations on it, even without garbage collection.
  */
 
-/** Views that are kept; a power of two. */
+/** The number of cached views. It must be a power of two. */
 const KEPT = 256;
 /** 2^32 divided by the golden ratio (Knuth, The Art of Computer Programming, volume 3, section 6.4). */
 const SPREAD = 0x9e3779b1;
 
-/** Typed arrays over parts of one area of memory. */
+/** A cache of typed-array views into one memory area. */
 export class Views {
   readonly bytes: Uint8Array;
   readonly #kept: Uint8Array[];
 
-  /** Of this area, which must stay where it is. */
+  /** The memory of `bytes` must not be moved or detached afterwards. */
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
     this.#kept = new Array(KEPT).fill(bytes);
   }
 
-  /** `length` bytes from `from` on, as `subarray` gives them. */
+  /** Returns a view of `length` bytes at offset `from`, like `subarray`. */
   at(from: number, length: number): Uint8Array {
     const place = Math.imul(from + length, SPREAD) >>> 24;
     const kept = this.#kept[place]!;

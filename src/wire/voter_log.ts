@@ -35,53 +35,60 @@ const CHECKSUM_BYTES = 16;
 const HEADER_FIELDS = 20;
 const HEADER_BYTES = HEADER_FIELDS + CHECKSUM_BYTES;
 const FRAMING_BYTES = 4 + CHECKSUM_BYTES;
-/** Largest record in bytes of JSON; a larger length in a log is damage. */
+/** The maximum size of a record's JSON in bytes. A larger length in a log indicates corruption. */
 export const MAX_RECORD = 1024 * 1024;
-/** Size of the mark in bytes: within one sector, so that a power loss leaves the old or the new. */
+/**
+ * The size of the mark file. It fits into one sector, so a power failure leaves either the old or
+ * the new mark.
+ */
 export const MARK_BYTES = 16;
 
-/** Where a log ends and the checksum that the next record continues. */
+/**
+ * The state needed to append to a log: its end, and the checksum to which the next record is
+ * chained.
+ */
 export interface LogState {
   readonly version: number;
   readonly generation: number;
-  /** Bytes. */
+  /** The length of the log in bytes. */
   readonly length: number;
   readonly checksum: Uint8Array;
 }
 
-/** Up to which length the log of this generation was answered for. */
+/** The content of the mark file: how much of the log has been acknowledged to other nodes. */
 export interface LogMark {
   readonly generation: number;
-  /** Bytes. */
+  /** The acknowledged length in bytes. */
   readonly length: number;
 }
 
-/** What {@linkcode readLog} found. */
+/** The result of {@linkcode readLog}. */
 export interface LogReading {
   readonly records: readonly VoterLogRecord[];
   /** Bytes up to the end of the last good record. */
   readonly validLength: number;
   /**
-   * `ok`: all of it is good. `torn`: what follows `validLength` was never answered for, cut it.
-   * `lost`: something answered for cannot be read. `foreign`: another version's log, leave it alone.
+   * `ok`: the whole log is valid. `torn`: the bytes after `validLength` were never acknowledged and
+   * must be truncated. `lost`: an acknowledged record is unreadable. `foreign`: the log has an
+   * unsupported version and must not be modified.
    */
   readonly verdict: "ok" | "torn" | "lost" | "foreign";
-  /** Why, for a person. Empty for `ok`. */
+  /** The explanation for the administrator. It is empty for `ok`. */
   readonly detail: string;
   /** Where to append, for `ok` and `torn`. */
   readonly state?: LogState;
 }
 
 /**
- * The oldest version of the log that may hold these records. A program that does not know their keys would take
- * them for damage, and put the log aside.
+ * Returns the lowest log version that can hold these records. Without a higher version, an older
+ * program would mistake their unknown fields for corruption and move the log aside.
  */
 export function logVersionFor(records: readonly VoterLogRecord[]): number {
   const values = records.flatMap((each) => each.kind === "accept" ? [each.proposal.value] : []);
   return values.some((value) => "stopped" in value || "bare" in value || "last" in value) ? 2 : 1;
 }
 
-/** A whole new log that holds `records`, as an atomic rewrite puts it into place. */
+/** Encodes a complete new log, with which the caller atomically replaces the old one. */
 export function writeLog(
   generation: number,
   records: readonly VoterLogRecord[],
@@ -110,7 +117,7 @@ export function writeLog(
   return { bytes, state: { version, generation, length: total, checksum } };
 }
 
-/** The bytes that append one record, and the state after them. */
+/** Returns the bytes to append for one record, and the resulting state. */
 export function appendRecord(
   state: LogState,
   record: VoterLogRecord,
@@ -127,8 +134,8 @@ export function appendRecord(
 }
 
 /**
- * Reads a log. `mark` is null when its file is missing or bad: then only a log that holds nothing is
- * still good, since nothing can have been answered from it.
+ * Decodes a log. `mark` is null if the mark file is missing or damaged. Only an empty log is then
+ * valid, because it cannot contain an acknowledged vote.
  */
 export function readLog(bytes: Uint8Array, mark: LogMark | null): LogReading {
   const header = readHeader(bytes);
@@ -154,7 +161,7 @@ export function readLog(bytes: Uint8Array, mark: LogMark | null): LogReading {
   return { records, validLength, verdict: "torn", detail, state };
 }
 
-/** The 16 bytes of a mark. */
+/** Encodes the content of the mark file. */
 export function encodeMark(mark: LogMark): Uint8Array {
   const bytes = new Uint8Array(MARK_BYTES);
   const view = new DataView(bytes.buffer);
@@ -164,7 +171,7 @@ export function encodeMark(mark: LogMark): Uint8Array {
   return bytes;
 }
 
-/** The mark in these bytes, or null if they are none. */
+/** Decodes the content of the mark file. Returns null if it is invalid. */
 export function decodeMark(bytes: Uint8Array): LogMark | null {
   if (bytes.length !== MARK_BYTES) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, MARK_BYTES);
@@ -175,8 +182,8 @@ export function decodeMark(bytes: Uint8Array): LogMark | null {
 }
 
 /**
- * The records that are still needed, in order: replaying them ends where replaying all of them ends.
- * Of every register the last promise and the last accept, and the last identity.
+ * Keeps only the last identity, and the last promise and the last accept of each register, in their
+ * original order. Replaying them produces the same state as replaying all records.
  */
 export function compactRecords(records: readonly VoterLogRecord[]): VoterLogRecord[] {
   const last = new Map<string, number>();
@@ -184,7 +191,9 @@ export function compactRecords(records: readonly VoterLogRecord[]): VoterLogReco
   return records.filter((record, index) => last.get(recordSlot(record)) === index);
 }
 
-/** What a newer record of the same slot replaces. */
+/**
+ * Returns a record's key for compaction. A newer record replaces an older one with the same key.
+ */
 export function recordSlot(record: VoterLogRecord): string {
   return record.kind === "identity" ? "identity" : `${record.kind} ${record.register}`;
 }
@@ -243,7 +252,7 @@ function readRecords(
   return { records, state: { version, generation, length: at, checksum }, damage };
 }
 
-/** The length below which everything must be good, or why that cannot be known. */
+/** Returns the acknowledged length of the log, or a message that explains why it is unknown. */
 function answeredLength(header: Header, mark: LogMark | null, found: number): number | string {
   if (mark === null) {
     return found === 0 && header.baseLength === HEADER_BYTES
@@ -251,7 +260,7 @@ function answeredLength(header: Header, mark: LogMark | null, found: number): nu
       : "the mark file, which records the acknowledged length, is missing or damaged";
   }
   if (mark.generation === header.generation) return Math.max(mark.length, header.baseLength);
-  // A crash between the rename of a rewritten log and the update of the mark.
+  // The agent crashed after it renamed a rewritten log and before it updated the mark.
   if (mark.generation === header.generation - 1) return header.baseLength;
   return `the log has generation ${header.generation}, but its mark file has generation ` +
     `${mark.generation}`;

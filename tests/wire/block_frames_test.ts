@@ -13,7 +13,7 @@ import {
   MAX_HEAD_BYTES,
 } from "../../src/wire/block_frames.ts";
 
-/** Runs of at most a batch, anywhere in 16 TiB. */
+/** Generates block runs that fit into one frame, anywhere in a volume of 16 TiB. */
 const runs = fc.tuple(
   fc.nat(2 ** 31),
   fc.array(fc.tuple(fc.nat(100_000), fc.integer({ min: 1, max: 40 })), {
@@ -35,7 +35,7 @@ const runs = fc.tuple(
   return made;
 });
 
-Deno.test("runs, sums and differences come back as they were sent", () => {
+Deno.test("the heads of RESYNC, SUMS and DIFFERS frames survive a round trip", () => {
   fc.assert(fc.property(runs, fc.infiniteStream(fc.nat(2 ** 32 - 1)), (some, numbers) => {
     const blocks = blocksOf(some);
     const crcs = Uint32Array.from([...numbers.take(blocks)]);
@@ -52,7 +52,7 @@ Deno.test("runs, sums and differences come back as they were sent", () => {
   }));
 });
 
-Deno.test("heads that do not fit their frame are refused, never misread", () => {
+Deno.test("a head that does not match its frame header is rejected", () => {
   fc.assert(fc.property(runs, fc.uint8Array({ maxLength: 64 }), (some, noise) => {
     const length = blocksOf(some) * 4096;
     const offset = some[0]! * 4096;

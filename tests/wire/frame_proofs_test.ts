@@ -3,10 +3,10 @@ import { systemGcm } from "../../src/os/crypto/aes_gcm.ts";
 import { FrameProofs } from "../../src/wire/frame_proofs.ts";
 
 const [ONE, OTHER] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
-/** Loaded here: it stays until the process ends. */
+/** The library is loaded outside the tests, because it stays open until the process exits. */
 const system = systemGcm();
 
-/** One end proves by OpenSSL, the other by Deno. */
+/** Creates the two ends of a link. One uses OpenSSL and the other uses Deno's implementation. */
 function link(): [FrameProofs, FrameProofs] {
   assert.ok(system !== null, "there is no libcrypto: install libssl3");
   return [
@@ -28,7 +28,7 @@ function accepts(end: FrameProofs, frame: Uint8Array): boolean {
   return end.holds(frame.subarray(64, 71), frame.subarray(71));
 }
 
-Deno.test("frames of any length pass in both directions, of several links in turn", () => {
+Deno.test("frames of any length authenticate in both directions on interleaved links", () => {
   const links = [link(), link()];
   for (const payload of [0, 1, 7, 12, 4096, 70_001]) {
     for (const [a, b] of [...links, links[1]!]) {
@@ -37,8 +37,8 @@ Deno.test("frames of any length pass in both directions, of several links in tur
   }
 });
 
-Deno.test("a frame with any field, or any byte of proof or payload changed, fails", () => {
-  // Bytes 52 to 63 say nothing: the decoder wants zeroes, and the CRC of the rest.
+Deno.test("authentication fails if any byte of the header fields, proof or payload is changed", () => {
+  // The proof does not cover bytes 52 to 63, which the decoder checks: zeroes and the header's CRC.
   for (let at = 0; at < 84; at = at === 51 ? 64 : at + 1) {
     const [a, b] = link();
     const frame = sent(a);
@@ -47,7 +47,7 @@ Deno.test("a frame with any field, or any byte of proof or payload changed, fail
   }
 });
 
-Deno.test("a frame that is repeated, comes before its turn, or is sent back, fails", () => {
+Deno.test("authentication fails for a replayed, reordered or reflected frame", () => {
   const [a, b] = link();
   const [first, second] = [sent(a), sent(a)];
   assert.deepEqual([accepts(b, first), accepts(b, first)], [true, false]);

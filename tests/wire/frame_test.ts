@@ -13,7 +13,10 @@ const KEYS = new Map([[7, KEY]]);
 
 const FRAME: Frame = { node: "a", incarnation: 2, seq: 41, protocol: 1, body: HEARTBEAT };
 
-/** A genuine datagram, key and all, with any body: what a broken or hostile key holder could send. */
+/**
+ * Builds a correctly authenticated datagram with an arbitrary body, as a faulty or hostile node
+ * with the key could.
+ */
 function sealBody(body: string | Uint8Array, change?: (view: DataView) => void): Uint8Array {
   const honest = sealFrame(7, KEY, CLUSTER, FRAME);
   const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
@@ -33,7 +36,7 @@ function refusal(datagram: Uint8Array, keys = KEYS, cluster = CLUSTER): string |
   return openFrame(keys, cluster, datagram).error;
 }
 
-Deno.test("a frame comes out as it went in", () => {
+Deno.test("any frame survives a round trip through the codec", () => {
   fc.assert(fc.property(frames, fc.nat(0xffff_ffff), (frame, keyId) => {
     const opened = openFrame(
       new Map([[keyId, KEY]]),
@@ -46,7 +49,7 @@ Deno.test("a frame comes out as it went in", () => {
   }));
 });
 
-Deno.test("the layout is the documented one", () => {
+Deno.test("a datagram has the documented byte layout", () => {
   const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
   const view = new DataView(datagram.buffer);
   assert.equal(new TextDecoder().decode(datagram.subarray(0, 4)), "BSCL");
@@ -56,7 +59,7 @@ Deno.test("the layout is the documented one", () => {
   assert.equal(datagram.length, 40 + 1 + view.getUint32(36) + 32);
 });
 
-Deno.test("every single flipped bit is refused", () => {
+Deno.test("a datagram with any single bit flipped is rejected", () => {
   const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
   for (let bit = 0; bit < datagram.length * 8; bit++) {
     datagram[bit >> 3]! ^= 1 << (bit & 7);
@@ -66,7 +69,7 @@ Deno.test("every single flipped bit is refused", () => {
   assert.equal(refusal(datagram), undefined);
 });
 
-Deno.test("every truncation and every appended byte is refused as short", () => {
+Deno.test("a truncated or extended datagram is rejected for its length", () => {
   const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
   for (let size = 0; size < datagram.length; size++) {
     assert.equal(refusal(datagram.subarray(0, size)), "short", `${size} bytes`);
@@ -76,7 +79,7 @@ Deno.test("every truncation and every appended byte is refused as short", () => 
   assert.equal(refusal(longer), "short");
 });
 
-Deno.test("foreign frames are told apart by what is wrong with them", () => {
+Deno.test("a wrong cluster, key ID, key, magic or version each has its own error", () => {
   const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
   assert.equal(refusal(sealFrame(7, KEY, "mail", FRAME)), "cluster");
   assert.equal(refusal(datagram, new Map([[8, KEY]])), "key");
@@ -85,33 +88,33 @@ Deno.test("foreign frames are told apart by what is wrong with them", () => {
   assert.equal(refusal(sealBody("{}", (view) => view.setUint16(4, 3))), "version");
 });
 
-Deno.test("a frame under the second of two keys is taken", () => {
+Deno.test("a frame authenticated with the receiver's second key is accepted", () => {
   const keys = new Map([[7, KEY], [8, OTHER_KEY]]);
   const opened = openFrame(keys, CLUSTER, sealFrame(8, OTHER_KEY, CLUSTER, FRAME));
   assert.equal(opened.frame === undefined ? undefined : opened.keyId, 8);
 });
 
-Deno.test("a view into a larger buffer is read from its own offset", () => {
+Deno.test("a datagram at an offset within a larger buffer is decoded correctly", () => {
   const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
   const slab = new Uint8Array(datagram.length + 64).fill(0xee);
   slab.set(datagram, 17);
   assert.equal(refusal(slab.subarray(17, 17 + datagram.length)), undefined);
 });
 
-Deno.test("nothing under a wrong key is ever parsed or thrown about", () => {
+Deno.test("random bytes with a wrong key are rejected before the body is parsed", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (noise) => {
     assert.notEqual(refusal(noise), undefined);
     assert.equal(refusal(sealBody(noise), new Map([[7, OTHER_KEY]])), "hmac");
   }));
 });
 
-Deno.test("noise under the right key is refused as a body, never thrown", () => {
+Deno.test("a random body with the correct key is rejected without an exception", () => {
   fc.assert(fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.json()), (noise) => {
     assert.equal(refusal(sealBody(noise)), "body");
   }));
 });
 
-Deno.test("a body with one spoiled value is refused", () => {
+Deno.test("a message is rejected if one of its numbers is replaced with an invalid value", () => {
   const spoiled = [NaN, -1, 1.5, 2 ** 53, "1", null, [], {}, true, "x".repeat(5000)];
   fc.assert(fc.property(frames, fc.nat(), fc.constantFrom(...spoiled), (frame, pick, bad) => {
     const body = JSON.parse(JSON.stringify(frame.body)) as Message;
@@ -136,7 +139,7 @@ function numbersIn(value: unknown): Leaf[] {
   );
 }
 
-Deno.test("a missing field is refused and names itself", () => {
+Deno.test("a heartbeat with a missing field is rejected, and the error names the field", () => {
   for (const field of Object.keys(HEARTBEAT)) {
     const body = { ...HEARTBEAT } as Record<string, unknown>;
     delete body[field];
@@ -146,7 +149,7 @@ Deno.test("a missing field is refused and names itself", () => {
   }
 });
 
-Deno.test("bodies that would hurt the core are refused", () => {
+Deno.test("messages with unknown types, mismatched records or unsafe structures are rejected", () => {
   const ballot = { n: 1, node: "a", incarnation: 1 };
   const group = { version: 1, epoch: 1, owner: null, volumes: {} };
   const cluster = {
@@ -210,14 +213,14 @@ Deno.test("unknown fields of a newer agent's heartbeat are dropped", () => {
   assert.equal(Object.hasOwn(opened.frame.body, "load"), false);
 });
 
-Deno.test("maps of a received frame hold nothing that was not sent", () => {
+Deno.test("the maps in a decoded frame inherit no properties from Object.prototype", () => {
   const opened = openFrame(KEYS, CLUSTER, sealFrame(7, KEY, CLUSTER, FRAME));
   const body = opened.frame?.body as Heartbeat;
   assert.equal(body.asks["constructor"], undefined);
   assert.equal(body.failed["toString"], undefined);
 });
 
-Deno.test("a sender hears at once of a frame that nobody would take", () => {
+Deno.test("encoding throws for a frame that every receiver would reject", () => {
   const failed = Object.fromEntries(
     Array.from({ length: 30 }, (_, index) => [
       `g${index}`,

@@ -1,6 +1,6 @@
 import type { Heartbeat } from "../../src/protocol/messages.ts";
 
-/** One that says something in each of its parts. */
+/** A sample heartbeat with a nonempty value in every required field. */
 export const HEARTBEAT: Heartbeat = {
   type: "HEARTBEAT",
   heard: { b: { incarnation: 3, seq: 90 } },

@@ -31,7 +31,7 @@ function acceptor(ends: Ends = {}, nonce = NONCE_B): LinkChallenge {
   return createChallenge("acceptor", ends.keysB ?? KEYS, { ...B, ...ends.b }, nonce);
 }
 
-/** All of a conversation: what each said, and where each ended. */
+/** Runs a whole handshake and returns the final step of each side. */
 function converse(ends: Ends = {}): { a: LinkStep; b: LinkStep } {
   const [one, two] = [initiator(ends), acceptor(ends)];
   const first = two.consume(one.opening);
@@ -40,7 +40,7 @@ function converse(ends: Ends = {}): { a: LinkStep; b: LinkStep } {
   return { a, b };
 }
 
-/** The three honest messages. */
+/** Returns the three messages of a successful handshake. */
 function transcript(): { hello: Uint8Array; challenge: Uint8Array; proof: Uint8Array } {
   const [one, two] = [initiator(), acceptor()];
   const challenge = two.consume(one.opening).send;
@@ -51,14 +51,14 @@ function reasonOf(step: LinkStep): string {
   return step.verdict === "refused" ? step.reason : step.verdict;
 }
 
-Deno.test("two nodes with one key come together and learn each other's names", () => {
+Deno.test("two nodes with the same key complete the handshake and learn each other's names", () => {
   const { a, b } = converse();
   assert.ok(a.verdict === "ok" && b.verdict === "ok");
   assert.deepEqual([a.peer, a.volume, a.version], ["b", "data", LINK_VERSIONS.newest]);
   assert.deepEqual([b.peer, b.volume, b.version], ["a", "data", LINK_VERSIONS.newest]);
 });
 
-Deno.test("bytes may come in any pieces, and what follows is handed on", () => {
+Deno.test("the handshake accepts chunks of any size and returns the bytes that follow it", () => {
   const { hello, challenge, proof } = transcript();
   const frames = new Uint8Array([1, 2, 3, 4, 5]);
   fc.assert(fc.property(fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 20 }), (sizes) => {
@@ -79,7 +79,7 @@ Deno.test("bytes may come in any pieces, and what follows is handed on", () => {
   }));
 });
 
-Deno.test("every mismatch is refused with its own reason, on both sides", () => {
+Deno.test("a mismatch of cluster, key, volume or node is refused with the corresponding reason", () => {
   const other = { active: 7, keys: new Map([[7, new Uint8Array(32).fill(1)]]) };
   const later = { active: 9, keys: new Map([[7, KEY], [9, KEY]]) };
   const cases: readonly (readonly [Ends, string, string])[] = [
@@ -99,24 +99,24 @@ Deno.test("every mismatch is refused with its own reason, on both sides", () => 
   }
 });
 
-Deno.test("a refused initiator learns what to mend", () => {
+Deno.test("a refused initiator reports how to fix the problem", () => {
   const { a } = converse({ a: { volumes: ["logs"] } });
   assert.ok(a.verdict === "refused");
   assert.match(a.detail, /does not serve this volume\. Compare the configuration files/);
 });
 
-Deno.test("a key that is not the acceptor's active one is good while it holds it", () => {
+Deno.test("the acceptor accepts any key that it holds, even if it is not the active key", () => {
   const both = { active: 8, keys: new Map([[7, KEY], [8, new Uint8Array(32)]]) };
   const { a, b } = converse({ keysB: both });
   assert.deepEqual([a.verdict, b.verdict], ["ok", "ok"]);
 });
 
-Deno.test("an initiator without the key cannot use the acceptor's words against itself", () => {
+Deno.test("a reflected HELLO or a reflected proof is refused", () => {
   const { hello, challenge, proof } = transcript();
   // Reflection: HELLO sent back to its sender's own acceptor.
   const own = createChallenge("acceptor", KEYS, { ...A, peers: ["a", "b"] }, NONCE_B);
   assert.equal(reasonOf(own.consume(hello)), "self");
-  // The acceptor's proof in the place of the initiator's.
+  // Send the acceptor's own proof back as the initiator's proof.
   const two = acceptor();
   two.consume(hello);
   const borrowed = proof.slice();
@@ -124,7 +124,7 @@ Deno.test("an initiator without the key cannot use the acceptor's words against 
   assert.equal(reasonOf(two.consume(borrowed)), "proof");
 });
 
-Deno.test("a recorded conversation opens nothing a second time", () => {
+Deno.test("a replayed handshake is refused by both sides", () => {
   const { hello, challenge, proof } = transcript();
   const two = acceptor({}, new Uint8Array(32).fill(0xbc));
   assert.equal(two.consume(hello).verdict, "more");
@@ -133,12 +133,12 @@ Deno.test("a recorded conversation opens nothing a second time", () => {
   assert.equal(reasonOf(one.consume(challenge)), "proof");
 });
 
-Deno.test("an equal nonce is refused", () => {
+Deno.test("the acceptor refuses a HELLO that contains its own nonce", () => {
   const one = initiator({}, NONCE_A);
   assert.equal(reasonOf(acceptor({}, NONCE_A).consume(one.opening)), "self");
 });
 
-Deno.test("no single flipped bit of the conversation is overlooked by both", () => {
+Deno.test("the handshake fails on at least one side if any single bit is flipped", () => {
   const { hello, challenge, proof } = transcript();
   for (const [part, whole] of [hello, challenge, proof].entries()) {
     for (let bit = 0; bit < whole.length * 8; bit++) {
@@ -160,7 +160,7 @@ Deno.test("no single flipped bit of the conversation is overlooked by both", () 
   }
 });
 
-Deno.test("the newest version that both speak is used, and without one a peer is refused", () => {
+Deno.test("the handshake selects the newest common version, and fails if there is none", () => {
   const chosen = (oldest: number, newest: number) => {
     const step = offered(oldest, newest);
     if (step.verdict !== "more") return reasonOf(step);
@@ -183,7 +183,7 @@ Deno.test("the newest version that both speak is used, and without one a peer is
   assert.equal(reasonOf(offered(4, 1)), "version");
 });
 
-Deno.test("an encrypted link has keys of its own each time, and both ends must want it", () => {
+Deno.test("an encrypted link gets new keys for each connection, and both ends must enable encryption", () => {
   const sealed = () => {
     const [one, two] = [
       initiator({ a: { encrypt: true } }, crypto.getRandomValues(new Uint8Array(32))),
@@ -208,7 +208,7 @@ Deno.test("an encrypted link has keys of its own each time, and both ends must w
   assert.match((plain.consume(refused.send) as { detail: string }).detail, /encrypt = true/);
 });
 
-Deno.test("noise is refused or waited on, never accepted, never thrown about", () => {
+Deno.test("random bytes never complete the handshake or cause an exception", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 400 }), fc.nat(12), (noise, keep) => {
     const { hello } = transcript();
     const start = new Uint8Array([...hello.subarray(0, keep), ...noise]);
@@ -227,7 +227,7 @@ Deno.test("a peer of another protocol is refused at its first byte", () => {
   assert.ok(step.send.length > 0);
 });
 
-Deno.test("wrong use is refused loudly", () => {
+Deno.test("the handshake throws on invalid arguments and on use after it has ended", () => {
   assert.throws(() => initiator({}, new Uint8Array(31)), /nonce/);
   assert.throws(() => initiator({ a: { volumes: [] } }), /one volume/);
   assert.throws(() => initiator({ keysA: { active: 1, keys: new Map() } }), /active key/);
@@ -237,7 +237,7 @@ Deno.test("wrong use is refused loudly", () => {
   assert.throws(() => two.consume(new Uint8Array([1])), /over/);
 });
 
-Deno.test("frames have proofs if either end wants them, unless they are encrypted", () => {
+Deno.test("frames are authenticated if either end requests it, unless the link is encrypted", () => {
   const wants = { authenticate: true };
   for (const ends of [{ a: wants }, { b: wants }, { a: wants, b: wants }]) {
     const { a, b } = converse(ends);
@@ -252,7 +252,7 @@ Deno.test("frames have proofs if either end wants them, unless they are encrypte
   assert.equal(reasonOf(converse({ a: wants, b: { encrypt: true } }).b), "encryption");
 });
 
-Deno.test("an end that wants proofs never goes on without them", () => {
+Deno.test("an end that requires authenticated frames cannot be downgraded to plain frames", () => {
   const old = initiator().opening.slice();
   new DataView(old.buffer).setUint16(10, 5);
   assert.equal(reasonOf(acceptor().consume(old)), "more");

@@ -11,7 +11,7 @@ import {
 
 const KEY = new Uint8Array(32).fill(9);
 
-Deno.test("what was sealed opens, in order, whatever its length", () => {
+Deno.test("encrypted records of any allowed length decrypt in sequence", () => {
   const [sealer, opener] = [new Sealer(KEY), new Opener(KEY)];
   for (const length of [0, 1, 63, 4096, SEAL_BYTES]) {
     const plain = new Uint8Array(length).map((_, i) => i * 31);
@@ -23,7 +23,7 @@ Deno.test("what was sealed opens, in order, whatever its length", () => {
   }
 });
 
-Deno.test("a bit turned over, a record repeated, left out or of another key does not open", () => {
+Deno.test("decryption fails after a bit flip, a replayed or skipped record, or with a wrong key", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(), fc.nat(7), (plain, at, bit) => {
       const record = new Sealer(KEY).seal(plain);
@@ -43,13 +43,13 @@ Deno.test("a bit turned over, a record repeated, left out or of another key does
   assert.equal(new Opener(new Uint8Array(32)).open(first), null);
 });
 
-Deno.test("a length that no record has ends the connection at once", () => {
+Deno.test("an invalid record length is reported before the record's content arrives", () => {
   assert.equal(new Opener(KEY).sizeOf(Uint8Array.of(0, 0, 0, 15)), -1);
   assert.equal(new Opener(KEY).sizeOf(Uint8Array.of(1, 0, 0, 0)), -1);
   assert.equal(new Opener(KEY).sizeOf(Uint8Array.of(0, 0)), 0);
 });
 
-Deno.test("both ends go on to the next key at the same record, where both know of that", () => {
+Deno.test("both ends renew the key at the same record, from link version 5 on", () => {
   const [sealer, opener] = [new Sealer(KEY, PLAIN_GCM, 3), new Opener(KEY, PLAIN_GCM, 3)];
   const withFirstKey = new Opener(KEY);
   for (let count = 0; count < 10; count++) {

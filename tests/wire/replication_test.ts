@@ -87,7 +87,7 @@ function decode(bytes: Uint8Array) {
   return { error: decodeHeader(new DataView(bytes.buffer), 0, into), header: into };
 }
 
-Deno.test("a data header comes back as it was sent, beyond 4 GiB too", () => {
+Deno.test("a data header with an offset above 4 GiB survives a round trip", () => {
   const { error, header: found } = decode(
     header(FrameKind.Write, 8192, 8192, 2 ** 44 + 4096, FLAG_FUA),
   );
@@ -104,7 +104,7 @@ Deno.test("a data header comes back as it was sent, beyond 4 GiB too", () => {
   });
 });
 
-Deno.test("a header may stand anywhere in a buffer", () => {
+Deno.test("a header can be encoded and decoded at any offset in a buffer", () => {
   const bytes = new Uint8Array(500);
   encodeHeader(
     new DataView(bytes.buffer, 10),
@@ -119,7 +119,7 @@ Deno.test("a header may stand anywhere in a buffer", () => {
   assert.equal(decodeHeader(new DataView(bytes.buffer), 450, found), "length");
 });
 
-Deno.test("lengths beyond the limits, payloads where none belong and unknown kinds are refused", () => {
+Deno.test("headers with invalid lengths, unexpected payloads, unknown kinds or wrong flags are rejected", () => {
   assert.equal(
     decode(header(FrameKind.Write, MAX_DATA_PAYLOAD, MAX_DATA_PAYLOAD)).error,
     undefined,
@@ -149,7 +149,7 @@ Deno.test("lengths beyond the limits, payloads where none belong and unknown kin
   assert.equal(decode(header(FrameKind.Sums, 4096, 13, 0, FLAG_COMPARE)).error, undefined);
 });
 
-Deno.test("any change of any byte of a header is noticed", () => {
+Deno.test("a header with any byte changed is rejected", () => {
   const good = header(FrameKind.Write, 4096, 4096);
   fc.assert(fc.property(
     fc.nat(REPLICATION_HEADER_BYTES - 1),
@@ -162,7 +162,7 @@ Deno.test("any change of any byte of a header is noticed", () => {
   ));
 });
 
-Deno.test("random bytes are refused, never thrown at", () => {
+Deno.test("the frame decoders reject random bytes without an exception", () => {
   fc.assert(fc.property(fc.uint8Array({ minLength: 0, maxLength: 200 }), (bytes) => {
     const copy = bytes.slice();
     assert.notEqual(
@@ -174,7 +174,7 @@ Deno.test("random bytes are refused, never thrown at", () => {
   }));
 });
 
-Deno.test("every control message comes back as it was sent", () => {
+Deno.test("control messages survive a round trip, and a corrupted payload fails its checksum", () => {
   for (const message of MESSAGES) {
     const frame = encodeControl(message);
     const { error, header: found } = decode(frame);
@@ -188,7 +188,7 @@ Deno.test("every control message comes back as it was sent", () => {
   }
 });
 
-/** What a message may lack. */
+/** The fields that a message may omit. */
 const OPTIONAL = new Set([
   "DECLINE.parted",
   ...["HELLO", "WELCOME"].flatMap((type) =>
@@ -196,7 +196,7 @@ const OPTIONAL = new Set([
   ),
 ]);
 
-Deno.test("a control message that lacks, or mistakes, a field is refused with its name", () => {
+Deno.test("a control message with a missing or invalid field is rejected", () => {
   for (const message of MESSAGES) {
     for (const field of Object.keys(message)) {
       const may = OPTIONAL.has(`${message.type}.${field}`);
@@ -210,7 +210,7 @@ Deno.test("a control message that lacks, or mistakes, a field is refused with it
   }
 });
 
-Deno.test("the longest DIRTY list fits a control frame, an odd or longer one is refused", () => {
+Deno.test("the longest DIRTY list fits into a control frame, and a longer or odd list is rejected", () => {
   const runs = new Array<number>(MAX_DIRTY_NUMBERS).fill(2 ** 41 - 1);
   const frame = encodeControl({ type: "DIRTY", session: 1, runs, last: false });
   assert.ok(frame.length <= MAX_CONTROL_PAYLOAD + REPLICATION_HEADER_BYTES);
@@ -222,7 +222,7 @@ Deno.test("the longest DIRTY list fits a control frame, an odd or longer one is 
   }
 });
 
-Deno.test("a header's checksum is zlib's CRC-32, as every release has it", () => {
+Deno.test("the header checksum equals zlib's CRC-32, as in all earlier releases", () => {
   const bytes = new Uint8Array(64);
   const view = new DataView(bytes.buffer);
   fc.assert(fc.property(fc.nat(), fc.maxSafeNat(), (seq, offset) => {

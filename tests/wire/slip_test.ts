@@ -4,7 +4,7 @@ import { encodeSlip, SlipReader } from "../../src/wire/slip.ts";
 
 const datagrams = fc.array(fc.uint8Array({ minLength: 1, maxLength: 64 }), { maxLength: 8 });
 
-Deno.test("datagrams come out as they went in, in whatever pieces the line gives them", () => {
+Deno.test("SLIP datagrams survive a round trip in chunks of any size", () => {
   fc.assert(
     fc.property(datagrams, fc.infiniteStream(fc.integer({ min: 1, max: 20 })), (sent, sizes) => {
       const line = sent.flatMap((datagram) => [...encodeSlip(datagram)]);
@@ -19,7 +19,7 @@ Deno.test("datagrams come out as they went in, in whatever pieces the line gives
   );
 });
 
-Deno.test("noise costs only what it touches", () => {
+Deno.test("line noise does not corrupt the datagrams that follow it", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), datagrams, (noise, sent) => {
     const reader = new SlipReader(64);
     reader.read(noise);

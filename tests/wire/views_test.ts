@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import fc from "../property.ts";
 import { Views } from "../../src/wire/views.ts";
 
-Deno.test("a view shows the part that was asked for, and is made once", () => {
+Deno.test("a view covers the requested range, and a repeated request returns the cached view", () => {
   const area = Uint8Array.from({ length: 70_000 }, (_, i) => i * 7);
-  // Not at the beginning of its memory, as parts of a slab are.
+  // Start at a nonzero offset in the buffer, as a part of a slab does.
   const bytes = area.subarray(64);
   const views = new Views(bytes);
   const part = fc.tuple(fc.nat(65_536), fc.nat(4096));

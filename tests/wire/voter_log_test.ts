@@ -33,12 +33,12 @@ const RECORDS: readonly VoterLogRecord[] = [
 
 interface Built {
   readonly bytes: Uint8Array;
-  /** Length after the header and after each record. */
+  /** The length of the log after its base and after each appended record. */
   readonly ends: readonly number[];
   readonly state: LogState;
 }
 
-/** The base records as a rewrite puts them there, the others appended. */
+/** Builds a log by writing `base` as a compaction would, and then appending `added`. */
 function build(base: readonly VoterLogRecord[], added: readonly VoterLogRecord[]): Built {
   let { bytes, state } = writeLog(1, base);
   const ends = [state.length];
@@ -54,12 +54,12 @@ function build(base: readonly VoterLogRecord[], added: readonly VoterLogRecord[]
   return { bytes, ends, state };
 }
 
-/** Maps come back without a prototype: compare what they hold. */
+/** Compares records as JSON, because decoded maps have no prototype. */
 function same(found: readonly VoterLogRecord[], wanted: readonly VoterLogRecord[]): void {
   assert.equal(JSON.stringify(found), JSON.stringify(wanted));
 }
 
-Deno.test("what was appended is read back, and can be continued", () => {
+Deno.test("appended records are read back, and appending can continue after the read", () => {
   fc.assert(fc.property(
     fc.array(voterRecords, { maxLength: 5 }),
     fc.array(voterRecords, { maxLength: 5 }),
@@ -78,7 +78,7 @@ Deno.test("what was appended is read back, and can be continued", () => {
   ));
 });
 
-Deno.test("a log cut at any byte: torn above the mark, lost below it, never shortened silently", () => {
+Deno.test("a truncated log is reported as lost below the mark, and keeps its complete records above it", () => {
   const { bytes, ends } = build([], RECORDS);
   for (const answered of ends) {
     for (let cut = 0; cut <= bytes.length; cut++) {
@@ -96,7 +96,7 @@ Deno.test("a log cut at any byte: torn above the mark, lost below it, never shor
   }
 });
 
-Deno.test("a bit flipped at any byte: torn above the mark, lost below it, never believed", () => {
+Deno.test("a flipped bit is reported as lost state below the mark, and as a torn write above it", () => {
   const { bytes, ends } = build([], RECORDS);
   for (const answered of ends) {
     for (let at = 0; at < bytes.length; at++) {
@@ -113,7 +113,7 @@ Deno.test("a bit flipped at any byte: torn above the mark, lost below it, never 
   }
 });
 
-Deno.test("the rewritten part of a log needs no mark of its own generation to be answered for", () => {
+Deno.test("a rewritten log counts as acknowledged up to its base length before the mark is updated", () => {
   const { bytes, ends } = build(RECORDS, [RECORDS[3]!]);
   const before = { generation: 0, length: 99_999 };
   for (let cut = 0; cut < bytes.length; cut++) {
@@ -123,7 +123,7 @@ Deno.test("the rewritten part of a log needs no mark of its own generation to be
   assert.equal(readLog(bytes, before).verdict, "ok");
 });
 
-Deno.test("a log and a mark that do not belong together are lost state", () => {
+Deno.test("a log with a missing mark or a mark of the wrong generation is reported as lost", () => {
   const { bytes } = writeLog(5, RECORDS);
   const verdict = (generation: number) => readLog(bytes, { generation, length: 36 }).verdict;
   assert.deepEqual([3, 4, 5, 6].map(verdict), ["lost", "ok", "ok", "lost"]);
@@ -133,7 +133,7 @@ Deno.test("a log and a mark that do not belong together are lost state", () => {
   assert.equal(readLog(new Uint8Array(0), null).verdict, "lost");
 });
 
-Deno.test("records of an older log left in the file do not continue a newer one", () => {
+Deno.test("leftover records of an older log are not read as part of a newer one", () => {
   const old = build([], RECORDS).bytes;
   const newer = writeLog(2, []).bytes;
   const mixed = old.slice();
@@ -143,7 +143,7 @@ Deno.test("records of an older log left in the file do not continue a newer one"
   assert.equal(reading.records.length, 0);
 });
 
-Deno.test("another version's log is left alone, but only if its header is sound", async () => {
+Deno.test("a log with an unknown version is reported as foreign only if its header checksum is valid", async () => {
   const { createHash } = await import("node:crypto");
   const { bytes } = writeLog(1, RECORDS);
   new DataView(bytes.buffer).setUint32(4, 3);
@@ -154,7 +154,7 @@ Deno.test("another version's log is left alone, but only if its header is sound"
   assert.match(reading.detail, /version 3/);
 });
 
-Deno.test("noise is never a log and never throws", () => {
+Deno.test("random bytes are never read as a log or as further records", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
     assert.equal(readLog(noise, { generation: 1, length: 36 }).verdict, "lost");
     const { bytes, ends } = build([], RECORDS.slice(0, 2));
@@ -162,14 +162,14 @@ Deno.test("noise is never a log and never throws", () => {
     tail.set(bytes);
     tail.set(noise, bytes.length);
     const reading = readLog(tail, { generation: 1, length: bytes.length });
-    // Fewer zeros than a length has may be the beginning of one.
+    // Fewer than four zeros may be the start of a torn length field.
     const isRoom = noise.every((byte) => byte === 0) && (noise.length === 0 || noise.length >= 4);
     assert.equal(reading.verdict, isRoom ? "ok" : "torn");
     assert.equal(reading.validLength, ends[2]);
   }));
 });
 
-Deno.test("a mark comes back, a spoiled one does not", () => {
+Deno.test("a mark survives a round trip, and a corrupted mark is rejected", () => {
   fc.assert(fc.property(fc.nat(0xffff_ffff), fc.maxSafeNat(), (generation, length) => {
     const bytes = encodeMark({ generation, length });
     assert.deepEqual(decodeMark(bytes), { generation, length });
@@ -183,7 +183,7 @@ Deno.test("a mark comes back, a spoiled one does not", () => {
   assert.equal(decodeMark(new Uint8Array(16)), null);
 });
 
-Deno.test("compacting keeps the last word on everything, in order", () => {
+Deno.test("compaction keeps the last record of each kind and register, in the original order", () => {
   same(compactRecords(RECORDS), [RECORDS[0]!, RECORDS[2]!, RECORDS[3]!]);
   fc.assert(fc.property(fc.array(voterRecords, { maxLength: 12 }), (records) => {
     same(compactRecords(compactRecords(records)), compactRecords(records));

@@ -8,22 +8,23 @@ import { failureText } from "../../protocol/wording.ts";
 import { scoreOf } from "../../config/ties/check_results.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 
-/** What stands against a node that the list of voters lacks. */
+/** The reason why a node that is not yet in the list of voters cannot run a group. */
 export const JOINING = "has not joined the voters yet";
 
-/** A candidate and what speaks against it now; null: nothing. */
+/** A candidate for a group. `against` is the reason why it cannot run the group now, or null. */
 export interface Ranked {
   readonly node: string;
   readonly against: string | null;
-  /** How many of the group's ping targets it reaches; null: not known. */
+  /** How many of the group's ping targets the node reaches, or null if that is unknown. */
   readonly reaches: number | null;
   /** The sum of the weights of the group's checks that fail on it; absent: 0. */
   readonly penalty?: number;
 }
 
 /**
- * Nodes that could run the group, most wanted first, each with what speaks against it now. Whoever
- * has the higher score is more wanted, whatever is preferred; what is not known counts as well.
+ * Ranks the candidates of the group, best first, including those that cannot run it now. A higher
+ * score from pings and checks overrides the configured preference. An unknown ping result does not
+ * lower the score.
  */
 export function rankCandidates(
   input: OwnershipInput,
@@ -72,7 +73,10 @@ export function riskOf(input: OwnershipInput, node: string): number {
   return factsOf(input, node)?.powerRisk ?? POWER_RISK.none;
 }
 
-/** The operator's choice, where it was stopped, `prefer`, then the other candidates in file order. */
+/**
+ * Orders the candidates by preference: the target of a manual move, the node on which the group was
+ * stopped, the nodes in `prefer`, and then the others in the order of the configuration file.
+ */
 function candidateOrder(group: GroupConfig, record: GroupRecord | null): string[] {
   const wanted = [record?.wanted, record?.last].filter((node) => node !== undefined);
   const all = [...wanted, ...group.prefer, ...group.candidates];
@@ -81,19 +85,22 @@ function candidateOrder(group: GroupConfig, record: GroupRecord | null): string[
   );
 }
 
-/** What is known about a node; undefined: it is not in the configuration. */
+/** Returns the facts about a node, or undefined if the node is not configured. */
 export function factsOf({ nodes }: OwnershipInput, node: string): NodeFacts | undefined {
   return nodes.find((each) => each.node === node);
 }
 
-/** What keeps a node from taking the group now, as the end of a sentence about it; null: nothing. */
+/**
+ * Returns the reason why a node cannot take the group now, or null if it can. The text is meant to
+ * follow the node's name, as in "is unreachable".
+ */
 export function objection(input: OwnershipInput, facts: NodeFacts): string | null {
   const against = nodeObjection(facts);
   if (against !== null || input.record === null) return against;
   return volumesObjection(input, input.record, facts) ?? (facts.joining ? JOINING : null);
 }
 
-/** Why the node itself may not run the group, whatever its replicas hold; null: it may. */
+/** Returns the reason why a node cannot run the group regardless of its replicas, or null. */
 export function nodeObjection(facts: NodeFacts): string | null {
   if (!facts.alive) return "is unreachable";
   if (facts.phase === null) return "has not reported its state yet";
@@ -117,7 +124,9 @@ export function nodeObjection(facts: NodeFacts): string | null {
   return facts.tie ?? null;
 }
 
-/** Says what keeps each candidate from running the group, and the way out where there is one. */
+/**
+ * Builds the message that explains why no candidate can run the group, with a remedy if one exists.
+ */
 export function noCandidate(input: OwnershipInput, ranked: readonly Ranked[]): string {
   const { group, nodes } = input;
   const against = ranked.map(({ node, against }) => `${node} ${against ?? "cannot take over yet"}`);
@@ -152,7 +161,10 @@ function wayAfterReplacement(input: OwnershipInput): string | null {
   return null;
 }
 
-/** Where a node that is heard has data, but perhaps not all, and the one that has them all is not heard. */
+/**
+ * Suggests a remedy if the reachable replicas may be missing writes and no up-to-date replica is
+ * reachable. Returns an empty string in other cases.
+ */
 function wayWithout({ group, nodes, volumes, record }: OwnershipInput): string {
   const unknown = volumes.find(({ name }) => record?.volumes[name]?.upToDate.length === 0);
   if (unknown !== undefined) {

@@ -11,14 +11,15 @@
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord, NodeIncarnation, ReplicaHealth } from "../../protocol/messages.ts";
 
-/** What is known of the replicas of one node. */
+/** A node and the reported state of its replicas. */
 interface Holder extends NodeIncarnation {
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
 }
 
 /**
- * Another node that says the replica of this one; null: none does, or this one is the original. One whose
- * disk is not used any more has found out already.
+ * Returns another node that reports the same replica ID as `holder`, or null if there is none or
+ * `holder` has the original. A Diskless replica is ignored, because its node has already stopped
+ * using the disk.
  */
 export function twinOf(
   volume: string,
@@ -37,7 +38,7 @@ export function twinOf(
   return twin === undefined || isOriginal ? null : twin.node;
 }
 
-/** Whether this run of a node owns the group. */
+/** Whether the record names this incarnation of a node as the owner. */
 export function serves(record: GroupRecord | null, run: NodeIncarnation): boolean {
   return record !== null && sameIncarnation(record.owner, run);
 }

@@ -41,7 +41,7 @@ const IN_MAINTENANCE = none(
   "The cluster is in maintenance mode, so no group is started, stopped or moved",
 );
 
-/** Decides for this node. */
+/** Decides what the local node should do about the group. */
 export function decide(input: OwnershipInput): Decision {
   const { record } = input;
   const settled = decideByStanding(input);
@@ -50,12 +50,15 @@ export function decide(input: OwnershipInput): Decision {
   return record === null ? firstTake(input) : decideAsCandidate(input, record);
 }
 
-/** Whether the record names this run, and it serves the group. */
+/** Whether the record names the local agent process as the owner, and it is serving the group. */
 export function isOwner({ record, self, serving }: Standing): boolean {
   return serving && record !== null && sameIncarnation(record.owner, self);
 }
 
-/** The decision where it does not matter how the nodes are, as mostly; null: it does. */
+/**
+ * Decides the common cases, which do not depend on the facts about the nodes. Returns null if those
+ * facts are needed.
+ */
 export function decideByStanding(input: Standing): Decision | null {
   if (!input.quorum && input.sole) {
     return none(
@@ -67,7 +70,8 @@ export function decideByStanding(input: Standing): Decision | null {
     return wait("no-quorum", "No quorum, so the group cannot be started, moved or failed over");
   }
   if (input.maintenance && !input.adopts) return IN_MAINTENANCE;
-  // From an owner that is lost even a stopped group is taken: only that proves its end.
+  // Even a stopped group is taken from a lost owner, because only a take proves that the group no
+  // longer runs there.
   const isAtRest = input.volumes.length === 0 && input.record?.owner === null;
   if (input.record?.stopped && isAtRest) return staysStopped(input);
   if (isOwner(input) || input.freeFor !== null) return null;
@@ -97,7 +101,8 @@ function decideAsOwner(input: OwnershipInput): Decision {
   if (wanted !== undefined && targets[0]?.node === wanted) {
     return release("moved", `An administrator requested a switchover to ${wanted}`, wanted);
   }
-  // Somebody may be working on its volumes.
+  // A stopped group is not moved automatically, because an administrator may be working on its
+  // volumes.
   if (input.bare) return staysStopped(input);
   if (own.rating.failed !== undefined) return leaveFailing(own, best);
   const reasons = [
@@ -114,7 +119,7 @@ function decideAsOwner(input: OwnershipInput): Decision {
   return serving(input);
 }
 
-/** The owner keeps the group. */
+/** The decision that the owner keeps the group. */
 export function serving({ self, record }: Standing): Decision {
   return none("serving", `${self.node} is the active node`, { epoch: record?.epoch ?? 0 });
 }
@@ -126,7 +131,10 @@ export function leaveFailing({ node, rating }: NodeFacts, to: string | undefined
   return release("check-required", text, to);
 }
 
-/** Whether the group goes to a node that has had a higher score for long enough. */
+/**
+ * Moves the group to a node that has had a higher score for long enough. Returns null if no node
+ * has a higher score.
+ */
 function connectivity(
   input: OwnershipInput,
   own: Ranked | undefined,
@@ -164,7 +172,10 @@ function connectivity(
   );
 }
 
-/** Whether the group goes back to a preferred node now; null: it is not to go there. */
+/**
+ * Decides whether the group fails back to `best` now or later. Returns null if failback does not
+ * apply.
+ */
 function failback(input: OwnershipInput, best: string): Decision | null {
   const { group, nodes, settleTime, rests } = input;
   if (group.failback === "never" || !group.prefer.includes(best)) return null;
@@ -176,7 +187,8 @@ function failback(input: OwnershipInput, best: string): Decision | null {
     return none("failback-soon", text, { to: best });
   }
   if (!sameConfig) {
-    // It may prefer this node, and give the group back at once, for ever.
+    // The other configuration may prefer this node, and the group would then move back and forth
+    // forever.
     return none(
       "failback-config",
       `Failback to ${best} is postponed, because ${best} has a different configuration`,
@@ -213,13 +225,14 @@ function failback(input: OwnershipInput, best: string): Decision | null {
 }
 
 /**
- * Who is to be heard before anything is taken: what mends the way to a majority mends as a rule that to
- * others too, a moment earlier or later. Null: nobody.
+ * Names the node or replica to wait for just after the quorum has returned, or returns null. A
+ * repair that makes a majority reachable usually makes the other nodes reachable a moment later.
  */
 function awaitedFirst(input: OwnershipInput, { owner, volumes }: GroupRecord): string | null {
   if (owner === null) return null;
   if (owner.node !== input.self.node) return owner.node;
-  // The disk here may have been set back to a snapshot, which only the other member would tell.
+  // The local disk may have been restored from a snapshot, which only a comparison with the other
+  // member would reveal.
   const unheard = Object.entries(volumes).find(([name, { upToDate }]) =>
     upToDate.some((id) => heardReplica(input.nodes, name, id) === null)
   );
@@ -248,7 +261,10 @@ function decideAsCandidate(input: OwnershipInput, record: GroupRecord): Decision
   return input.maintenance ? IN_MAINTENANCE : decideByRank(input, record);
 }
 
-/** Also in standby, and whatever the checks show: only what is adopted can be stopped in order. */
+/**
+ * Whether this node may adopt the running group. Standby mode and checks are ignored, because a
+ * group can only be stopped cleanly after it has been adopted.
+ */
 function canAdopt(input: OwnershipInput): boolean {
   return objection(input, {
     ...factsOf(input, input.self.node)!,
@@ -260,12 +276,12 @@ function canAdopt(input: OwnershipInput): boolean {
 function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   const { self, freeFor } = input;
   const ranked = byReach(input, againFirst(rankCandidates(input), record));
-  // An owner that lives but lost its lease cannot serve: somebody else has to.
+  // An owner that is alive but has lost its lease cannot serve, so another node must take over.
   const others = ranked.filter(({ node }) =>
     !(record.owner?.node === node && node !== self.node && ownerLives(input, record))
   );
   const able = others.filter(({ against }) => against === null).map(({ node }) => node);
-  // What is found only where nobody is able.
+  // Consider taking the group just for a resync only if no node can run the whole group.
   const parts = able.length > 0 ? [] : resyncsFirst(input, record, ranked.map(({ node }) => node))
     .filter(({ source }) => others.some(({ node }) => node === source));
   const takers = able.length > 0 ? able : parts.map(({ source }) => source);
@@ -333,7 +349,10 @@ function startupAllowance(input: OwnershipInput, record: GroupRecord, first: str
   return factsOf(input, first)!.aliveFor < 2 * input.settleTime ? input.settleTime : 0;
 }
 
-/** This node takes the group; `part`: only for a resync, as it cannot run all of it. */
+/**
+ * The decision that this node takes the group. If `part` is set, the node cannot run the whole
+ * group and takes it only to resynchronize volumes.
+ */
 function takeIt(
   self: string,
   record: GroupRecord,
@@ -365,7 +384,10 @@ function takeIt(
   };
 }
 
-/** The last owner comes before all but the operator's choice: its new run may take at once. */
+/**
+ * Moves the last owner to the front, behind only the target of a manual move, because its restarted
+ * agent may take the group without waiting for the lease to expire.
+ */
 function againFirst(ranked: Ranked[], record: GroupRecord): Ranked[] {
   const place = (node: string) => node === record.wanted ? 0 : node === record.owner?.node ? 1 : 2;
   return ranked.map((each, index) => ({ each, index }))

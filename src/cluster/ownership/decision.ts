@@ -2,17 +2,17 @@
 import type { Decision, Reason } from "../../protocol/decision.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** Nothing is to be done. */
+/** The decision to leave the group as it is. */
 export function none(rule: Rule, text: string, known: Reason["known"] = {}): Decision {
   return { action: "none", why: { rule, text, known } };
 }
 
-/** Something is to be waited for. */
+/** The decision to wait for the condition that `text` describes. */
 export function wait(rule: Rule, text: string, known: Reason["known"] = {}): Decision {
   return { action: "wait", why: { rule, text, known } };
 }
 
-/** The group is to be stopped and released, for `to`; undefined: for nobody yet. */
+/** The decision to stop and release the group. `to` is the intended next owner, if there is one. */
 export function release(
   rule: Rule,
   text: string,

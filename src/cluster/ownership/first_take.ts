@@ -13,7 +13,7 @@ import { wait } from "./decision.ts";
 import type { OwnershipInput } from "./input.ts";
 import { holdersOf, missingReplica } from "./gained_volume.ts";
 
-/** Decides whether this node makes the first record of the group. */
+/** Decides whether this node proposes the first record of the group. */
 export function firstTake(input: OwnershipInput): Decision {
   const other = input.nodes.find(({ alive, sameConfig }) => alive && !sameConfig);
   if (other !== undefined) {
@@ -60,7 +60,8 @@ export function firstTake(input: OwnershipInput): Decision {
         "started (initdead)",
     );
   }
-  // No client waits yet, and a group that begins on the wrong node stays there: a busy disk is waited for.
+  // Give the preferred node extra time, in case its disk is busy. No client is waiting yet, and a
+  // group that starts on the wrong node would stay there.
   if (rank > 0 && input.waitedFor < rank * input.delayPerRank + 3 * input.settleTime) {
     const waits = wait("after-you", `Waiting for ${first}, which has priority, to start the group`);
     return { ...waits, to: first, waitsFor: first };

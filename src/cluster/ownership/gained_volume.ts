@@ -7,12 +7,18 @@ import type { ReplicaHealth } from "../../protocol/messages.ts";
 import { twinOf } from "./copies.ts";
 import type { OwnershipInput } from "./input.ts";
 
-/** Whether a node's replica may be the first member; or why a person has to choose. */
+/**
+ * Either a predicate for the nodes whose replica may be the first member of the in-sync set, or a
+ * conflict that an administrator must resolve.
+ */
 export type Holders =
   | { readonly holds: (node: string) => boolean }
   | { readonly conflict: string; readonly known?: Readonly<Record<string, string>> };
 
-/** What keeps a node from taking a volume that its group has gained, as the end of a sentence about it; null: nothing. */
+/**
+ * Returns the reason why a node cannot serve a volume that was added to the group, or null if it
+ * can. The text is meant to follow the node's name.
+ */
 export function gainedVolumeFitness(
   input: OwnershipInput,
   volume: VolumeConfig,
@@ -20,7 +26,8 @@ export function gainedVolumeFitness(
 ): string | null {
   const waits = (why: string) =>
     `is waiting for volume ${volume.name}, which is new in the group (${why})`;
-  // By its file it may serve the volume for another group, or take this one without it.
+  // Under its different configuration, a node may serve the volume for another group, or take this
+  // group without the volume.
   const other = input.nodes.find(({ node, alive, sameConfig }) =>
     alive && !sameConfig && volume.replicas.some((replica) => replica.node === node)
   );
@@ -32,7 +39,10 @@ export function gainedVolumeFitness(
   return found.holds(node) ? null : `does not have the data of volume ${volume.name}`;
 }
 
-/** Which replica has not told what it holds, with the mend; null: all have. */
+/**
+ * Returns a message about the first replica whose contents are unknown, or null if all have
+ * reported.
+ */
 export function missingReplica(input: OwnershipInput, volume: VolumeConfig): string | null {
   for (const { node } of volume.replicas) {
     const facts = input.nodes.find((each) => each.node === node);
@@ -58,7 +68,10 @@ export function missingReplica(input: OwnershipInput, volume: VolumeConfig): str
   return null;
 }
 
-/** To be asked when no replica is missing. One that carries data goes before blank ones. */
+/**
+ * Determines which nodes have the volume's data. A replica with data has priority over blank ones.
+ * The caller must have checked that no replica is missing.
+ */
 export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders {
   const { name } = volume;
   const { carriers, halves } = carriersOf(input, volume);
@@ -98,8 +111,8 @@ function completeness({ disk, aheadOf }: ReplicaHealth): number {
 }
 
 /**
- * The replicas that carry data, by node. A half copy, a lost disk and a replica that the other one
- * has left behind are no carriers.
+ * Returns the replicas with usable data, by node, and separately the nodes whose replica is partly
+ * synchronized, Diskless or outdated.
  */
 function carriersOf(
   input: OwnershipInput,

@@ -21,92 +21,118 @@ export interface NetworkFacts {
   readonly outlasts: boolean;
 }
 
-/** What is known about one configured node, this one included. */
+/** The facts about one configured node, which may be the local node. */
 export interface NodeFacts {
   readonly node: string;
   readonly incarnation: number;
   readonly alive: boolean;
-  /** null: alive but its first heartbeat is still to come, or never heard. */
+  /** The phase of the node's agent, or null before its first heartbeat has arrived. */
   readonly phase: AgentPhase | null;
-  /** Milliseconds since it came alive; Infinity for this node. */
+  /** How long the node has been alive, in milliseconds. It is Infinity for the local node. */
   readonly aliveFor: number;
   readonly standby: boolean;
-  /** Milliseconds since when it has been alive, unfailed, on all its links and connected no worse. */
+  /**
+   * How long the node has been healthy, in milliseconds: alive, without a failure of the group,
+   * reachable on all links, and no worse connected than the local node.
+   */
   readonly calmFor: number;
-  /** Why the group may not run there for now. */
+  /** The failure for which the node is currently banned from running the group. */
   readonly failed: GroupFailure | null;
-  /** Why no group may run there; absent: they may. */
+  /** The reason why the node cannot run any group, if there is one. */
   readonly unfit?: string | undefined;
-  /** How many of the group's ping targets it reaches; null: not measured yet. */
+  /**
+   * How many of the group's ping targets the node reaches, or null before the first measurement.
+   */
   readonly reaches: number | null;
   /** Undefined if no client network has had a fault that affects the placement. */
   readonly network?: NetworkFacts | undefined;
-  /** What the group's checks show about it. */
+  /** The node's results in the group's checks. */
   readonly rating: Rating;
-  /** Milliseconds since when it has had a higher score than this node. */
+  /** How long the node has had a higher score than the local node, in milliseconds. */
   readonly betterFor: number;
   /** One of `POWER_RISK` in `protocol/power.ts`; absent: none. */
   readonly powerRisk?: number;
-  /** It reports that it lacks something that the group needs. */
+  /** The node reports that a prerequisite of the group is missing. */
   readonly unready?: boolean;
-  /** It runs the same configuration as this node, or has not said which. */
+  /**
+   * The node runs the same configuration as the local node, or has not reported its configuration.
+   */
   readonly sameConfig: boolean;
-  /** It missed a push that changed the group's addresses or volumes. */
+  /** The node missed a configuration push that changed the group's addresses or volumes. */
   readonly oldFile: boolean;
-  /** Why it would run a resource that another node has in another group. */
+  /**
+   * Describes a resource of the group that another node's configuration has in a different group.
+   */
   readonly conflict?: string;
   /** A peer that is heard, but has no quorum or receives nothing from this node. */
   readonly cutOff?: boolean;
-  /** A peer that is not among the voters: it learns late of a release, or not at all. */
+  /** The node is a peer that is not a voter yet, so it learns of a release late or not at all. */
   readonly joining?: boolean;
-  /** Which other group keeps this one off the node, as the end of a sentence about it. */
+  /**
+   * Describes the constraint that keeps the group off the node. The text follows the node's name.
+   */
   readonly tie?: string;
-  /** By volume. */
+  /** The state of the node's replicas, by volume name. */
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
 }
 
-/** Everything the decision rests on. */
+/** The complete input of the decision about one group. */
 export interface OwnershipInput extends Standing {
-  /** All configured nodes in file order. */
+  /** All configured nodes, in the order of the configuration file. */
   readonly nodes: readonly NodeFacts[];
-  /** Where the records of other groups name its volumes. */
+  /** The records of other groups that also name this group's volumes. */
   readonly usesElsewhere?: readonly VolumeUse[];
 }
 
-/** How a group stands, whatever the nodes are like. */
+/** The part of the input that does not depend on the facts about individual nodes. */
 export interface Standing {
   readonly group: GroupConfig;
   readonly volumes: readonly VolumeConfig[];
   readonly self: NodeIncarnation;
-  /** Known chosen; null: the register is empty. */
+  /** The record that is known to be chosen, or null if the register is empty. */
   readonly record: GroupRecord | null;
   readonly quorum: boolean;
-  /** Milliseconds for which a quorum has been heard without a break. */
+  /** How long this node has had a quorum without interruption, in milliseconds. */
   readonly quorumFor: number;
   readonly maintenance: boolean;
-  /** The recorded owner is this run and it has not begun to stop. */
+  /** This agent process is the recorded owner and has not begun to stop the group. */
   readonly serving: boolean;
-  /** The recorded owner is an earlier run of this node, which has left the group running. */
+  /** The recorded owner is a previous agent process on this node, which left the group running. */
   readonly adopts?: boolean;
-  /** The volumes that it took the group for; null: all. See `resync_first.ts`. */
+  /**
+   * The volumes to resynchronize if the group was taken only for that purpose, and otherwise null.
+   * See `resync_first.ts`.
+   */
   readonly part: readonly string[] | null;
-  /** It serves all volumes and nothing else, see `stopped.ts`; that counts as no part. */
+  /**
+   * The group is stopped, and this node serves only its volumes (see `stopped.ts`). `part` is then
+   * null.
+   */
   readonly bare?: boolean;
-  /** Only replicas here are up to date, durably so: nobody else can take the group. */
+  /**
+   * The local replicas are durably marked as the only up-to-date ones, so no other node can take
+   * the group.
+   */
   readonly sole: boolean;
-  /** Milliseconds for which the group has had no owner that may still hold a lease; null: it has. */
+  /**
+   * Milliseconds since the owner's lease certainly ended, or null if an owner may still hold a
+   * lease.
+   */
   readonly freeFor: number | null;
-  /** Milliseconds since this node began to wait for the candidate that is first now. */
+  /** How long this node has waited for the candidate that now ranks first, in milliseconds. */
   readonly waitedFor: number;
-  /** Not all nodes were heard yet and initdead has not passed. */
+  /** Some nodes have not been reachable since the agent started, and `initdead` has not passed. */
   readonly booting: boolean;
   readonly initdeadPassed: boolean;
-  /** Extra delay per place in the order, milliseconds. */
+  /** How many milliseconds longer a candidate waits than the one ranked before it. */
   readonly delayPerRank: number;
-  /** It was taken too short a while ago to be given away for a better place. */
+  /** The group was taken too recently to be moved to a better node. */
   readonly rests?: boolean;
-  /** How long a node must have been alive before the group goes back to it, milliseconds. */
+  /** How long a node must have been alive before the group fails back to it, in milliseconds. */
   readonly settleTime: number;
-  /** How long it must have reached more ping targets before the group goes there, milliseconds. */
+  /**
+   * How long a node must have reached more ping targets before the group moves to it, in
+   * milliseconds.
+   */
   readonly pingSettle: number;
 }

@@ -14,7 +14,10 @@ import { gainedVolumeFitness } from "./gained_volume.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { replicaFitness } from "./replica_fitness.ts";
 
-/** What the volumes have against a node, as the end of a sentence about it; null: nothing. */
+/**
+ * Returns the reason why the group's volumes rule out a node, or null. The text is meant to follow
+ * the node's name.
+ */
 export function volumesObjection(
   input: OwnershipInput,
   record: GroupRecord,
@@ -27,7 +30,7 @@ export function volumesObjection(
   return droppedObjection(input, record, facts.node);
 }
 
-/** What keeps a node's replica from becoming Primary, as the end of a sentence; null: nothing. */
+/** Returns the reason why a node's replica cannot become Primary, or null if it can. */
 export function volumeFitness(
   input: OwnershipInput,
   record: GroupRecord,
@@ -59,7 +62,10 @@ function isKept(input: OwnershipInput, record: GroupRecord, volume: VolumeConfig
   });
 }
 
-/** A kept volume keeps other nodes out through its in-sync set. A dropped one has to do so here. */
+/**
+ * Rules out other nodes while the owner may be the sole owner of volumes that the configuration has
+ * dropped. For a kept volume, the in-sync set already does this.
+ */
 function droppedObjection(input: OwnershipInput, record: GroupRecord, node: string): string | null {
   const { owner, volumes } = record;
   if (owner === null || owner.node === node || !mayBeSole(record)) return null;

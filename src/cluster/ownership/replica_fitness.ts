@@ -8,10 +8,11 @@ import { twinOf } from "./copies.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 
 /**
- * What keeps the replica of a node from taking, as the end of a sentence about the node; null:
- * nothing. A member is recognised by replica id and generation in its superblock, never by the
- * node's name: a blank disk or a restored snapshot in a member's place is none. The record must
- * name the volume, see `record_volumes.ts`.
+ * Returns the reason why a node's replica cannot become Primary, or null if it can. The text is
+ * meant to follow the node's name. The record must name the volume (see `record_volumes.ts`).
+ *
+ * A member is identified by the replica ID and generation in its superblock and never by the node's
+ * name, so a blank disk or a restored snapshot does not pass as a member.
  */
 export function replicaFitness(
   input: OwnershipInput,
@@ -58,15 +59,16 @@ export function replicaFitness(
 }
 
 /**
- * Whether a member's disk was set back to a snapshot or a backup: it lacks what the other one has been
- * written since. One mark may have been on its way when the last session ended.
+ * Whether `replica` was restored from a snapshot or backup, and so lacks writes that `other` has. A
+ * difference of one mark is tolerated, because it may have been in transit when the last session
+ * ended.
  */
 export function isOldCopyOf(replica: ReplicaHealth, other: ReplicaHealth): boolean {
   if (replica.mark === undefined || other.mark === undefined) return false;
   return replica.generation === other.generation && other.mark - replica.mark > 1;
 }
 
-/** What a live node says about the replica with this id. */
+/** Finds the reachable node that reports this replica ID, together with the replica's state. */
 export function heardReplica(
   nodes: readonly NodeFacts[],
   volume: string,

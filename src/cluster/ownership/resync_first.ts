@@ -18,30 +18,35 @@ import { none, release } from "./decision.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { volumeFitness } from "./record_volumes.ts";
 
-/** Who may take a part of a group, and whom that makes able to run all of it. */
+/**
+ * A plan in which `source` starts only some volumes and resynchronizes them, so that `target` can
+ * run the group.
+ */
 export interface ResyncFirst {
   readonly source: string;
-  /** Names of the volumes whose newest data the source holds. */
+  /** The volumes for which the source has the newest data. */
   readonly volumes: readonly string[];
-  /** It holds the newest data of all the others. */
+  /** The node that has the newest data of all other volumes. */
   readonly target: string;
-  /** By name of the other volumes: the target's replica. */
+  /** The target's replica ID for each of the other volumes, by volume name. */
   readonly leaves: Readonly<Record<string, string>>;
 }
 
-/** All ways, the sources in the given order. */
+/** Returns all possible plans, with their sources in the given order. */
 export function resyncsFirst(
   input: OwnershipInput,
   record: GroupRecord,
   order: readonly string[],
 ): ResyncFirst[] {
   const waits = input.volumes.some(({ afterPowerLoss }) => afterPowerLoss === "go");
-  // Then one that may miss writes is let go, and may be able to run all.
+  // After `initdead`, a replica that lost power becomes eligible, and its node may then run the
+  // whole group.
   if (waits && !input.initdeadPassed) return [];
   const ready = order.flatMap((node) => {
     const facts = factsOf(input, node);
     if (facts === undefined || !hasVolumes(facts)) return [];
-    // One that has not told of all its replicas yet may be able to run all.
+    // Skip a node that has not reported all of its replicas, because it may yet be able to run the
+    // whole group.
     const isHeard = input.volumes.every(({ name }) =>
       (facts.replicas[name]?.replicaId ?? "") !== ""
     );
@@ -62,8 +67,8 @@ export function resyncsFirst(
 }
 
 /**
- * Whether the node can serve volumes to another one, be it able to run their group or not. Where a stop came
- * to no end, something may still write.
+ * Whether a node can be the source of a resync, even if it may not run the group. It cannot after a
+ * stop that did not complete, because a resource may still be writing.
  */
 function hasVolumes({ unfit: _unfit, tie: _tie, ...facts }: NodeFacts): boolean {
   const { failed } = facts;
@@ -72,7 +77,10 @@ function hasVolumes({ unfit: _unfit, tie: _tie, ...facts }: NodeFacts): boolean 
     nodeObjection({ ...facts, standby: false, oldFile: false, failed: null, rating }) === null;
 }
 
-/** The owner of a part keeps it until `best`, a node that may run the group, has all the newest data. */
+/**
+ * Decides for an owner that took the group only for a resync. It keeps the group until `best`, a
+ * node that may run the group, has the newest data of all volumes.
+ */
 export function keepPart(
   input: OwnershipInput,
   record: GroupRecord,
@@ -106,7 +114,7 @@ export function keepPart(
   );
 }
 
-/** Volumes of which the node's replica may become Primary. */
+/** Returns the volumes for which the node's replica may become Primary. */
 function fitFor(
   input: OwnershipInput,
   record: GroupRecord,
@@ -116,7 +124,10 @@ function fitFor(
     .map(({ name }) => name);
 }
 
-/** Whether the node can receive these volumes and then holds the newest data of all. */
+/**
+ * Whether the node can receive a resync of `volumes`, and already has the newest data of all
+ * others.
+ */
 function completes(
   input: OwnershipInput,
   record: GroupRecord,

@@ -7,7 +7,7 @@ import type { Decision } from "../../protocol/decision.ts";
 import { none, release } from "./decision.ts";
 import type { Standing } from "./input.ts";
 
-/** Nothing is to be done about a stopped group. */
+/** The decision that a stopped group remains stopped. */
 export function staysStopped({ group, record, volumes }: Standing): Decision {
   const served = record?.owner && volumes.length > 0
     ? `; ${record.owner.node} serves only its volumes`
@@ -18,7 +18,10 @@ export function staysStopped({ group, record, volumes }: Standing): Decision {
   );
 }
 
-/** Ends the owner's life of the group if the record asks for the other kind; null: it does not. */
+/**
+ * Releases the group if an administrator has stopped or started it since the owner took it. Returns
+ * null otherwise.
+ */
 export function followStop({ record, bare = false }: Standing): Decision | null {
   if ((record?.stopped ?? false) === bare) return null;
   return bare

@@ -38,7 +38,9 @@ import { hearAccepted } from "./learner.ts";
 import { acceptedCluster, acceptedGroup, isListed } from "./own_voter.ts";
 import { openWindow, refusalLasts, refuseAsNewcomer, refusesTakes, windowFor } from "./windows.ts";
 
-/** The voter as its log left it. An empty log makes a new voter with the given id. */
+/**
+ * Rebuilds the voter's state from its log. An empty log creates a new voter with the ID `freshId`.
+ */
 export function createAcceptor(
   log: readonly VoterLogRecord[],
   freshId: string,
@@ -96,17 +98,22 @@ export function createAcceptor(
   };
 }
 
-/** Whether a record of the cluster begins another era for who holds that one: no promise stands against it. */
+/**
+ * Whether `value` is a cluster record of a later era than `held`. Earlier promises do not block
+ * such a record.
+ */
 function isLater(value: Proposal["value"], held: Proposal["value"] | undefined): boolean {
   if (!isClusterRecord(value)) return false;
   return (value.era ?? 0) > (held !== undefined && isClusterRecord(held) ? held.era ?? 0 : 0);
 }
 
 /**
- * Whether this voter answers requests made under these voters. Those of the groups must name the
- * version that it holds. The `cluster` register itself carries the change: a request under a newer
- * version teaches it, and one under the version before may still have to complete the change, as
- * long as nobody can know that it is complete. Version 0 is the first record, which needs everybody.
+ * Whether this voter answers a request that assumes the given version of the voter list.
+ *
+ * For a group's register, the version must equal the voter's own. The `cluster` register carries
+ * the changes of the list, so it also accepts a newer version, from which the voter learns, and the
+ * previous version until the change is known to be chosen. Version 0 is used for the first record,
+ * which all nodes must accept.
  */
 function mayAnswer(
   state: ClusterState,
@@ -116,7 +123,8 @@ function mayAnswer(
   const record = acceptedCluster(state.acceptor);
   const own = record?.votersVersion ?? 0;
   const ownEra = record?.era ?? 0;
-  // A newer era teaches, too, and what was promised in this one binds nobody in that one.
+  // A voter learns of a newer era through the `cluster` register. Promises from its old era do not
+  // apply there.
   if (era !== ownEra) return register === "cluster" && era > ownEra;
   if (register !== "cluster") return votersVersion === own && isListed(state);
   if (votersVersion === 0) return record === null || record.version === 1;
@@ -124,32 +132,38 @@ function mayAnswer(
   return votersVersion >= Math.max(chosen, own - 1);
 }
 
-/** Under which voters a request is made. */
+/** Identifies the voter list that a request assumes. */
 interface Under {
   readonly votersVersion: number;
   readonly era?: number;
 }
 
-/** Whether voters before those of the own record complete what it has left behind: see `voter_swap.ts`. */
+/**
+ * Whether an ACCEPT under an earlier voter list would replace this voter's record with an older
+ * one. See `voter_swap.ts`.
+ */
 function isOutdated(state: ClusterState, { votersVersion, era = 0, proposal }: Accept): boolean {
   const held = acceptedCluster(state.acceptor);
   return held !== null && era === (held.era ?? 0) && votersVersion < held.votersVersion &&
     proposal.value.version < held.version;
 }
 
-/** A promise in the `cluster` register counts only from a listed voter, except at the first record. */
+/**
+ * Whether this voter may promise. It must be in the voter list, except for the first cluster record
+ * or a newer era.
+ */
 function mayPromise(state: ClusterState, register: RegisterName, under: Under): boolean {
   return mayAnswer(state, register, under) &&
     (register !== "cluster" || under.votersVersion === 0 || isNews(state, under) ||
       isListed(state));
 }
 
-/** Whether a request comes from a newer era than the own one. */
+/** Whether a request belongs to a newer era than this voter's. */
 function isNews(state: ClusterState, { era = 0 }: Under): boolean {
   return era > (acceptedCluster(state.acceptor)?.era ?? 0);
 }
 
-/** Answers a PREPARE. */
+/** Answers a PREPARE with PROMISE or REFUSED. */
 export function handlePrepare(state: ClusterState, from: string, message: Prepare): void {
   const { acceptor } = state;
   const { register, ballot } = message;
@@ -166,7 +180,7 @@ export function handlePrepare(state: ClusterState, from: string, message: Prepar
     emit(state, { type: "persist", record: { kind: "promise", register, ballot } });
     acceptor.promised.set(register, ballot);
   }
-  // Of a newer era this voter holds nothing, and knows that it does not.
+  // This voter has certainly accepted nothing in a newer era, so it can promise without a value.
   const news = isNews(state, message);
   const accepted = news ? undefined : acceptor.accepted.get(register);
   const mayBeNew = !accepted && !news && message.votersVersion > 1 && !isFilled(state);
@@ -180,7 +194,7 @@ export function handlePrepare(state: ClusterState, from: string, message: Prepar
   });
 }
 
-/** Answers an ACCEPT. */
+/** Answers an ACCEPT with ACCEPTED or REFUSED. */
 export function handleAccept(state: ClusterState, from: string, message: Accept): void {
   const { acceptor } = state;
   const { register, ballot, proposal } = message;
@@ -191,7 +205,8 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
   const promised = acceptor.promised.get(register);
   const before = acceptor.accepted.get(register);
   const again = before !== undefined && compareBallots(ballot, before.ballot) === 0;
-  // What was promised in a past era may be far ahead, and binds nobody in this one.
+  // A promise from an earlier era may have a much higher ballot, but it does not apply to a later
+  // era.
   const overtaken = promised !== undefined && compareBallots(ballot, promised) < 0;
   if (overtaken && !again && !isLater(proposal.value, before?.proposal.value)) {
     return refuse("ballot", promised);
@@ -220,13 +235,19 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
   hearAccepted(state, state.self.node, accepted, message.votersVersion);
 }
 
-/** Who may run the group of a register: they learn what is chosen as soon as the proposer does. */
+/**
+ * Returns the candidates of the register's group. They also receive ACCEPTED, so that they learn
+ * the chosen value as early as the proposer.
+ */
 function learners(state: ClusterState, register: RegisterName): readonly string[] {
   if (register === "cluster") return [];
   return state.groups.get(register.slice("group:".length))?.config.candidates ?? [];
 }
 
-/** An accepted take grants, and starts the refusal window; any other owner's grant is void. */
+/**
+ * Updates the grants after a group record was accepted. An accepted take counts as a grant to the
+ * new owner, replaces any other grant and opens the refusal window.
+ */
 function afterAccept(
   state: ClusterState,
   register: RegisterName,
@@ -240,7 +261,7 @@ function afterAccept(
   if (grant && !(owner && sameIncarnation(grant, owner) && grant.epoch === epoch)) {
     if (owner === null || owner.node === grant.node) granted.delete(group);
   }
-  // A window outlives its grant: only a release says that nothing runs on that lease any more.
+  // A window outlasts its grant, because only a release proves that nothing runs under that lease.
   if (owner === null) windows.delete(group);
   if (owner && sameIncarnation(ballot, owner)) {
     const same = grant && sameIncarnation(grant, owner) && grant.epoch === epoch;
@@ -273,9 +294,9 @@ function refuser(
 }
 
 /**
- * Grants what an owner asks for in its heartbeat, if it is the owner and epoch of the newest record
- * accepted here and its frame shows that it heard this voter within warntime: an owner that cannot
- * hear must not hold others off.
+ * Grants the leases that a heartbeat requests, if its sender and epoch match the newest accepted
+ * record. The heartbeat must echo a frame that this voter sent within `warntime`, because an owner
+ * that receives nothing must not block other nodes.
  */
 export function grantAsked(
   state: ClusterState,
@@ -289,12 +310,16 @@ export function grantAsked(
   if (sent === null || state.now - sent > state.timing.warntime) return;
   for (const [group, epoch] of Object.entries(heartbeat.asks)) {
     grant(state, group, owner, epoch, seq, windowFor(state, heartbeat.hold));
-    // A hold counts from the sending, and the restart needs nearly all of it.
+    // Answer immediately, because a hold runs from the time of the request and the restart needs
+    // nearly all of it.
     if (heartbeat.hold !== undefined && state.restart === null) state.urgent = true;
   }
 }
 
-/** One grant; the own vote passes here too. Gives whether it was granted. */
+/**
+ * Grants one lease request and returns whether it was granted. The local node's requests pass the
+ * same checks.
+ */
 export function grant(
   state: ClusterState,
   group: string,
@@ -306,7 +331,8 @@ export function grant(
   const { acceptor, now } = state;
   if (!isListed(state) || !isAcceptedOwner(state, group, owner, epoch)) return false;
   const { node, incarnation } = owner;
-  // An owner that had none for so long waits for this one with its addresses down.
+  // Answer immediately. After so long without a grant, the owner may be waiting with its addresses
+  // removed.
   const before = acceptor.granted.get(group);
   if (!before || now - before.at >= state.timing.warntime) state.urgent = true;
   acceptor.granted.set(group, { grant: { node, incarnation, epoch, seq, window }, at: now });
@@ -314,13 +340,17 @@ export function grant(
   return true;
 }
 
-/** The grants to state in a heartbeat: those that still can matter to their owner. */
+/**
+ * Returns the grants to report in a heartbeat, which are those that can still extend a peer's
+ * lease.
+ */
 export function statedGrants(state: ClusterState): Record<string, Grant> {
   const grants: Record<string, Grant> = {};
   for (const [group, { grant, at }] of state.acceptor.granted) {
     if (grant.seq === 0 || state.now - at >= state.timing.deadtime) continue;
     if (grant.node === state.self.node) continue;
-    // An acknowledgement after the vote for another would give a lease back that is taken.
+    // Reporting a grant after accepting another node's take would renew a lease that has been taken
+    // away.
     if (isAcceptedOwner(state, group, grant, grant.epoch)) grants[group] = grant;
   }
   return grants;

@@ -44,7 +44,7 @@ function isGone(state: ClusterState, { node, voterId }: Voter): boolean {
   return knownCluster(state)?.config === hash && !nodes.some(({ name }) => name === node);
 }
 
-/** How many of these voters are heard and hold every register that has a record. */
+/** Counts the voters that are reachable and hold a value in every register that has a record. */
 export function holders(state: ClusterState, voters: readonly Voter[]): number {
   return voters.filter((voter) => isHolder(state, voter)).length;
 }

@@ -8,18 +8,19 @@ import { acceptedCluster } from "./own_voter.ts";
 import { decidesAlone, lostItsState, otherVoter } from "./pair_quorum.ts";
 import { majorityIn } from "./quorum.ts";
 
-/** The voters for an operation in a register now; null: they are not known. */
+/** Returns the voters for a new operation on a register, or null if they are not known yet. */
 export function electorateFor(state: ClusterState, register: RegisterName): Electorate | null {
   const known = knownCluster(state);
   if (register !== "cluster") return known && votersOf(state, known);
-  // What the own voter accepted may not be chosen. Its voters will do: ids only ever leave the list
-  // for good, so its majorities meet those of the list before in a voter that remembers.
+  // The locally accepted record may not be chosen, but its voter list is safe to use. A removed
+  // voter ID never returns, so any majority of that list shares a voter with intact state with any
+  // majority of the previous list.
   const accepted = acceptedCluster(state.acceptor);
   if (known !== null) {
-    // A voter that is being added may not be able to answer before it has accepted the record that
-    // adds it; once that is known to be chosen, nobody answers those of the list before. The longer
-    // list may also have a majority where the known one has lost it, and in a pair the own
-    // vote may be its quorum.
+    // Usually prefer the known list to a longer one, because a voter that is being added cannot
+    // answer until it has accepted the record that adds it. Alternate between the lists, however,
+    // because no voter answers under the old list once that record is known to be chosen. Also use
+    // the longer list if the known one has lost its majority, or if this node decides alone.
     const newer = accepted !== null && accepted.votersVersion > known.votersVersion &&
       (accepted.voters.length <= known.voters.length || state.voters.alternate ||
         decidesAlone(state) || !canReach(state, votersOf(state, known, hasLentVote(state))));
@@ -27,12 +28,15 @@ export function electorateFor(state: ClusterState, register: RegisterName): Elec
   }
   const all = everybody(state);
   if (accepted === null) return all;
-  // Not at any price: with one node down, or in a large cluster, there may never be everybody.
+  // Ask all nodes to complete the first record only on alternate attempts. With a node down, or in
+  // a large cluster, they may never all answer.
   const half = accepted.version === 1 && state.voters.alternate && all !== null && isMyTurn(state);
   return half ? all : votersOf(state, accepted, hasLentVote(state));
 }
 
-/** A majority of the record's voters; the own vote, where it is a quorum. */
+/**
+ * Requires a majority of the record's voters, or only the local vote if this node may decide alone.
+ */
 function votersOf(
   state: ClusterState,
   record: ClusterRecord,
@@ -43,7 +47,10 @@ function votersOf(
   return { ...majorityIn(record), voters, needed: 1, ownVoteOnly: true };
 }
 
-/** All configured nodes with the ids they say; null while one of them has not been heard. */
+/**
+ * Requires all configured nodes, under the voter IDs that they report. Returns null while any is
+ * unreachable.
+ */
 export function everybody(state: ClusterState): Electorate | null {
   const voters: Voter[] = [];
   for (const { name } of state.config.nodes) {
@@ -54,7 +61,10 @@ export function everybody(state: ClusterState): Electorate | null {
   return { voters, votersVersion: 0, needed: voters.length };
 }
 
-/** The voter id that a node says; null: it is not heard. */
+/**
+ * Returns the voter ID that a node reports, or null if the node is unreachable or its votes do not
+ * count.
+ */
 export function saidVoterId(state: ClusterState, node: string): string | null {
   if (node === state.self.node) return state.acceptor.voterId;
   const peer = state.membership.peers.get(node);
@@ -72,7 +82,7 @@ export function canAnswer(state: ClusterState, voter: Voter): boolean {
   return isHeard(state, voter) && (!peer || answers(peer, state.timing));
 }
 
-/** Whether enough of the voters answer for an operation to have a chance. */
+/** Whether enough voters are responsive for an operation to succeed. */
 export function canReach(
   state: ClusterState,
   { voters, needed }: Electorate,
@@ -82,14 +92,19 @@ export function canReach(
   return voters.filter((voter) => counts(state, voter)).length >= needed;
 }
 
-/** Among nodes that all need everybody, the first in file order goes first. */
+/**
+ * Whether this node may propose the first record now. Nodes take turns in the order of the
+ * configuration file.
+ */
 export function isMyTurn(state: ClusterState): boolean {
   const rank = state.config.nodes.findIndex(({ name }) => name === state.self.node);
   const since = state.now - (state.allHeardAt ?? state.now);
   return since >= rank * state.timing.deadtime;
 }
 
-/** Whether the peer's vote in the cluster's register is this node's, so that it can make itself `solo`. */
+/**
+ * Whether this node may use its peer's vote in the `cluster` register, in order to become `solo`.
+ */
 export function hasLentVote(state: ClusterState): boolean {
   if (state.config.cluster.quorum !== "fencing") return false;
   const record = acceptedCluster(state.acceptor);
@@ -97,7 +112,10 @@ export function hasLentVote(state: ClusterState): boolean {
   return record !== null && peer !== null && isLent(state, record, peer);
 }
 
-/** Nothing but `solo` may be decided by a lent vote, and that waits for the end of a fence. */
+/**
+ * Whether the peer's vote is lent, because the peer was fenced or has lost its state. A lent vote
+ * may only be used to become `solo`, and a pending fence must finish first.
+ */
 export function isLent(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
   const { fencing: { lent, pending }, pair } = state;
   return lent || (pending === null && pair.joint && lostItsState(state, record, peer));

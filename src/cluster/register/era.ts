@@ -16,20 +16,20 @@ import type { ClusterState } from "../state/cluster_state.ts";
 import { createRegister } from "../state/register_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
 
-/** So many versions fit an era. */
+/** The number of record versions that are reserved for each era. */
 export const ERA_VERSIONS = 2 ** 28;
 
-/** Era of the record that the own voter accepted last. */
+/** Returns the era of the cluster record that the local voter accepted last. */
 export function ownEra(state: ClusterState): number {
   return acceptedCluster(state.acceptor)?.era ?? 0;
 }
 
-/** Version of a register in which nothing was ever chosen, in the present era. */
+/** Returns the version of a register in which no value has been chosen in the current era. */
 export function emptyVersion(state: ClusterState): number {
   return ownEra(state) * ERA_VERSIONS;
 }
 
-/** The highest era that any node was heard to be in. */
+/** Returns the highest era that any peer has reported. */
 export function heardEra(state: ClusterState): number {
   let highest = 0;
   for (const { heartbeat } of state.membership.peers.values()) {
@@ -38,20 +38,24 @@ export function heardEra(state: ClusterState): number {
   return highest;
 }
 
-/** Whether a person has made a new beginning elsewhere: nothing is served or granted here any more. */
+/**
+ * Whether an administrator has begun a newer era on another node. This node then serves and grants
+ * nothing.
+ */
 export function isPast(state: ClusterState): boolean {
   return heardEra(state) > ownEra(state);
 }
 
 /**
- * Whether what a replica remembers of its group says nothing any more: its era is over here or elsewhere.
- * In a new one the own voter holds the group's record before a replica can bear a mark.
+ * Whether a replica's `sole` mark for this group is obsolete because its era has ended, locally or
+ * on a peer. In a new era, the local voter holds the group's record before any replica can get a
+ * mark.
  */
 export function isForgotten(state: ClusterState, register: RegisterName): boolean {
   return isPast(state) || ownEra(state) > 0 && !state.acceptor.accepted.has(register);
 }
 
-/** The voter has accepted a record of another era: all that belongs to the former one is void. */
+/** Discards all state of the previous era, after the voter has accepted a record of a new one. */
 export function forgetEra(state: ClusterState): void {
   const { acceptor } = state;
   for (const name of [...acceptor.accepted.keys()]) {
@@ -73,7 +77,7 @@ export function forgetEra(state: ClusterState): void {
   state.pair.joint = false;
   state.pair.reported.clear();
   state.pair.togetherSince = null;
-  // What a fence of the former one says is no vote in this one.
+  // A fence from the previous era does not lend the peer's vote in the new one.
   state.fencing.pending = null;
   state.fencing.lent = false;
   state.urgent = true;

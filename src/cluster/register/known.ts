@@ -20,7 +20,7 @@ export function settle(
   const before = register.known?.record?.version ?? 0;
   const version = record?.version ?? 0;
   register.failures = 0;
-  // A half-made value stays where it is until a newer one replaces it.
+  // A partly accepted value remains on its voters until a newer value replaces it.
   if (version > before) register.leaveOut.clear();
   register.doubt = false;
   register.wantRead = false;
@@ -34,7 +34,8 @@ export function settle(
   if (register.known === null || version > before) state.urgent = true;
   const at = register.known !== null && version === before ? register.known.at : state.now;
   setKnown(state, register, { record, ballot, at });
-  // A peer that said more is wrong or ahead of what a quorum read just showed: ask again later.
+  // A peer that announced a higher version is wrong, or is ahead of this read. Its next
+  // announcement causes another read.
   register.heardVersion = Math.min(register.heardVersion, version);
 }
 

@@ -33,7 +33,10 @@ export function hearAccepted(
   learn(state, register, tally);
 }
 
-/** Answers of two ballots may overtake each other; more are not worth remembering. */
+/**
+ * Finds or creates the tally of a ballot. Two tallies are kept, because answers to successive
+ * ballots may arrive out of order.
+ */
 function tallyOf(state: ClusterState, register: Register, ballot: Ballot): Tally {
   const found = register.tallies.find((tally) => sameBallot(tally.ballot, ballot));
   if (found) return found;
@@ -43,7 +46,10 @@ function tallyOf(state: ClusterState, register: Register, ballot: Ballot): Tally
   return tally;
 }
 
-/** Since when the own voter holds a record that is newer than what is known; -Infinity: it does not. */
+/**
+ * Returns the time since which the local voter has held a record newer than the known one, or
+ * -Infinity.
+ */
 export function newerSince(state: ClusterState, register: Register): number {
   const [newest] = register.tallies;
   const accepted = state.acceptor.accepted.get(register.name);
@@ -54,7 +60,7 @@ export function newerSince(state: ClusterState, register: Register): number {
 
 function learn(state: ClusterState, register: Register, tally: Tally): void {
   const { known, attempt } = register;
-  // An own ACCEPT that is on its way, or in doubt, is settled by its own answers or by a read.
+  // If this node's own ACCEPT is in flight or in doubt, only its answers or a read can settle it.
   if (known === null || register.doubt || (attempt !== null && attempt.phase !== "prepare")) return;
   const accepted = state.acceptor.accepted.get(register.name);
   const cluster = knownCluster(state);
@@ -64,7 +70,8 @@ function learn(state: ClusterState, register: Register, tally: Tally): void {
   if (isClusterRecord(value) || value.version <= (known.record?.version ?? 0)) return;
   const votes = [...tally.by].filter(([node, id]) => voteOf(cluster.voters, node, id)).length;
   if (votes < majorityOf(cluster.voters.length)) return;
-  // What is asked for in PREPARE was a step from an older record, and leaves nothing behind.
+  // An attempt in the PREPARE phase builds on an older record, and can be dropped without side
+  // effects.
   register.attempt = null;
   setKnown(state, register, { record: value, ballot: tally.ballot, at: state.now });
   register.failures = 0;

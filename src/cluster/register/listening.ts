@@ -6,30 +6,37 @@
 import type { ClusterState } from "../state/cluster_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 
-/** In so many times keepalive every peer that runs has sent a frame. */
+/** Every running peer sends a frame within this multiple of `keepalive`. */
 const SILENCE = 1.25;
-/** Steps come every keepalive at least. After a longer gap frames may wait unread, and it counts for little. */
+/**
+ * Steps occur at least once per `keepalive`. After a gap longer than `from`, frames may still be
+ * unread, so the gap adds only `counts` to the listening time. Both are multiples of `keepalive`.
+ */
 const STALL = { from: 1.1, counts: 0.25 };
 
-/** Whether the own vote may be a quorum: no peer has reported that its log is an old one. */
+/**
+ * Whether the peers have had time to report an outdated voter log, so that this node may decide
+ * alone.
+ */
 export function hasListened({ listenedFor, timing }: ClusterState): boolean {
   return listenedFor >= timing.deadtime;
 }
 
-/** When a run that hears nobody has listened for long enough. */
+/** Returns the time at which the listening period ends if no peer is reachable. */
 export function silenceEnds({ now, listenedFor, timing }: ClusterState): number {
   return now + SILENCE * timing.keepalive - listenedFor;
 }
 
 /**
- * Ends the listening, for good, once every peer has had its say; after deadtime in any case.
+ * Advances the listening period. It ends permanently once every peer has had time to object, and
+ * after `deadtime` at the latest.
  *
- * @param gap milliseconds since the step before
+ * @param gap milliseconds since the previous step
  */
 export function listen(state: ClusterState, gap: number): void {
   if (hasListened(state)) return;
   const { keepalive, deadtime } = state.timing;
-  // Before the first step the links may not have been open.
+  // The links may not have been open before the first step, so that time does not count.
   if (state.seq > 0) {
     state.listenedFor += gap > STALL.from * keepalive ? STALL.counts * keepalive : Math.max(0, gap);
   }
@@ -37,7 +44,10 @@ export function listen(state: ClusterState, gap: number): void {
   if (peers.every((peer) => hasHadItsSay(state, peer))) state.listenedFor = deadtime;
 }
 
-/** A peer takes a new run's frames only when the old one has fallen silent, and judges it a round trip later. */
+/**
+ * Whether a peer has had time to report an outdated voter log. It accepts the frames of a new agent
+ * process only after the old one has fallen silent, and its verdict takes another round trip.
+ */
 function hasHadItsSay(state: ClusterState, peer: Peer): boolean {
   if (peer.incarnation === 0) return state.now >= silenceEnds(state);
   return isAlive(peer) && state.now - peer.aliveSince >= state.timing.keepalive;

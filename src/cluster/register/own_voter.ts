@@ -9,13 +9,16 @@ import {
 } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 
-/** The cluster's record as this voter accepted it last: which voters it believes in. */
+/**
+ * Returns the cluster record that this voter accepted last, which determines its view of the voter
+ * list.
+ */
 export function acceptedCluster(acceptor: Acceptor): ClusterRecord | null {
   const value = acceptor.accepted.get("cluster")?.proposal.value;
   return value !== undefined && isClusterRecord(value) ? value : null;
 }
 
-/** Whether the record that this voter accepted lists it under its present id. */
+/** Whether the accepted cluster record lists the local voter under its current ID. */
 export function isListed(state: ClusterState): boolean {
   const { voterId } = state.acceptor;
   return acceptedCluster(state.acceptor)?.voters.some((voter) =>
@@ -23,14 +26,17 @@ export function isListed(state: ClusterState): boolean {
   ) ?? false;
 }
 
-/** Version of the voters in the record that this voter accepted last; 0: it has none. */
+/**
+ * Returns the version of the voter list that the local voter accepted last, or 0 if it has none.
+ */
 export function ownVotersVersion({ acceptor }: ClusterState): number {
   return acceptedCluster(acceptor)?.votersVersion ?? 0;
 }
 
 /**
- * Whether a voter that holds this version of the voters may count for a lease. One that has accepted a
- * newer version than is known here may have made other voters a majority, who ask this owner nothing.
+ * Whether a grant from a voter with this version of the voter list counts towards a lease. It does
+ * not if the version is newer than the known one, because a majority of the newer list may not have
+ * granted anything to this owner.
  */
 export function countsForLease(state: ClusterState, votersVersion: number): boolean {
   return votersVersion <= (knownCluster(state)?.votersVersion ?? 0);

@@ -23,10 +23,16 @@ import { isContested } from "./claims.ts";
 import { hasListened } from "./listening.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
 
-/** So many times deadtime a peer that is back may take to copy the records and to grant. */
+/**
+ * The time that a returning peer gets to copy the records and grant leases, as a multiple of
+ * `deadtime`.
+ */
 const RETURN_PATIENCE = 5;
 
-/** The other voter of a pair; null where the record does not name exactly two, this node one of them. */
+/**
+ * Returns the other voter of a two-node cluster, or null unless the record lists this node and
+ * exactly one other.
+ */
 export function otherVoter(state: ClusterState, record: ClusterRecord): Peer | null {
   if (record.voters.length !== 2) return null;
   const other = record.voters.find(({ node }) => node !== state.self.node);
@@ -35,7 +41,10 @@ export function otherVoter(state: ClusterState, record: ClusterRecord): Peer | n
     : null;
 }
 
-/** Whether the peer is heard with another voter id than the record's: its old run and votes are gone. */
+/**
+ * Whether the peer reports a different voter ID than the record lists. Its previous agent process
+ * and its votes are then gone.
+ */
 export function lostItsState(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
   const listed = record.voters.find(({ node }) => node === peer.node)?.voterId;
   return isAlive(peer) && peer.heartbeat !== null && peer.heartbeat.voterId !== listed &&
@@ -43,8 +52,8 @@ export function lostItsState(state: ClusterState, record: ClusterRecord, peer: P
 }
 
 /**
- * Whether the peer is known to have decided something alone that this node never saw: its silence is no
- * reason to go on with what was before.
+ * Whether the peer has announced a record that this node never received. If so, this node must not
+ * continue from its older record when the peer falls silent.
  */
 export function isBehind(state: ClusterState): boolean {
   for (const [name, version] of state.pair.reported) {
@@ -53,7 +62,10 @@ export function isBehind(state: ClusterState): boolean {
   return false;
 }
 
-/** Whether a survivor hears that its peer serves or contests the group: then not even a `sole` mark is enough. */
+/**
+ * In `survivor` mode, whether the peer reports that it serves or contests the group. Even a `sole`
+ * mark then does not allow this node to serve it.
+ */
 export function peerServes(state: ClusterState, group: Group): boolean {
   if (state.config.cluster.quorum !== "survivor") return false;
   // With slow votes, a node that has just started hears its peer long before it has read the record.
@@ -71,7 +83,7 @@ function staysDeaf({ now, timing }: ClusterState, peer: Peer): boolean {
   return !answers(peer, timing) && now - peer.answeredAt >= RETURN_PATIENCE * timing.deadtime;
 }
 
-/** Whether the own vote is a quorum now. */
+/** Whether the local vote alone currently forms a quorum. */
 export function decidesAlone(state: ClusterState): boolean {
   const { config: { cluster: { quorum, bootAlone } }, acceptor, pair, timing } = state;
   if (quorum === "majority") return false;
@@ -80,7 +92,7 @@ export function decidesAlone(state: ClusterState): boolean {
   if (record === null || peer === null) return false;
   if (quorum === "fencing") return record.solo === state.self.node && hasListened(state);
   if (isAlive(peer) && !lostItsState(state, record, peer) && !staysDeaf(state, peer)) return false;
-  // After an own pause the peer gets the time to be heard that it gets after a start.
+  // After the local agent was paused, wait for the peer as long as after a start.
   if (state.now < acceptor.restartedUntil) return false;
   if (pair.joint && !isBehind(state)) return true;
   if (pair.confirmedOff > 0 && pair.confirmedOff >= peer.incarnation) return true;
@@ -88,9 +100,11 @@ export function decidesAlone(state: ClusterState): boolean {
 }
 
 /**
- * Whether the lease of a group rests on the own vote. A survivor's does as soon as its peer is late: the
- * peer's grants would run out shortly before it counts as dead, and nothing is gained by a pause in
- * between; and on, after the peer is heard again, until that grants, unless it serves the group itself.
+ * Whether the local vote alone renews the lease of a group.
+ *
+ * In `survivor` mode, this begins when the peer is late. The peer's grants would otherwise expire
+ * shortly before it is declared dead, which would suspend the group for no benefit. It continues
+ * after the peer returns until the peer grants again, unless the peer serves the group itself.
  */
 export function leasesAlone(state: ClusterState, group: Group): boolean {
   if (decidesAlone(state)) return true;

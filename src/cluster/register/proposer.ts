@@ -44,7 +44,7 @@ import {
 import { strategyFor } from "./strategy.ts";
 import { withoutFormer } from "./voter_swap.ts";
 
-/** Whether a read has to come before any decision. */
+/** Whether the register must be read before anything can be decided from it. */
 export function needsRead(register: Register): boolean {
   return register.known === null || register.doubt || register.wantRead ||
     register.heardVersion > (register.known.record?.version ?? 0);
@@ -56,7 +56,7 @@ export function readSince(register: Register, since: number): boolean {
   return !needsRead(register);
 }
 
-/** Whether an operation may start now. */
+/** Whether an operation may start: none is running, and the retry delay has passed. */
 export function isFree(state: ClusterState, register: Register): boolean {
   return register.attempt === null && state.now >= register.notBefore;
 }
@@ -66,7 +66,10 @@ export function startRead(state: ClusterState, register: Register, electorate: E
   start(state, register, electorate, null);
 }
 
-/** Starts a change. The register must be free, known and without doubt. */
+/**
+ * Starts a change. The register must be free, its value must be known, and no ACCEPT may be in
+ * doubt.
+ */
 export function startChange(
   state: ClusterState,
   register: Register,
@@ -116,7 +119,7 @@ function transmit(state: ClusterState, register: Register, attempt: Attempt): vo
   }
 }
 
-/** The attempt that an answer belongs to, if it still runs. */
+/** Returns the running attempt to which an answer belongs, or null if that attempt has ended. */
 function attemptOf(
   state: ClusterState,
   name: RegisterName,
@@ -127,7 +130,7 @@ function attemptOf(
   return { register, attempt: register.attempt };
 }
 
-/** Takes a PROMISE. */
+/** Counts a PROMISE, and advances the attempt once it has enough. */
 export function handlePromise(state: ClusterState, from: string, message: PromiseMessage): void {
   const found = attemptOf(state, message.register, message.ballot);
   if (!found || found.attempt.phase !== "prepare") return;
@@ -138,7 +141,10 @@ export function handlePromise(state: ClusterState, from: string, message: Promis
   evaluatePromises(state, register, attempt);
 }
 
-/** Takes an ACCEPTED. */
+/**
+ * Counts an ACCEPTED for the running attempt, or passes it to the learner if it is for another
+ * ballot.
+ */
 export function handleAccepted(state: ClusterState, from: string, message: Accepted): void {
   const found = attemptOf(state, message.register, message.ballot);
   if (!found) return hearAccepted(state, from, message);
@@ -151,7 +157,7 @@ export function handleAccepted(state: ClusterState, from: string, message: Accep
   if (chosen) finish(state, register, attempt, { ballot, proposal });
 }
 
-/** Takes a REFUSED. */
+/** Counts a REFUSED, and fails the attempt if it can no longer reach a quorum. */
 export function handleRefused(state: ClusterState, from: string, message: Refused): void {
   const found = attemptOf(state, message.register, message.ballot);
   if (!found) return;
@@ -183,11 +189,14 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
   if (canStillCount(state, attempt) < attempt.electorate.needed) {
     return fail(state, register, attempt, commonReason(attempt));
   }
-  // A promise that was spared may be all there is.
+  // After this refusal, a promise that was being disregarded may be needed for the quorum.
   if (attempt.phase === "prepare") evaluatePromises(state, register, attempt);
 }
 
-/** The generation of a draft is durable here, or its replica cannot be taken any more. */
+/**
+ * Handles a replica's report that the generation for a proposal is durable. If `unfit` is true, the
+ * replica can no longer become Primary, and the attempt fails.
+ */
 export function handleMinted(state: ClusterState, mint: Mint, unfit: boolean): void {
   for (const register of state.registersOfVolume.get(mint.volume) ?? []) {
     const { attempt } = register;
@@ -262,8 +271,9 @@ function beginDraft(
 }
 
 /**
- * Whether an operation in a group's register was begun on the own vote alone and that is a quorum no
- * more. One that was prepared long ahead may be, or one that is overtaken within a step.
+ * Whether an operation on a group's register began with the local vote as its quorum, although this
+ * node no longer decides alone. This can happen if it was prepared long in advance, or if the
+ * situation changed within one step.
  */
 function isOutlived(state: ClusterState, { name }: Register, { electorate }: Attempt): boolean {
   return electorate.ownVoteOnly === true && name !== "cluster" && !decidesAlone(state);
@@ -284,7 +294,7 @@ function finish(state: ClusterState, register: Register, attempt: Attempt, found
   state.outcomes.push({ register: register.name, attempt, failure: null });
 }
 
-/** Ends an attempt without knowing what is chosen, and sets when to try again. */
+/** Ends an attempt that did not establish the chosen value, and schedules the retry. */
 function fail(
   state: ClusterState,
   register: Register,
@@ -314,7 +324,7 @@ function fail(
   state.outcomes.push({ register: register.name, attempt, failure: why });
 }
 
-/** Goes on with an operation that only gathered promises so far, if it may now. */
+/** Resumes an operation that collected its promises in advance, if it may now send its ACCEPT. */
 export function goOn(state: ClusterState, register: Register): void {
   const { attempt } = register;
   if (attempt?.phase === "prepare" && (attempt.change?.mayAccept?.() ?? true)) {
@@ -322,26 +332,35 @@ export function goOn(state: ClusterState, register: Register): void {
   }
 }
 
-/** Drops an operation that only gathers promises: they leave nothing behind. */
+/**
+ * Drops an operation that is only collecting promises in advance. This is safe because it has
+ * proposed no value.
+ */
 export function abandonGathering(register: Register): void {
   const { attempt } = register;
   if (attempt?.phase !== "prepare" || !attempt.change?.mayAccept) return;
   if (!attempt.change.mayAccept()) register.attempt = null;
 }
 
-/** Gives up the running attempt, whose answers can no longer be trusted to be in time. */
+/** Fails the running attempt as timed out, because its answers may be stale. */
 export function abandonAttempt(state: ClusterState, register: Register): void {
   if (register.attempt) fail(state, register, register.attempt, "timeout");
 }
 
-/** Gives up what was begun under two votes by a node whose own vote is a quorum now. */
+/**
+ * Abandons an attempt that needs both votes, so that a node that now decides alone can retry
+ * immediately.
+ */
 export function abandonJoint(state: ClusterState, register: Register): void {
   if (register.attempt === null || register.attempt.electorate.needed < 2) return;
   abandonAttempt(state, register);
   register.notBefore = state.now;
 }
 
-/** Lets time pass for the running attempt: retransmission each keepalive, time-out. */
+/**
+ * Retransmits the message of the running attempt every `keepalive`, and fails the attempt on a
+ * timeout.
+ */
 export function tickRegister(state: ClusterState, register: Register): void {
   const { attempt } = register;
   if (attempt === null) return;

@@ -10,18 +10,18 @@ import { isPast, ownEra } from "./era.ts";
 import { decidesAlone } from "./pair_quorum.ts";
 import { strangeState } from "./strange_state.ts";
 
-/** Votes that make a majority of so many voters. */
+/** Returns the number of votes that form a majority. */
 export function majorityOf(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** The voters that a record lists, a majority of whom decides. */
+/** Returns the electorate that requires a majority of the record's voters. */
 export function majorityIn({ voters, votersVersion, era }: ClusterRecord): Electorate {
   const needed = majorityOf(voters.length);
   return { voters, votersVersion, needed, ...(era === undefined ? {} : { era }) };
 }
 
-/** The vote of a node under its present id, or undefined when the list does not name it. */
+/** Finds the listed voter with this node name and voter ID. */
 export function voteOf(
   voters: readonly Voter[],
   node: string,
@@ -37,8 +37,8 @@ export function isAcceptedBy({ acceptors }: Attempt, voters: readonly Voter[]): 
 }
 
 /**
- * Whether a first record is of other voters than those who are here: one machine brought it along from another
- * cluster. Whoever accepts it can decide nothing any more.
+ * Whether a record found while forming a new cluster came from another cluster, because most of its
+ * voters are not among these nodes. A node that accepted it could never reach a quorum again.
  */
 export function isOfOthers(record: GroupRecord | ClusterRecord, here: Electorate): boolean {
   if (here.votersVersion > 0 || !isClusterRecord(record)) return false;
@@ -46,18 +46,21 @@ export function isOfOthers(record: GroupRecord | ClusterRecord, here: Electorate
   return left.length < majorityOf(record.voters.length);
 }
 
-/** Who of the listed voters can be heard now. */
+/** The current count of reachable voters. */
 export interface Votes {
-  /** Whether those heard make a quorum. */
+  /** Whether the reachable voters form a quorum. */
   readonly have: boolean;
   readonly votes: number;
   readonly needed: number;
   readonly expected: number;
-  /** Listed voters that are not counted, and why. */
+  /** The listed voters that are not counted, each with the reason. */
   readonly missing: readonly { readonly node: string; readonly why: string }[];
 }
 
-/** Whether the voters that are heard now make a quorum. Asked several times at every event. */
+/**
+ * Whether the responsive voters form a quorum. This must be fast, because it runs several times per
+ * event.
+ */
 export function hasQuorum(state: ClusterState): boolean {
   const record = knownCluster(state);
   if (record === null || isPast(state)) return false;
@@ -73,7 +76,10 @@ function neededOf(state: ClusterState, voters: number): number {
   return decidesAlone(state) ? 1 : majorityOf(voters);
 }
 
-/** Counts the voters that are heard now. Before the first record: those the configuration names. */
+/**
+ * Counts the responsive voters. Before the first record exists, all configured nodes count as
+ * voters.
+ */
 export function countVotes(state: ClusterState): Votes {
   const record = knownCluster(state);
   const missing: { node: string; why: string }[] = [];

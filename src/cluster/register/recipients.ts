@@ -4,7 +4,10 @@ import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
 import type { Attempt } from "../state/register_state.ts";
 import { formerVoters } from "./voter_swap.ts";
 
-/** Voters of the operation; those of the value, too, where it changes them or its proposer is `solo`. */
+/**
+ * Returns the nodes that receive the ACCEPT now. These are the operation's voters, plus the voters
+ * that the value lists if it changes the list or its proposer is `solo`.
+ */
 export function recipients(
   state: ClusterState,
   attempt: Attempt,
@@ -14,7 +17,8 @@ export function recipients(
   if (former !== null) return new Set(former.map(({ node }) => node));
   if (waitsForOwnVote(state, attempt, value)) return new Set([state.self.node]);
   const nodes = new Set(attempt.electorate.voters.map((voter) => voter.node));
-  // Otherwise a node that decides alone would put its record over the one of a peer that does so too.
+  // Add them only in these cases. A node that decides alone must not overwrite the record of a peer
+  // that also decides alone.
   if (changesVoters(attempt, value) || isSoleCopy(state, attempt, value)) {
     for (const { node } of value.voters) nodes.add(node);
   }
@@ -22,8 +26,9 @@ export function recipients(
 }
 
 /**
- * Whom the record names `solo` decides alone as soon as it accepts that. By then this voter, whose vote it
- * goes without, must not be able to forget it: so the own vote comes first, and is durable.
+ * Whether the local vote must be durable before the peer is asked. A peer that the record names as
+ * `solo` decides alone as soon as it accepts the record, and by then this voter must be unable to
+ * forget it.
  */
 function waitsForOwnVote(
   { self: { node } }: ClusterState,
@@ -35,8 +40,9 @@ function waitsForOwnVote(
 }
 
 /**
- * Whether the record that is written back names this node `solo`: then its peer decides nothing, and
- * one that was admitted without hearing of it can neither read nor promise before it holds the record.
+ * Whether this node is writing back a record that names it as `solo`. The peer decides nothing, so
+ * it is safe to send it the record. A peer that missed its own admission needs the record in order
+ * to read or promise.
  */
 function isSoleCopy(
   state: ClusterState,
@@ -47,7 +53,7 @@ function isSoleCopy(
     change === null && isClusterRecord(value) && value.solo === state.self.node;
 }
 
-/** Whether the value lists other voters than those that decide it. */
+/** Whether the value has a different voter list than the one under which it is proposed. */
 export function changesVoters(attempt: Attempt, value: Proposal["value"]): value is ClusterRecord {
   return isClusterRecord(value) && value.votersVersion !== attempt.electorate.votersVersion;
 }

@@ -13,58 +13,65 @@ import { sameBallot } from "../../protocol/ballot.ts";
 import type { Proposal, Refused } from "../../protocol/messages.ts";
 import type { Attempt, Change, Electorate, Found } from "../state/register_state.ts";
 
-/** What the promises that count show. */
+/** The conclusion that a strategy draws from the counted promises. */
 export type Shown =
-  /** The value of the highest ballot; null: nothing was ever accepted. */
+  /** The accepted value with the highest ballot, or null if no voter has accepted a value. */
   | { readonly newest: Found }
-  /** This is to be proposed, whatever was asked for. */
+  /** This value must be proposed in place of the requested operation. */
   | { readonly instead: Proposal }
-  /** Others decide now: the operation begins anew with them. */
+  /** The voter list has changed, so the operation must restart with these voters. */
   | { readonly voters: Electorate };
 
-/** What changes from one quorum to another. */
+/** The rules that differ between kinds of quorum. */
 export interface Strategy {
   /** Whether too few promises are enough together with the blank answers. Default: if all answered. */
   hasEnoughAnswers?(attempt: Attempt): boolean;
-  /** The promises to go by; null: better ones may still come. */
+  /** Selects the promises to use, or returns null to wait for more. */
   counted(attempt: Attempt): readonly Found[] | null;
-  /** What these show. */
+  /** Draws the conclusion from the selected promises. */
   shown(attempt: Attempt, counted: readonly Found[]): Shown;
-  /** Whether a value is chosen because all promises agree on it. */
+  /** Whether the agreement of all promises on this value proves that it is chosen. */
   isProven(attempt: Attempt, found: NonNullable<Found>): boolean;
-  /** Whether the voters that were asked may complete the value. */
+  /** Whether the attempt's voters may complete this partly accepted value. */
   mayComplete(attempt: Attempt, found: NonNullable<Found>): boolean;
-  /** Whom an ACCEPT goes to now. */
+  /** Returns the nodes to which the ACCEPT is sent now. */
   recipients(attempt: Attempt, proposal: Proposal): ReadonlySet<string>;
-  /** Counts an ACCEPTED. `more`: ACCEPT goes to others now; `chosen`: it was the last one needed. */
+  /**
+   * Counts an ACCEPTED. `more` means that further nodes must now receive the ACCEPT, and `chosen`
+   * that the quorum is complete.
+   */
   accepted(attempt: Attempt, from: string, voterId: string): {
     readonly more: boolean;
     readonly chosen: boolean;
   };
 }
 
-/** What comes after a promise. */
+/** The proposer's next step after it has received a promise. */
 export type Next =
-  /** More promises, or the moment from which the change may be proposed. */
+  /** Wait for more promises, or until the change may be proposed. */
   | { readonly next: "wait" }
-  /** The value that the change expects is chosen, or is by what follows: the change is drafted. */
+  /** The promises show the version that the change expects, so build and propose the new value. */
   | { readonly next: "change"; readonly change: Change }
-  /** ACCEPT for a value that somebody else proposed. */
+  /** Send an ACCEPT for a value that an earlier attempt or another node proposed. */
   | { readonly next: "complete"; readonly proposal: Proposal }
-  /** Known chosen, without another message. */
+  /** The value is known to be chosen, and no further message is needed. */
   | { readonly next: "known"; readonly found: Found }
   | { readonly next: "restart"; readonly voters: Electorate }
-  /** The voters hold an older version than was known chosen. */
+  /** The voters hold an older version than the one that was known to be chosen. */
   | { readonly next: "older"; readonly version: number }
   | { readonly next: "fail"; readonly why: Refused["why"] };
 
 const WAIT: Next = { next: "wait" };
 const NO_STATE: Next = { next: "fail", why: "noState" };
 
-/** What comes after a promise; `empty`: the version of a register in which nothing was accepted. */
+/**
+ * Determines the proposer's next step. `empty` is the version of a register that has no accepted
+ * value.
+ */
 export function afterPromise(attempt: Attempt, empty: number, strategy: Strategy): Next {
   const { change, promises, blank, refused, electorate: { needed, voters } } = attempt;
-  // Who holds nothing adds nothing: but once everybody has answered, nothing can be hidden any more.
+  // A voter without state does not count towards the quorum. Once every voter has answered,
+  // however, no stored value can have been missed.
   const isEnough = promises.size >= needed ||
     (strategy.hasEnoughAnswers?.(attempt) ?? promises.size + blank.size === voters.length);
   if (!isEnough) {

@@ -34,7 +34,7 @@ export function fileOf(state: ClusterState, node: string): NodeFile | null {
 
 interface Index {
   readonly byGroup: ReadonlyMap<string, readonly KeptReservation[]>;
-  /** By the hash of a file. */
+  /** The key is the hash of a configuration file. */
   readonly ofOtherFiles: Map<string, readonly KeptReservation[]>;
 }
 
@@ -183,7 +183,10 @@ export function filesDiffer({ config, membership }: ClusterState): boolean {
   );
 }
 
-/** What a heartbeat states of layout and reservations. Nothing, while all nodes run the same file. */
+/**
+ * Returns the heartbeat's layout and reservations. Both are omitted while all nodes run the same
+ * configuration.
+ */
 export function statedReservations(
   state: ClusterState,
 ): Pick<ConfigHints, "layout" | "reservations"> {

@@ -8,14 +8,17 @@ import type { Attempt, Found, Register } from "../state/register_state.ts";
 /** Precedence ends after so many failures in a row, in case two nodes both believe that they have it. */
 const PRECEDENCE_FAILURES = 3;
 
-/** Voters that have answered or may still answer: a dead or deaf one is not worth the time-out. */
+/**
+ * Counts the voters that have agreed or may still agree. Dead and unresponsive voters are excluded,
+ * to avoid waiting for the timeout.
+ */
 export function canStillCount(state: ClusterState, attempt: Attempt): number {
   const answered = attempt.phase === "accept" ? attempt.accepted : attempt.promises;
   let count = 0;
   for (const { node } of attempt.electorate.voters) {
     if (attempt.refused.has(node)) continue;
     const peer = state.membership.peers.get(node);
-    // One that the configuration here does not name is not heard.
+    // A voter that is missing from the local configuration has no peer entry and cannot answer.
     const mayAnswer = node === state.self.node || peer !== undefined && answers(peer, state.timing);
     if (answered.has(node) || attempt.blank.has(node) || mayAnswer) count++;
   }
@@ -23,8 +26,8 @@ export function canStillCount(state: ClusterState, attempt: Attempt): number {
 }
 
 /**
- * How long the slowest voter that is heard may take to answer, milliseconds: a vote may wait for those that it
- * writes already.
+ * Returns how many milliseconds the slowest reachable voter may need to answer. This is twice its
+ * write time, because a vote may have to wait for a write in progress.
  */
 export function slowestVote({ voteTime, membership }: ClusterState): number {
   let slowest = voteTime;
@@ -34,14 +37,17 @@ export function slowestVote({ voteTime, membership }: ClusterState): number {
   return 2 * slowest;
 }
 
-/** The refusal that says most about what to do next. */
+/** Returns the refusal reason that matters most for the retry. */
 export function commonReason(attempt: Attempt): Refused["why"] {
   const reasons = [...attempt.refused.values()];
   return reasons.find((why) => why === "granted" || why === "restarted") ??
     reasons.find((why) => why === "votersVersion") ?? "ballot";
 }
 
-/** How long to wait after a failure: random between rivals, and longer for who only wants to know. */
+/**
+ * Returns the delay before a retry. It is random, to separate competing proposers, and longer for
+ * reads than for changes.
+ */
 export function backOff(
   state: ClusterState,
   register: Register,
@@ -50,12 +56,13 @@ export function backOff(
 ): number {
   const { keepalive, deadtime } = state.timing;
   const { change, refusedFor } = attempt;
-  // A voter that names its wait may be asked at its end; by the own clock it may come a little early.
+  // Retry when the voter's refusal expires. Add 2% because the local clock may run faster.
   if (granted && refusedFor !== null) return Math.min(deadtime, refusedFor * 1.02 + 1);
   if (granted) return keepalive / 2;
   const most = Math.min(deadtime, keepalive * register.failures);
-  // An agent that stops waits for what it reads, and an owner may write once a keepalive meanwhile.
-  // A solo peer raises its ballots unseen, and the pair has no failover until this node has read.
+  // Some reads also use the short delay. A stopping agent waits for its read, while the owner may
+  // write once per `keepalive`. A solo peer raises its ballots unseen, and the cluster cannot fail
+  // over until this node has read.
   const catchesUp = attempt.rival === knownCluster(state)?.solo || isBecomingJoint(state);
   const pause = change !== null || state.phase === "stopping" || catchesUp
     ? nextBetween(state.random, keepalive / 16, Math.max(most, keepalive) / 4)
@@ -90,8 +97,9 @@ export function readRank(state: ClusterState, { name }: Register): number {
 }
 
 /**
- * What a rival with a higher ballot needs to finish, milliseconds: two answers of the slowest voter. Each new
- * ballot would make it begin again. An attempt that ended quickly shows that no slow voter is needed.
+ * Returns the milliseconds to leave to a proposer with a higher ballot, which any new ballot would
+ * force to restart. It needs two answers from the slowest voter. The time is shorter if this
+ * attempt failed quickly, which shows that no slow voter is needed.
  */
 function timeForRival(state: ClusterState, { refused, startedAt }: Attempt): number {
   if (![...refused.values()].includes("ballot")) return 0;
@@ -99,8 +107,9 @@ function timeForRival(state: ClusterState, { refused, startedAt }: Attempt): num
 }
 
 /**
- * Whether the value can never be chosen at this ballot: too many promised a higher one. Who was asked
- * again may have accepted before it promised: its first answer was lost then.
+ * Whether the value can never be chosen at this ballot, because too many voters promised a higher
+ * one. This is unknown after a retransmission, because a voter may have accepted the first message
+ * and its answer may have been lost.
  */
 export function isImpossible(attempt: Attempt): boolean {
   if (attempt.sentAt > attempt.acceptSentAt) return false;
@@ -109,8 +118,9 @@ export function isImpossible(attempt: Attempt): boolean {
 }
 
 /**
- * Whether a refused attempt is not worth waiting for: those who may still answer are too few, or they
- * have been silent for a keepalive. Only a PREPARE is given up so early, as it leaves no doubt behind.
+ * Whether to abandon an attempt that a voter has refused, because the remaining voters are too few
+ * or have been silent for `keepalive`. Silence ends only a PREPARE, because abandoning an ACCEPT
+ * would leave its outcome in doubt.
  */
 export function isHopeless(state: ClusterState, attempt: Attempt, keepalive: number): boolean {
   if (canStillCount(state, attempt) < attempt.electorate.needed) return true;
@@ -120,8 +130,8 @@ export function isHopeless(state: ClusterState, attempt: Attempt, keepalive: num
 }
 
 /**
- * The promises to go by: without those whose value was refused, where the others suffice. null: those
- * do not suffice yet, and more may come.
+ * Selects the promises to use. Promises with a value whose write-back was refused are omitted if
+ * the others form a quorum. Returns null if the others do not form one yet but still may.
  */
 export function countedPromises(
   state: ClusterState,

@@ -44,8 +44,9 @@ function byClaims(
 }
 
 /**
- * What both shall hold, when their voters hold different things; null: they do not, or the mode is
- * another. It is newer than both, so that each side takes it for news.
+ * Returns the record that both voters must adopt when their records differ, or null if they agree
+ * or the mode is not `survivor`. If the records have diverged, its version exceeds both, so that
+ * each node treats it as new.
  */
 export function reunite(
   state: ClusterState,
@@ -64,7 +65,7 @@ export function reunite(
   const others = sides.filter((side) => side !== best).map(({ proposal }) => proposal.value);
   const newest = others.reduce((most, { version }) => Math.max(most, version), 0);
   if (best === claimed) noteEarlier(state, register, value as GroupRecord);
-  // A record that merely lags is behind in its version, and needs no new one; nor does the same one.
+  // No new version is needed if the losing record has a lower version or is identical.
   if (newest < value.version || others.every((other) => isSame(other, value))) {
     return withoutTakes(best.proposal);
   }
@@ -91,7 +92,7 @@ function noteEarlier(state: ClusterState, register: RegisterName, record: GroupR
   note(state, "info", "reunion", text, { epoch: record.epoch }, { group, node });
 }
 
-/** Whether two values are the same, in whatever order their keys are. */
+/** Compares two values deeply, ignoring the order of their keys. */
 function isSame(one: unknown, other: unknown): boolean {
   if (typeof one !== "object" || typeof other !== "object" || one === null || other === null) {
     return one === other;
@@ -104,15 +105,19 @@ function isSame(one: unknown, other: unknown): boolean {
     );
 }
 
-/** The one whose owner lost its lease in the silence has nothing to say any more: both hear both. */
+/**
+ * Removes `takes`, which referred to a lease from before the partition and no longer matters once
+ * the nodes can reach each other.
+ */
 function withoutTakes({ value }: Proposal): Proposal {
   return { value };
 }
 
 /**
- * The higher epoch goes on; in one epoch what its owner wrote, its release too, as it alone knows who
- * lacks writes; then the newer version, then the higher ballot. Epochs of two owners are never the same,
- * see `groups/record_changes.ts`.
+ * Compares two diverged records; the greater one wins. The higher epoch wins first. Within an
+ * epoch, the record that the owner wrote wins, even a release, because only the owner knows which
+ * replicas lack writes. The version and then the ballot break ties. Two owners never use the same
+ * epoch (see `groups/record_changes.ts`).
  */
 function compareSides(state: ClusterState, one: Side, other: Side): number {
   const a = one.proposal.value;
@@ -126,7 +131,10 @@ function compareSides(state: ClusterState, one: Side, other: Side): number {
   return a.version - b.version || compareBallots(one.ballot, other.ballot);
 }
 
-/** A peer that serves a group which is served here, too: both went on alone, and the data may have parted. */
+/**
+ * Logs a split brain if the peer is serving a group that this node also serves. Their data may have
+ * diverged.
+ */
 export function noteParted(state: ClusterState, peer: Peer, { asks }: Heartbeat): void {
   if (state.config.cluster.quorum !== "survivor") return;
   for (const group of state.groups.values()) {

@@ -11,19 +11,23 @@ import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { ownVotersVersion } from "./own_voter.ts";
 
-/** Who remembers, and who does not. */
+/** The nodes that have a cluster state (`remember`) and the nodes that have none (`blank`). */
 export interface StrangeState {
   readonly remember: readonly string[];
   readonly blank: readonly string[];
-  /** Data that one of those without a memory has served or held, the newest; null: there are none. */
+  /**
+   * The replica with the highest epoch on the blank nodes, or null if none of their replicas was
+   * ever used.
+   */
   readonly kept: { readonly node: string; readonly volume: string } | null;
-  /** Those without a memory whose replicas cannot be read, or are copies. */
+  /** The blank nodes that have a replica that is unreadable or a copy. */
   readonly unread: readonly string[];
 }
 
 /**
- * Null where nothing is wrong, or may still come right: while a node is not heard, and while a majority
- * remembers.
+ * Detects that at least half of the nodes have no cluster state while others have one. Returns null
+ * while a node is unreachable or a majority has its state, because the cluster may then recover
+ * automatically.
  */
 export function strangeState(state: ClusterState): StrangeState | null {
   const { timing, allHeardAt, now, config: { cluster, nodes } } = state;
@@ -61,7 +65,7 @@ function keptBy(state: ClusterState, nodes: readonly string[]): StrangeState["ke
   return newest ?? null;
 }
 
-/** What an operator can do about it. */
+/** Returns the instructions for the administrator. */
 export function remedyOf({ remember, blank, kept, unread }: StrangeState): string {
   const has = remember.length === 1 ? "has" : "have";
   const [who, others] = [remember.join(", "), blank.join(", ")];
@@ -74,7 +78,8 @@ export function remedyOf({ remember, blank, kept, unread }: StrangeState): strin
       `--force" on ${kept.node}`;
   }
   const state = `${who} ${has} the state of a cluster that is unknown to ${others}`;
-  // Whoever forgets now may forget who has the newest data.
+  // Do not advise discarding the voter state yet, because it may be the only record of which
+  // replica is newest.
   if (unread.length > 0) {
     return `${state}, and a replica cannot be opened on ${
       unread.join(", ")
@@ -86,8 +91,9 @@ export function remedyOf({ remember, blank, kept, unread }: StrangeState): strin
 }
 
 /**
- * For whom the first decision of a cluster waits, in words: all have to be heard once, since whoever is missing
- * could know of a cluster that the others have forgotten. Null: it waits for nobody.
+ * Returns a message that names the nodes for which a new cluster is waiting, or null. All nodes
+ * must be reachable once, because a missing node could hold a cluster state that the others have
+ * lost.
  */
 export function awaitedAtFirst(state: ClusterState): string | null {
   if (knownCluster(state) !== null) return null;
@@ -104,8 +110,8 @@ export function awaitedAtFirst(state: ClusterState): string | null {
 }
 
 /**
- * Why voters that are heard make no majority though they are enough, in words: one of them begins anew, and those
- * who could admit it are away. Null: it is not so. For a node without a quorum.
+ * For a node without a quorum, returns a message if a reachable node has no voter state and the
+ * voters that could admit it are unreachable. Returns null otherwise.
  */
 export function awaitedToAdmit(state: ClusterState): string | null {
   const { cluster, nodes } = state.config;

@@ -12,7 +12,7 @@ import { countedPromises } from "./retry.ts";
 import { awaitsClaims, reunite } from "./reunion.ts";
 import { formerVoters, newestOf, votersAfter } from "./voter_swap.ts";
 
-/** For the operation that is under way in a register. */
+/** Returns the quorum rules for the running operation on a register. */
 export function strategyFor(state: ClusterState, register: Register): Strategy {
   return {
     counted: (attempt) => {
@@ -21,7 +21,8 @@ export function strategyFor(state: ClusterState, register: Register): Strategy {
     },
     hasEnoughAnswers: (attempt) => hasEnoughAnswers(state, attempt),
     shown: (attempt, counted) => show(state, register, attempt, counted),
-    // A record of other voters is chosen by them, too: that these voters hold it proves nothing.
+    // A record that changes the voters also needs a majority of the new list, so agreement in the
+    // old list proves nothing.
     isProven: (attempt, { proposal }) =>
       attempt.blank.size === 0 && !register.forceWriteBack &&
       !changesVoters(attempt, proposal.value),
@@ -55,7 +56,10 @@ function asCopy(state: ClusterState, { forceWriteBack, known }: Register, found:
   return { ballot: found.ballot, proposal: { value: found.proposal.value } };
 }
 
-/** The voters of the operation count, those that the value adds, and those before a swap. */
+/**
+ * Counts an ACCEPTED towards each required majority: of the operation's voters, of the value's new
+ * list, and of the list before a swap.
+ */
 function count(
   state: ClusterState,
   attempt: Attempt,

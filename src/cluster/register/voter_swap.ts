@@ -21,7 +21,10 @@ import { isClusterRecord } from "../state/cluster_state.ts";
 import type { Attempt, Electorate, Found, Register } from "../state/register_state.ts";
 import { isAcceptedBy, majorityIn } from "./quorum.ts";
 
-/** The voters before whose majority still has to accept what the attempt proposes; null: none has to. */
+/**
+ * Returns the voter list from before a swap if a majority of it must still accept the proposal, and
+ * otherwise null.
+ */
 export function formerVoters(attempt: Attempt): readonly Voter[] | null {
   const value = attempt.proposal?.value;
   if (value === undefined || !isClusterRecord(value) || value.former === undefined) return null;
@@ -34,7 +37,10 @@ export function formerVoters(attempt: Attempt): readonly Voter[] | null {
   return former;
 }
 
-/** The newest record that promises showed: the highest ballot's, but a swap's only if it is the last. */
+/**
+ * Returns the record with the highest ballot. If that record is a swap, a record with a later
+ * version overrides it.
+ */
 export function newestOf(shown: readonly Found[]): Found {
   let newest: Found = null;
   for (const found of shown) {
@@ -46,19 +52,26 @@ export function newestOf(shown: readonly Found[]): Found {
   return later.length > 0 ? newestOf(later) : newest;
 }
 
-/** The voters to ask in place of these, if they showed what is later than the swap of one; or null. */
+/**
+ * Returns the voters to ask instead, if the found record is later than a swap of one of the asked
+ * voters. Returns null otherwise.
+ */
 export function votersAfter(
   { voters, votersVersion }: Electorate,
   found: Found,
 ): Electorate | null {
   const value = found?.proposal.value;
   if (value === undefined || !isClusterRecord(value) || value.former !== undefined) return null;
-  // The first record is made by everybody, and lists them as one of the files does.
+  // The first record is never a swap. All nodes vote on it, and its list comes from one node's
+  // configuration.
   const isSwap = votersVersion > 0 && formerOf({ voters }, value.voters) !== undefined;
   return isSwap && value.votersVersion > votersVersion ? majorityIn(value) : null;
 }
 
-/** The voters before, to be named by a change of the list to `next`; undefined: majorities meet anyway. */
+/**
+ * Returns the `former` field for a change of the voter list to `next`. It is undefined unless the
+ * change is a swap, because the majorities otherwise intersect anyway.
+ */
 export function formerOf(
   { voters }: Pick<ClusterRecord, "voters">,
   next: readonly Voter[],
@@ -68,7 +81,10 @@ export function formerOf(
   return comes && goes ? voters : undefined;
 }
 
-/** A change of a record that is known to be chosen needs the voters before that one no more. */
+/**
+ * Removes an inherited `former` from a new record. The swap is known to be chosen, so its former
+ * voters are no longer needed.
+ */
 export function withoutFormer(register: Register, proposal: Proposal): Proposal {
   const { value } = proposal;
   const before = register.known?.record ?? null;

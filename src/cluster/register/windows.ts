@@ -6,10 +6,13 @@ import type { NodeIncarnation, RegisterName, Takes } from "../../protocol/messag
 import { type ClusterState, emit } from "../state/cluster_state.ts";
 import { reserve } from "./reservations.ts";
 
-/** The longest window that is given beyond deadtime, in milliseconds. */
+/** The maximum length of a hold, in milliseconds. It applies only if it exceeds `deadtime`. */
 export const HOLD = 3750;
 
-/** Nobody else takes the group from this node for so long. A window is never shortened. */
+/**
+ * Refuses takes of the group from the owner's node for `length` milliseconds. An open window is
+ * never shortened.
+ */
 export function openWindow(
   state: ClusterState,
   group: string,
@@ -23,14 +26,17 @@ export function openWindow(
   reserve(state, group, owner.node, now + length);
 }
 
-/** The window is the node's, whichever run is named: what an earlier one started runs until its lease ends. */
+/**
+ * Returns the end of a node's window. The incarnation is ignored, because resources that a previous
+ * agent process started keep running until its lease expires.
+ */
 function windowEnd(state: ClusterState, group: string, { node }: NodeIncarnation): number {
   return state.acceptor.windows.get(group)?.get(node) ?? -Infinity;
 }
 
 /**
- * Why this voter may not let anybody take a group from that node now; null if it may. `taker` may be
- * the same node: a newer run of a node proves that the older one ended.
+ * Returns the reason why this voter must refuse a take now, or null. A take by the owner's own node
+ * is always allowed, because a newer agent process proves that the previous one has ended.
  */
 export function refusesTakes(
   state: ClusterState,
@@ -44,18 +50,27 @@ export function refusesTakes(
   return now < windowEnd(state, register.slice("group:".length), takes) ? "granted" : null;
 }
 
-/** Milliseconds until this voter lets this node take the group, if nothing is granted meanwhile. */
+/**
+ * Returns the milliseconds until the local voter allows this node to take the group, assuming no
+ * further grants.
+ */
 export function refusalEnds(state: ClusterState, group: string, takes: Takes): number {
   return takes.node === state.self.node ? 0 : refusalLasts(state, group, takes);
 }
 
-/** Milliseconds until this voter lets anybody but the last owner take the group. */
+/**
+ * Returns the milliseconds until this voter allows a node other than the last owner to take the
+ * group.
+ */
 export function refusalLasts(state: ClusterState, group: string, takes: Takes): number {
   const end = Math.max(windowEnd(state, group, takes), state.acceptor.restartedUntil);
   return Math.max(0, end - state.now);
 }
 
-/** The window for an owner that asks for this one. A hold is given once a restart of this voter would know of it. */
+/**
+ * Returns the length of the window to grant when `asked` is requested. A hold is granted only once
+ * it is durable, so that this voter honours it after a restart.
+ */
 export function windowFor(state: ClusterState, asked = 0): number {
   const { acceptor: { hold }, timing: { deadtime }, shutdown } = state;
   const length = Math.min(asked, HOLD);
@@ -69,7 +84,10 @@ export function newcomerWindow({ timing: { deadtime }, config }: ClusterState): 
   return config.cluster.quorum === "majority" ? Math.max(deadtime, HOLD) : deadtime;
 }
 
-/** A voter that is new in the list does not know whom its predecessor granted what, nor for how long. */
+/**
+ * Makes a newly listed voter refuse takes for a while, because it does not know which grants its
+ * predecessor gave.
+ */
 export function refuseAsNewcomer(state: ClusterState): void {
   const { acceptor, now, timing: { deadtime } } = state;
   const length = newcomerWindow(state);
@@ -85,12 +103,12 @@ function keepHold(state: ClusterState): void {
   emit(state, { type: "keepHold", length: HOLD });
 }
 
-/** The answer to `keepHold`. */
+/** Handles the result of the `keepHold` effect, which writes the hold file. */
 export function handleHoldKept({ acceptor: { hold } }: ClusterState, durable: boolean): void {
   hold.file = durable ? "durable" : "absent";
 }
 
-/** With the last hold goes what tells the next run of it. */
+/** Removes the hold file once the last hold has expired. */
 export function forgetHold(state: ClusterState): void {
   const { hold } = state.acceptor;
   if (hold.file !== "durable" || state.now < hold.until) return;

@@ -21,14 +21,15 @@ import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { isPinned } from "../state/group_state.ts";
 
-/** Voters of the record that the running configuration does not name: they leave. */
+/** Returns the nodes that the pushed configuration has removed, but that are still voters. */
 export function leavingNodes({ config, pushed }: ClusterState): readonly NodeConfig[] {
   return config.nodes.slice(pushed.nodes.length);
 }
 
 /**
- * Runs the pushed configuration once it is on the disk, and forgets nodes that have left. A node outside,
- * which knows no record and cannot read one before it is a voter, follows its file as a restart would.
+ * Applies the pushed configuration once it is on the local disk, and forgets nodes that have left
+ * the voters. A node that has not joined cannot read the record yet, so it applies its local file
+ * as a restart would.
  */
 export function followPush(state: ClusterState): void {
   const record = knownCluster(state);
@@ -62,13 +63,17 @@ function sameName(name: string): (node: NodeConfig) => boolean {
   return (node) => node.name === name;
 }
 
-/** Nodes that leave are heard and written to until no voter of the record is among them. */
+/**
+ * Applies a configuration. The `leaving` nodes remain peers until the record no longer lists them
+ * as voters.
+ */
 function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
   state.pushed = config;
   state.config = { ...config, nodes: [...config.nodes, ...leaving] };
   changeMembers(state, state.config.nodes);
   for (const { name } of leaving) {
-    // A renamed server says the same replicas as it did under this name: they are no copies.
+    // A renamed node reports the same replica IDs as under its old name. Forget the old report, or
+    // they would look like copied disks.
     const peer = state.membership.peers.get(name);
     if (peer?.heartbeat) peer.heartbeat = { ...peer.heartbeat, replicas: {} };
   }
@@ -77,7 +82,10 @@ function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]
   emit(state, { type: "config", config: state.config });
 }
 
-/** Who, heard and to stay, has not got the configuration yet, with the mend; null: nobody. */
+/**
+ * Returns an error message if a reachable node that stays in the cluster does not have this
+ * configuration, and otherwise null.
+ */
 export function lacksFile(state: ClusterState, config: Config): string | null {
   for (const peer of state.membership.peers.values()) {
     const stays = config.nodes.some(({ name }) => name === peer.node);
@@ -93,7 +101,7 @@ export function lacksFile(state: ClusterState, config: Config): string | null {
   return null;
 }
 
-/** Whether every node that is heard runs what this one runs. */
+/** Whether every reachable node runs the same configuration as this node. */
 export function isRunByAll({ membership, pushed }: ClusterState): boolean {
   return [...membership.peers.values()].every((peer) =>
     !isAlive(peer) || !pushed.nodes.some(sameName(peer.node)) ||
@@ -101,7 +109,7 @@ export function isRunByAll({ membership, pushed }: ClusterState): boolean {
   );
 }
 
-/** Why a configuration cannot be pushed, with the mend; null: it can. */
+/** Returns the reason why a configuration cannot be pushed, with the remedy, or null if it can. */
 export function objectionToPush(state: ClusterState, config: Config): string | null {
   for (const peer of state.membership.peers.values()) {
     if (!config.nodes.some(({ name }) => name === peer.node)) {
@@ -115,7 +123,10 @@ export function objectionToPush(state: ClusterState, config: Config): string | n
       "that remains in the cluster";
 }
 
-/** What still needs a node that is to be removed. */
+/**
+ * Returns the reason why a node cannot be removed yet (it runs a group or has an in-sync replica),
+ * or null.
+ */
 function whatUses(state: ClusterState, peer: Peer): string | null {
   for (const group of state.groups.values()) {
     const record = knownGroup(state, group);
@@ -136,7 +147,10 @@ function whatUses(state: ClusterState, peer: Peer): string | null {
   return null;
 }
 
-/** What a push still waits for, where the pushed configuration runs here; null: nothing. */
+/**
+ * Describes what an unfinished push is waiting for. Returns null if it is complete, or if this node
+ * does not run the pushed configuration.
+ */
 export function pushUnderWay(state: ClusterState): string | null {
   const record = knownCluster(state);
   return record === null || record.config !== state.pushed.hash
@@ -145,8 +159,9 @@ export function pushUnderWay(state: ClusterState): string | null {
 }
 
 /**
- * How the voters differ from the nodes of the file that the agents were started with; null: they do not,
- * or a push is under way. Only a push changes them.
+ * Describes how the voters differ from the nodes in a configuration that was loaded at startup but
+ * never pushed, since only a push changes the voters. Returns null if they match or a push is in
+ * progress.
  */
 export function votersToPush(state: ClusterState): string | null {
   const record = knownCluster(state);
@@ -161,7 +176,7 @@ export function votersToPush(state: ClusterState): string | null {
   return extra.length > 0 ? `${extra.join(", ")} still counts as a voter` : null;
 }
 
-/** What a push still waits for; null: nothing, the voters are those of the configuration. */
+/** Describes what a push is waiting for, or returns null if the voters match the configuration. */
 export function pushWaitsFor(state: ClusterState, record: ClusterRecord): string | null {
   const wanted = state.pushed.nodes.map(({ name }) => name);
   const absent = wanted.filter((name) => !record.voters.some(({ node }) => node === name));

@@ -6,15 +6,19 @@
 import type { VoterLogRecord } from "../../protocol/messages.ts";
 import { isClusterRecord } from "../state/cluster_state.ts";
 
-/** The log, if it holds a vote. An id by itself may be that of other machines, too, and binds nobody. */
+/**
+ * Returns the log, or an empty log if it contains no vote. An unused voter ID is safe to discard,
+ * and clones of the machine may share it.
+ */
 export function votedLog(log: readonly VoterLogRecord[]): readonly VoterLogRecord[] {
   return log.some(({ kind }) => kind !== "identity") ? log : [];
 }
 
 /**
- * Why the state is another node's; null: it is this node's own. A voter that came back with a copy once
- * more would have the id that it had, and not the votes that it gave under it. A node that the configuration
- * does not name any more was renamed.
+ * Returns a message if the voter log belongs to another configured node, and otherwise null. A copy
+ * must not be used, because a node restored from it a second time would have the same voter ID
+ * without the votes cast under it. If the log's node is no longer configured, this node is assumed
+ * to have been renamed.
  */
 export function copiedVoter(
   log: readonly VoterLogRecord[],

@@ -28,14 +28,21 @@ import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { fenceTime } from "./fence_time.ts";
 import { becomeSolo, endSolo } from "./solo.ts";
 
-/** Longest pause between attempts, milliseconds. */
+/** The maximum delay between fencing attempts, in milliseconds. */
 const RETRY_MOST = 60_000;
-/** An answer that is so late is lost: methods end by their time-outs. */
+/**
+ * A result counts as lost this many milliseconds after the timeouts of all fence devices have
+ * passed.
+ */
 const ANSWER_GRACE = 60_000;
 
-/** Fences when something waits for it, takes the vote of a peer that is off, and gives it back. */
+/**
+ * Fences the peer when something is waiting for its vote, uses the vote of a fenced peer, and
+ * returns the vote when the peer rejoins.
+ */
 export function driveFencing(state: ClusterState): void {
-  // In a past era nothing is decided, and the ballots would get in the way of who admits this node.
+  // Nothing is decided in a superseded era, and this node's ballots would obstruct the node that
+  // admits it.
   if (state.config.cluster.quorum === "survivor" || isPast(state)) return;
   if (state.config.cluster.quorum === "majority") return fenceForGroups(state);
   const record = knownCluster(state);
@@ -105,7 +112,7 @@ function watchPending(state: ClusterState, { at }: PendingFence): void {
   });
 }
 
-/** Takes the answer to a `fence`. */
+/** Handles the result of a `fence` effect. */
 export function handleFenced(
   state: ClusterState,
   { node, attempt, confirmed, detail }: Extract<ClusterEvent, { type: "fenced" }>,
@@ -138,14 +145,14 @@ export function handleFenced(
   lend(state, peer, `${node} was fenced. ${state.self.node} uses its vote until it rejoins`, known);
 }
 
-/** What did not succeed before matters no more. */
+/** Resets the count of failed fencing attempts and the retry delay. */
 function forgetFailures({ fencing }: ClusterState): void {
   fencing.failures = 0;
   fencing.detail = "";
   fencing.retryAt = 0;
 }
 
-/** The peer is off: its run has ended, and its vote is this node's. */
+/** Records that the peer is powered off, so its agent has ended and this node may use its vote. */
 export function lend(
   state: ClusterState,
   peer: Peer,

@@ -6,7 +6,10 @@ import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Register } from "../state/register_state.ts";
 
-/** Keeps {@linkcode Pair}, and asks for the reads that make a node joint, or bring two parted ones together. */
+/**
+ * Updates the {@linkcode Pair} state, and requests the reads that make this node joint or that
+ * merge the records after a partition.
+ */
 export function drivePair(state: ClusterState): void {
   const { config: { cluster: { quorum } }, pair, acceptor, self } = state;
   const record = knownCluster(state);
@@ -15,7 +18,8 @@ export function drivePair(state: ClusterState): void {
   if (alone && !pair.decidesAlone) {
     for (const register of state.registers.values()) {
       abandonJoint(state, register);
-      // What this voter accepted and the peer may not have is made certain, at a ballot of its own.
+      // The peer may never have received what this voter accepted. Write it back under a new
+      // ballot, so that it is certainly chosen.
       register.forceWriteBack = true;
       register.wantRead = true;
     }
@@ -54,7 +58,7 @@ export function drivePair(state: ClusterState): void {
   }
 }
 
-/** Said once: what this node lacks, and who can tell it. */
+/** Logs a warning, once, when this node has missed a decision of its peer. */
 function noteBehind(state: ClusterState): void {
   const { pair, config: { cluster: { quorum } } } = state;
   const behind = quorum === "survivor" && pair.joint && isBehind(state);
@@ -70,7 +74,10 @@ function noteBehind(state: ClusterState): void {
   note(state, "warning", "behind", text, {});
 }
 
-/** After a silence nothing is decided before both have shown each other what they decided alone. */
+/**
+ * Requests a read of each register that has not been read with both votes since `time`. After a
+ * partition, the nodes must compare what each decided alone before anything else is decided.
+ */
 function readJointly(registers: Iterable<Register>, time: number): void {
   for (const register of registers) {
     if (register.jointAt < time) register.wantRead = true;

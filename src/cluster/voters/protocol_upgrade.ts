@@ -5,7 +5,10 @@ import { type ClusterState, note } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 
-/** The change that raises the version in force; null: not everybody speaks a newer one. */
+/**
+ * Returns the change that raises the cluster's protocol version, or null unless all nodes support a
+ * newer one.
+ */
 export function raiseProtocol(state: ClusterState, record: ClusterRecord): Change | null {
   const inForce = protocolOf(record);
   let { newest } = state.speaks;
@@ -19,7 +22,7 @@ export function raiseProtocol(state: ClusterState, record: ClusterRecord): Chang
   return newest > Math.max(inForce, WITH_STOPS) ? protocolChange(state, record, newest) : null;
 }
 
-/** The change that brings a version into force. */
+/** Builds the change that sets the cluster's protocol version. */
 export function protocolChange(
   state: ClusterState,
   record: ClusterRecord,
@@ -34,7 +37,10 @@ export function protocolChange(
   return { purpose: "raise-protocol", baseVersion: record.version, draft };
 }
 
-/** Who would be shut out by a version, as each said last, with the mend; null: nobody. */
+/**
+ * Lists the nodes that may not support a protocol version, each with a remedy. Returns null if all
+ * nodes last reported that they support it.
+ */
 export function againstProtocol(
   state: ClusterState,
   { voters }: ClusterRecord,

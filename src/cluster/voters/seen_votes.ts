@@ -15,17 +15,22 @@ import type { Acceptor } from "../state/acceptor_state.ts";
 import { type ClusterState, emit, note } from "../state/cluster_state.ts";
 import type { Peer } from "../state/peer_state.ts";
 
-/** Milliseconds after which the owner of a group asks for a promise: a backup older than that is found. */
+/**
+ * The interval at which a group's owner requests a promise, in milliseconds. Restoring any older
+ * backup is therefore detected.
+ */
 const ASKED_EVERY = 600_000;
 
-/** How far a voter is: the sum of what it has promised. */
+/** Returns a voter's progress, which is the sum of the ballot numbers that it has promised. */
 export function votesOf({ promised }: Acceptor): number {
   let votes = 0;
   for (const { n } of promised.values()) votes += n;
   return votes;
 }
 
-/** What the others are told: how far this voter is, and who began further back than it had been. */
+/**
+ * Returns the heartbeat fields with this voter's progress and with the peers that have lost votes.
+ */
 export function statedVotes(state: ClusterState): Pick<Heartbeat, "votes" | "forgot"> {
   const forgot = [...state.seenVotes].filter(([node]) =>
     state.membership.peers.get(node)?.forgetful === true
@@ -34,18 +39,22 @@ export function statedVotes(state: ClusterState): Pick<Heartbeat, "votes" | "for
   return forgot.length === 0 ? { votes } : { votes, forgot: Object.fromEntries(forgot) };
 }
 
-/** Takes what a voter says of itself, and of this one. */
+/**
+ * Checks a heartbeat for signs that the peer or this node has lost votes, and stores the peer's
+ * progress.
+ */
 export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void {
   const { voterId, votes, forgot = {}, era = 0 } = heartbeat;
   judgeOwn(state, peer.node, forgot[state.self.node]);
   const before = state.seenVotes.get(peer.node);
   if (votes === undefined) {
-    // The released program states none; but a new id has forgotten nothing.
+    // Older releases report no progress, but a voter with a new ID cannot have lost any votes.
     if (before?.voterId !== voterId) peer.forgetful = false;
     return;
   }
   const run = peer.incarnation;
-  // What it has promised since says nothing: the next ballot of anybody takes it far ahead.
+  // Compare the progress at the peer's start. Its current progress proves nothing, because any new
+  // ballot advances it.
   const isBehind = before !== undefined && before.voterId === voterId && before.run < run &&
     isFurther(before, votes.begun, era);
   if (isBehind && !peer.forgetful) {
@@ -79,8 +88,8 @@ export function rememberFilled(state: ClusterState, { votersVersion, era }: Clus
 }
 
 /**
- * Whether a voter was further than this. What it has forgotten of an era that is over is void: what it has
- * decided in the new one must not be lost with it.
+ * Whether a voter was previously seen with more progress than this. Votes lost in an era that has
+ * ended are ignored, because resetting the voter would also discard its decisions in the new era.
  */
 function isFurther(seen: SeenVotes, votes: number, era: number): boolean {
   const seenIn = seen.era ?? 0;
@@ -97,7 +106,10 @@ function judgeOwn(state: ClusterState, by: string, seen: SeenVotes | undefined):
   emit(state, { type: "forget", reason });
 }
 
-/** Asks for a promise in the register of a group that is served here, if there was none for long. */
+/**
+ * Periodically reads the register of each group that runs on this node, so that the voters'
+ * progress advances.
+ */
 export function askNowAndThen(state: ClusterState): void {
   if (state.quorumSince === null) return;
   for (const { phase, register: name } of state.groups.values()) {

@@ -36,8 +36,8 @@ function electorate(record: ClusterRecord, alone: string | null): Electorate {
 }
 
 /**
- * Writes `solo` by the own vote and the lent one. What the peer's voter holds beyond it was not
- * chosen, as that takes this voter too; and this voter remembers whatever was.
+ * Writes `solo` with the local vote and the peer's lent vote. This is safe because every chosen
+ * value needed the local voter, so a value that only the peer holds was not chosen.
  */
 export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: Peer): void {
   const register = state.registers.get("cluster")!;
@@ -48,7 +48,7 @@ export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: Pee
   startChange(state, register, electorate(record, node), soloChange(record, "solo", node));
 }
 
-/** The peer is back, holds every register and grants: both votes count again. */
+/** Removes `solo` once the peer has returned, holds every register and grants the leases. */
 export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer): void {
   const cluster = state.registers.get("cluster")!;
   const { now, timing } = state;
@@ -60,7 +60,7 @@ export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer):
   if (listed?.voterId !== heartbeat.voterId) return;
   if (!shareRegisters(state, record, peer)) return;
   for (const group of state.groups.values()) {
-    // Without its grants the lease would be lost in the moment in which they are needed.
+    // Wait for the peer's grants, or the lease would be lost as soon as both votes are required.
     const grant = group.votes.get(peer.node) ?? -Infinity;
     if (isServing(group) && now - grant > timing.lease / 2) return;
   }
@@ -92,8 +92,9 @@ function isShared({ name, known, jointAt }: Register, peer: Peer): boolean {
 }
 
 /**
- * A planned stop leaves the own vote to the peer, so that it goes on without a fence; a survivor stays
- * until the peer has taken what was released. Whether that has been done, or cannot be.
+ * Prepares a two-node cluster for this node's planned shutdown, and returns true once that is done
+ * or is impossible. In `fencing` mode, the peer is made `solo`, so that it continues without
+ * fencing. In `survivor` mode, this node waits until the peer has taken the released groups.
  */
 export function handOver(state: ClusterState): boolean {
   const { config: { cluster: { quorum } }, self, shutdown, timing, now } = state;
@@ -103,7 +104,7 @@ export function handOver(state: ClusterState): boolean {
   if (record === null || peer === null || record.solo === peer.node) return true;
   if (!isAlive(peer) || peer.heartbeat?.phase === "stopping") return true;
   if (quorum === "survivor") {
-    // It needs this vote for its take as long as it hears this node.
+    // While this node is reachable, the peer needs its vote to take a group.
     const released = [...state.groups.values()].some((group) =>
       knownGroup(state, group)?.owner === null
     );

@@ -106,7 +106,8 @@ function staysReadable(state: ClusterState, { voters }: ClusterRecord, step: Ste
   const stay = voters.filter((voter) => voter !== step.goes);
   const heard = stay.filter((voter) => isHeard(state, voter));
   const filled = heard.filter((voter) => hasRegisters(state, voter)).length;
-  // The working voter is what lets the cluster survive a failure until the blank one is filled.
+  // Keep a working voter until every blank voter holds the records, so that the cluster still
+  // survives a failure.
   if (step.goes && isHeard(state, step.goes) && filled < heard.length) return false;
   const blank = step.comes === undefined ? 0 : 1;
   const size = stay.length + blank;

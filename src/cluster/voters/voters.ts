@@ -34,10 +34,10 @@ import { raiseProtocol } from "./protocol_upgrade.ts";
 import { rememberFilled } from "./seen_votes.ts";
 import { changeOfVoters } from "./voter_change.ts";
 
-/** How far a repair goes beyond the highest ballot number that is known here. */
+/** The amount by which `repairLaggard` raises the ballot number above the highest known one. */
 const REPAIR_LEAP = 1000;
 
-/** Starts the read that a register needs, if it may. */
+/** Starts a read of the register if one is needed and enough voters are reachable. */
 export function driveRead(state: ClusterState, register: Register): void {
   if (isBlankVoter(state, register)) {
     register.forceWriteBack = true;
@@ -72,8 +72,9 @@ function repeatOwnList(state: ClusterState): void {
 }
 
 /**
- * Whether the own voter was admitted anew and holds nothing yet of a register that has a record. Until
- * it does it is no use to a quorum: the loss of one voter more would stop the register for good.
+ * Whether the local voter was newly admitted and does not hold this register's record yet. Until it
+ * does, it adds nothing to a quorum, and the loss of one more voter would block the register
+ * permanently.
  */
 function isBlankVoter(state: ClusterState, register: Register): boolean {
   return (register.known?.record ?? null) !== null &&
@@ -82,9 +83,10 @@ function isBlankVoter(state: ClusterState, register: Register): boolean {
 }
 
 /**
- * Whether this node makes the changes that any one node could make: the first voter in file order that
- * knows the newest record and runs the pushed configuration, or else the first that knows the record.
- * A node that missed more than one change of the voters cannot even read it.
+ * Whether this node proposes the automatic changes of the cluster record. The leader is the first
+ * voter in the configuration file that knows the newest record, preferring those that run the
+ * pushed configuration. The record is required because a node that missed more than one change of
+ * the voters cannot even read it.
  */
 function isLeader(state: ClusterState, record: ClusterRecord, knownAt: number): boolean {
   if (!isListed(state)) return false;
@@ -125,7 +127,10 @@ export function driveVoters(state: ClusterState): void {
   else repairLaggard(state, register, record);
 }
 
-/** The own voter holds other voters than are known. Until it is clear which count, no lease is renewed. */
+/**
+ * Requests a read if the local voter has accepted a newer voter list than the known one. No lease
+ * is renewed until it is clear which list applies.
+ */
 function readAhead(state: ClusterState, register: Register): void {
   const { now, timing, voters } = state;
   const isAhead = register.known !== null && !countsForLease(state, ownVotersVersion(state));
@@ -158,7 +163,10 @@ function makeFirstRecord(state: ClusterState, register: Register): void {
   startChange(state, register, electorate, change);
 }
 
-/** A live node that keeps knowing less of the cluster's record cannot read it: it is written there. */
+/**
+ * Writes the cluster record back if a live node keeps reporting an older version, which means that
+ * it cannot read the record itself.
+ */
 function repairLaggard(state: ClusterState, register: Register, { version }: ClusterRecord): void {
   const { now, timing, voters } = state;
   const lags = [...state.membership.peers.values()].some((peer) =>
@@ -170,7 +178,8 @@ function repairLaggard(state: ClusterState, register: Register, { version }: Clu
   );
   if (!lags || now - voters.repairedAt < 4 * timing.deadtime) return;
   voters.repairedAt = now;
-  // Its own reads, refused by all for their old voters, may be many promises ahead at its own voter.
+  // That node's own voter may have promised much higher ballots, for reads that all others refused
+  // because of their outdated voter list.
   register.maxN += REPAIR_LEAP;
   register.forceWriteBack = true;
   register.wantRead = true;
