@@ -8,13 +8,15 @@ import {
 } from "./command_reference.ts";
 
 const WIDTH = 100;
+/** An option that this many commands describe in the same words is listed only once. */
+const MIN_COMMON_USES = 4;
 
 /** The whole page, in Markdown. */
 export function commandsPage(): string {
   const entries = commandEntries();
-  const overview = entries.filter(({ synopsis }) => synopsis !== undefined).map((entry) =>
-    `| [\`${entry.name}\`](#bascule-${entry.name.replaceAll(" ", "-")}) | ${prose(entry.brief)} |`
-  );
+  const common = commonItems(entries);
+  const overview = entries.filter(({ name }) => !name.includes(" "))
+    .map(({ name, brief }) => `| [\`${name}\`](#bascule-${name}) | ${prose(brief)} |`);
   return [
     "# Command reference",
     "<!-- Generated from src/cli. To update: BASCULE_REWRITE=1 deno task test tests/docs -->",
@@ -25,13 +27,27 @@ export function commandsPage(): string {
     "## Global options",
     "Every command accepts these options, before or after the command name.",
     table("Option", globalItems()),
+    "## Common arguments and options",
+    "These have the same meaning in every synopsis, unless the command describes them itself.",
+    table("Argument or option", [...common]),
     "## Exit codes",
     table("Code", EXIT_CODES),
-    ...entries.flatMap(commandBlocks),
+    ...entries.flatMap((entry) => commandBlocks(entry, common)),
   ].join("\n\n") + "\n";
 }
 
-function commandBlocks({ name, brief, description, synopsis, options }: CommandEntry): string[] {
+/** Maps each common argument or option to its most frequent description. */
+function commonItems(entries: readonly CommandEntry[]): Map<string, string> {
+  const uses = Map.groupBy(entries.flatMap(({ options }) => options), (item) => item.join("\n"));
+  const frequent = [...uses.values()].filter(({ length }) => length >= MIN_COMMON_USES);
+  // A later entry of a map replaces an earlier one.
+  const byTerm = new Map(frequent.sort((a, b) => a.length - b.length).map(([item]) => item!));
+  return new Map([...byTerm].sort());
+}
+
+function commandBlocks(entry: CommandEntry, common: ReadonlyMap<string, string>): string[] {
+  const { name, brief, description, synopsis } = entry;
+  const options = entry.options.filter(([term, text]) => common.get(term) !== text);
   return [
     `${name.includes(" ") ? "###" : "##"} bascule ${name}`,
     wrap(prose(`${brief} ${description}`).trim().split(" "), ""),
