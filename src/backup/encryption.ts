@@ -1,7 +1,7 @@
 /**
  * Encrypts objects and authenticates manifests on the sending node. Manifests stay readable, and an
  * encrypted object ends with a plain checksum, so that a receiver can list, verify and delete backups
- * without the key. docs/repositories.md specifies the format.
+ * without the key. docs/internals/volumes.md specifies the format.
  */
 import { Buffer } from "node:buffer";
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync, randomBytes } from "node:crypto";

@@ -104,13 +104,16 @@ Deno.test("every complete configuration in the manual is valid exactly as it is 
 Deno.test("every piece of configuration in the manual is good in the manual's example", () => {
   const read = (text: string) => getStaticTOMLValue(parseTOML(text, { tomlVersion: "1.1" }));
   const example = read(blocksOf("docs/reference/configuration.md")[0]!.text);
+  // The examples of backups assume that snapshots have been enabled.
+  const withStores = merged(example, read(blocksOf("docs/snapshots.md")[0]!.text));
   // What the importer writes is compared with the importer, in `manual_test.ts`.
-  // The guides have complete configurations, which `guides_test.ts` checks.
+  // `guides_test.ts` checks the configurations of the guides.
   const pieces = blocksIn("toml")
     .filter(({ page }) => page !== "docs/migrate.md" && !page.startsWith("docs/guides/"));
   assert.ok(pieces.length >= 5);
   for (const { page, text } of pieces) {
-    const { problems } = parseConfig(pairsOf(merged(example, read(text))!).join("\n"), page);
+    const base = /\.(backup|offsite)\]/.test(text) ? withStores : example;
+    const { problems } = parseConfig(pairsOf(merged(base, read(text))!).join("\n"), page);
     assert.deepEqual(problems.filter(({ severity }) => severity === "error"), [], page);
   }
 });

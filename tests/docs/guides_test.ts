@@ -4,21 +4,30 @@
  */
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
+import { configurationsOf } from "../guides/configurations.ts";
 import { guideText, stepsOf } from "../guides/steps.ts";
 import { DEBIAN } from "../lab/debian.ts";
 import { guidesOn } from "../lab/trials/guides.ts";
-import { blocksOf, PAGES } from "./pages.ts";
+import { PAGES } from "./pages.ts";
 
-const NAMES = PAGES.flatMap((page) => /^docs\/guides\/(.*)\.md$/.exec(page)?.[1] ?? []);
+const NAMES = PAGES.flatMap((page) => /^docs\/guides\/(.*)\.md$/.exec(page)?.[1] ?? []).filter((
+  name,
+) => name !== "setup");
 
 Deno.test("every code block of a guide belongs to a step that the lab follows", () => {
   // Breaks when a guide is added without a trial, or shows a command that no test would run.
   assert.ok(NAMES.length >= 5);
   for (const name of NAMES) {
     const scripts = stepsOf(guideText(name)).filter((step) => "script" in step);
-    assert.equal(scripts.length, blocksOf(`docs/guides/${name}.md`).length, name);
+    assert.equal(scripts.length, guideText(name).match(/^ *```/gm)!.length / 2, name);
     assert.ok(guidesOn(DEBIAN[12]).some((trial) => trial.name.startsWith(`guide-${name}`)), name);
   }
+});
+
+Deno.test("every step of the common setup is part of a guide", () => {
+  const titlesOf = (name: string) => stepsOf(guideText(name)).map(({ title }) => title);
+  const followed = NAMES.flatMap(titlesOf);
+  assert.deepEqual(titlesOf("setup").filter((title) => !followed.includes(title)), []);
 });
 
 Deno.test("a step without a host, or with several commands, is rejected", () => {
@@ -32,13 +41,8 @@ Deno.test("a step without a host, or with several commands, is rejected", () => 
 
 Deno.test("the configurations of the guides have neither errors nor warnings", () => {
   for (const name of NAMES) {
-    const page = `docs/guides/${name}.md`;
-    let file = "";
-    for (const { text } of blocksOf(page).filter(({ language }) => language === "toml")) {
-      // A block is either a complete file, or replaces the group of the file before it.
-      file = text.startsWith("[groups.") ? file.replace(/^\[groups\.[^]*/m, "") + text : text;
-      assert.deepEqual(parseConfig(file, page).problems, [], page);
-    }
-    assert.notEqual(file, "", `${page} has no configuration`);
+    const files = configurationsOf(name);
+    assert.notEqual(files.length, 0, `${name} has no configuration`);
+    for (const file of files) assert.deepEqual(parseConfig(file, name).problems, [], name);
   }
 });

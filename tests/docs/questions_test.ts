@@ -59,7 +59,7 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
 ];
 
 Deno.test("a search in the manual leads to the section with the answer", () => {
-  const sections = PAGES.filter((page) => page.startsWith("docs/"))
+  const sections = PAGES.filter((page) => /^docs\/(?!internals)/.test(page))
     .flatMap((page) => textOf(page).split(/^##+ /m));
   const open = QUESTIONS.filter(([, search, answer]) =>
     !sections.some((text) =>

@@ -1,4 +1,4 @@
-/** The example of docs/services.md: two groups, one on each server. */
+/** The example of docs/groups.md: two groups, one on each server. */
 import { blocksOf } from "../docs/pages.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, run } from "./network.ts";
@@ -9,7 +9,7 @@ const SERVER = "Deno.serve({ port: +Deno.args[0] }, () => new Response(process.e
 
 /** Namespaces have neither devices nor units: in their place a server says on which node it runs. */
 function groupsOfManual(): string {
-  const { text } = blocksOf("docs/services.md").find(({ text }) => text.includes("[groups.mail]"))!;
+  const { text } = blocksOf("docs/groups.md").find(({ text }) => text.includes("[groups.mail]"))!;
   return text.slice(text.indexOf("[groups.")).replaceAll("node1", "alpha").replaceAll(
     "node2",
     "beta",

@@ -14,6 +14,8 @@
  * | Cut the power of NODE, Power NODE on          | absent                                         |
  * | Disconnect NODE, Reconnect NODE               | absent                                         |
  *
+ * An item that consists of a link to a section of `setup.md` stands for the steps of that section.
+ *
  * A sentence "The output contains `TEXT`." after a command is checked. A step that waits with
  * `bascule status` must say "the group `NAME` is running on NODE", and may add "both replicas are
  * `UpToDate`" or "all nodes are `online`". These conditions are checked in the JSON status.
@@ -50,11 +52,18 @@ const HOSTS: Readonly<Record<string, readonly string[]>> = {
   "the client": ["client"],
 };
 
-/** The text of a guide, or of one of its second-level sections. */
+/** The text of a guide, or of one of its second-level sections, including the common setup. */
 export function guideText(name: string, heading?: string): string {
-  const text = textOf(`docs/guides/${name}.md`);
-  if (heading === undefined) return text;
-  const section = text.split(/^## /m).find((each) => each.startsWith(`${heading}\n`));
+  const text = heading === undefined ? textOf(`docs/guides/${name}.md`) : sectionOf(name, heading);
+  return text.replace(
+    /^\d+\. \[.*\]\((?:setup\.md)?#(.*)\)\.$/gm,
+    (_, anchor) => guideText("setup", anchor.replaceAll("-", " ")),
+  );
+}
+
+function sectionOf(name: string, heading: string): string {
+  const section = textOf(`docs/guides/${name}.md`).split(/^## /m)
+    .find((each) => each.toLowerCase().startsWith(`${heading.toLowerCase()}\n`));
   assert.ok(section, `${name}.md has no section "${heading}"`);
   return section;
 }

@@ -1,4 +1,4 @@
-/** Each fault of a service under each kind. docs/services.md explains the outcomes. */
+/** Each fault of a service under each kind. docs/internals/resources.md explains the outcomes. */
 import assert from "node:assert/strict";
 import { textOf } from "../../tools/source_tree.ts";
 import { systemdTest } from "./with_systemd.ts";
@@ -43,5 +43,5 @@ systemdTest(
 );
 
 Deno.test("the manual has that table", () => {
-  assert.ok(textOf("docs/services.md").includes(MATRIX));
+  assert.ok(textOf("docs/internals/resources.md").includes(MATRIX));
 });

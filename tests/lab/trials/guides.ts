@@ -14,12 +14,16 @@ import { prepareSsh, PUSH } from "./installation.ts";
 /** The lab has other addresses, small disks, slow processors, and no initramfs of its own. */
 const CHANGES: readonly Change[] = [
   [/192\.0\.2\.3\b/g, VIRTUAL_ADDRESS],
-  [/\.9:6940/g, ".3:6940"],
+  [/(192\.0\.2|198\.51\.100)\.9\b/g, "$1.3"],
   ['"20GiB"', '"128MiB"'],
   [" 20G\n", " 128M\n"],
   ["--size 21G", "--size 136M"],
   ["--size 8G", "--size 48M"],
   ['keepalive = "500ms"', 'keepalive = "2s"\n   realtime = false'],
+  [
+    "sed -i '/^deadtime",
+    `sed -i -e '/^keepalive/c keepalive = "2s"\\nrealtime = false' -e '/^deadtime`,
+  ],
   ['deadtime = "3s"', 'deadtime = "30s"'],
   [/"systemd:([^"]+)"/g, '{ kind = "systemd", unit = "$1", monitor_timeout = "2m" }'],
   [
