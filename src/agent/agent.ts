@@ -57,10 +57,13 @@ import { EndpointWatch } from "./endpoints/endpoint_watch.ts";
 
 /** A stop that has to wait for an adoption is tried again after this many milliseconds. */
 const STOP_RETRY = 10;
-/** What an earlier run left runs on for so long while nobody says whether that is an operator's work. */
+/**
+ * Milliseconds for which the cleanup at startup waits for the cluster record. That record tells
+ * whether maintenance mode is on, in which case leftover resources must keep running.
+ */
 const RECORD_PATIENCE = 3000;
 
-/** One node of the cluster. */
+/** The daemon of one cluster node. */
 export class Agent {
   /** Evaluates the health of the cluster, and offers a subscription to it. */
   readonly health: HealthWatch;
@@ -78,13 +81,13 @@ export class Agent {
   readonly #watchdog: WatchdogKeeper;
   readonly #file: ConfigFile;
   readonly #keys: KeyRing;
-  /** Wakes the core when it asked for it, or for its next ordinary tick. */
+  /** Wakes the core at its next deadline or its next periodic tick. */
   readonly #alarm = new Alarm(() => this.#dispatch({ type: "tick" }));
   readonly #fences: FenceRunner;
   readonly #api: StatusApi;
   readonly #port: StatusPort;
   readonly #ended = Promise.withResolvers<Ending>();
-  /** Resolves when a majority has told the cluster's record, or does not answer. */
+  /** Resolves when the cluster record has been read from a majority, or that wait has timed out. */
   readonly #known = Promise.withResolvers<void>();
   readonly #began = boottimeMs();
   readonly #requests: Requests;
@@ -110,7 +113,8 @@ export class Agent {
     );
     let serving: StatusApi | null = null;
     try {
-      // First of all: it finds an agent that runs already, and nothing of that one is to be touched.
+      // Open the API socket first. This detects an agent that is already running before any of its
+      // resources are touched.
       this.#api = serving = api(this);
       this.#fences = new FenceRunner(config, node.name, this.#fencePorts());
       const runsGroups = config.groups.some(({ candidates }) => candidates.includes(node.name));
@@ -163,10 +167,11 @@ export class Agent {
   }
 
   /**
-   * Starts an agent. It takes part at once; its groups wait until what an earlier run left is gone.
+   * Starts an agent. It joins the cluster immediately, but starts a group only after the resources
+   * left by the previous agent process have been cleaned up.
    *
-   * @throws {AgentError} if another agent serves in the runtime directory, or the incarnation
-   *   cannot be raised
+   * @throws {AgentError} if another agent uses the runtime directory, or the incarnation number
+   * cannot be incremented
    */
   static start(init: AgentInit): Agent {
     const { config, node } = init;
@@ -226,29 +231,38 @@ export class Agent {
     return this.#ended.promise;
   }
 
-  /** It has ended, and something of a group may run on: the watchdog counts. */
+  /**
+   * Whether the watchdog is still armed after the agent has ended, because resources may be
+   * running.
+   */
   get leavesSomething(): boolean {
     return this.#watchdog.status?.state === "armed";
   }
 
-  /** Whether it gets on: not while its disk seems to hang. */
+  /** Whether the agent is making progress. It is not while a vote is stuck on a hung disk. */
   get getsOn(): boolean {
     return !this.#shell.stalls;
   }
 
-  /** SIGTERM: stop and release everything, then end. Only what is adopted first can be stopped in order. */
+  /**
+   * Handles SIGTERM: stops and releases all groups, and then ends the agent. An adoption in
+   * progress must finish first, because only adopted resources can be stopped cleanly.
+   */
   stop(): void {
     if (this.#groups.adopts) setTimeout(() => this.stop(), STOP_RETRY);
     else if (this.#shell.state.restart !== "parked") this.#dispatch({ type: "shutdown" });
   }
 
-  /** The last thing before a restart in place. */
+  /**
+   * Leaves the resources and the watchdog to the next agent process, just before a restart in
+   * place.
+   */
   leave(): void {
     for (const { runner } of this.#groups.running) runner.leave();
     this.#watchdog.leave();
   }
 
-  /** The status document of the contract. */
+  /** Returns the status document that the API serves. */
   status(): StatusDocument {
     return this.health.status();
   }
@@ -277,7 +291,7 @@ export class Agent {
     };
   }
 
-  /** SIGHUP, or before a push: reads the configuration and the keys now. */
+  /** Rereads the configuration file and the keys. Called on SIGHUP and before a push. */
   readFile(): FileState {
     this.#keys.read();
     return withDetachments(this.#shell.state, this.#file.read());
@@ -399,7 +413,7 @@ export class Agent {
     }
   }
 
-  /** An effect that could not be carried out must not be skipped: this run is over. */
+  /** Ends the agent after an effect has failed, because skipping an effect would be unsafe. */
   #fail(error: unknown): void {
     if (this.#failed) return;
     this.#failed = true;
@@ -407,7 +421,7 @@ export class Agent {
     void this.#abandon(error);
   }
 
-  /** Others take over soon: what runs here must not go on beside what they start. */
+  /** Stops the local resources of a failed agent, because other nodes will soon start them. */
   async #abandon(error: unknown): Promise<void> {
     const reason = error instanceof Error ? error.message : String(error);
     const text = `The agent on ${this.#init.node.name} failed and is shutting down: ${reason}`;

@@ -4,11 +4,11 @@ export class AgentError extends Error {
 }
 
 /**
- * Runs what needs files in a directory. What the operating system refuses becomes an
- * {@linkcode AgentError} that names the directory and the fix; other errors pass as they are.
+ * Runs `body`, which accesses files in `directory`. An operating system error is converted to an
+ * {@linkcode AgentError} that names the directory and the fix. Other errors are rethrown.
  *
- * @param what what the directory is for, e.g. `the agent's state`
- * @param option the option that names another one
+ * @param what the purpose of the directory, e.g. `the agent's state`
+ * @param option the command-line option that selects a different directory
  */
 export function inDirectory<T>(directory: string, what: string, option: string, body: () => T): T {
   try {

@@ -10,20 +10,19 @@ import type { NoticeCarrier } from "./links/reception.ts";
 import type { Notifications } from "./notify/notifications.ts";
 import type { CrashRecord } from "./state/crash_record.ts";
 
-/** What an agent needs. */
 export interface AgentInit {
   readonly config: Config;
   readonly node: NodeConfig;
   readonly keys: ClusterKeys;
-  /** The opened voter's log; closed with the agent. */
+  /** The voter log, already open. The agent closes it when it ends. */
   readonly voter: VoterStoreOpening;
   readonly journal: Journal;
   readonly program: Program;
   readonly secrets: ScriptArguments;
-  /** Log and journal. */
+  /** Writes an event to the process log and the event log. */
   readonly note: (note: Note) => void;
   readonly alerts: NoticeCarrier & Pick<Notifications, "follow" | "status">;
   readonly crashes: CrashRecord;
-  /** How the kernel schedules this process, for the status. */
+  /** The scheduling policy of this process, which the status reports. */
   readonly scheduling: "real-time" | "ordinary";
 }

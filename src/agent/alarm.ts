@@ -17,7 +17,7 @@ export class Alarm {
     if (at === this.#at || this.#isClosed) return;
     this.#at = at;
     clearTimeout(this.#timer);
-    // A timer that fires too early would find nothing due.
+    // Round the delay up, because no deadline would be due yet if the timer fired early.
     this.#timer = setTimeout(() => {
       this.#at = NaN;
       this.#ring();

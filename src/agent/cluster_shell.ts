@@ -27,21 +27,23 @@ import { AgentError } from "./agent_error.ts";
 import type { SharingEffect } from "../protocol/shared.ts";
 import { runningMs } from "../os/process/running_time.ts";
 
-/** What carries out the effects. Every call returns at once; answers come back as events. */
+/** Carries out the core's effects. No call blocks; results return to the core as events. */
 export interface ClusterPorts {
-  /** Resolves when they are durable. Called again only then. */
+  /** Appends records to the voter log, and resolves when they are durable. Calls never overlap. */
   persist(records: readonly VoterLogRecord[]): Promise<void>;
   /** The core has continued after a vote became durable, so `wakeAt` may have changed. */
   voted(): void;
-  /** Something that was not awaited has failed: what follows it must not happen. */
+  /** Reports that an asynchronous effect has failed. The effects queued behind it must not run. */
   failed(error: unknown): void;
-  /** Durable by and by. */
+  /** Stores in the background which votes of the other nodes have been seen. */
   remember(seen: Readonly<Record<string, SeenVotes>>): void;
-  /** Stores it for the next run, without waiting. */
+  /** Stores the known configuration files for the next agent process, without waiting. */
   rememberFiles(memory: FileMemory): void;
-  /** Durable, then answered by `holdKept`; 0: it may go. */
+  /**
+   * Stores the length of a granted hold durably; answered by `holdKept`. 0 removes the stored hold.
+   */
   keepHold(length: number): void;
-  /** Ends what an earlier run left of a group; answered by `swept`. */
+  /** Stops the resources of a group that the previous agent process left; answered by `swept`. */
   sweep(group: string, reason: string): void;
   /** Stops stray copies of a group's resources; answered by `searched`. */
   search(group: string): void;
@@ -49,47 +51,58 @@ export interface ClusterPorts {
   deferStarts(group: string, on: boolean): void;
   /** Performs a step of a live migration. */
   migration(effect: MigrationEffect): void;
-  /** Moves the voter's state away, and throws: the next run has another id. */
+  /**
+   * Moves the voter's state aside and throws, so that the next agent process gets a new voter id.
+   */
   forget(reason: string): void;
-  /** To one node or to all (`*`), over every link. */
+  /** Sends a frame over every link, to one node or to all nodes (`*`). */
   send(to: string, frame: Frame): void;
   /** Makes a pending generation durable in the superblock; answered by a `minted` event. */
   mint(mint: Mint): void;
   /** Tells a replica that its disk is a copy of another node's, or that it may be overwritten. */
   order(volume: string, order: Extract<ClusterEffect, { type: "disown" | "giveWay" }>): void;
-  /** Tells a newly known-chosen record to the volumes and resources of its group. */
+  /** Passes a record that has become known chosen to the volumes and resources of its group. */
   record(group: string, record: GroupRecord): void;
-  /** A take of a group was proposed: what takes time and changes nothing may begin. */
+  /**
+   * Begins the slow but harmless preparations for a start, once this node has proposed to take the
+   * group.
+   */
   warmUp(group: string): void;
   /** Starts the resources of a group in order; answered by `started` or `startFailed`. */
   start(group: string, record: GroupRecord, part?: readonly string[]): void;
-  /** Stops them in reverse; answered by `stopped`. */
+  /** Stops the resources of a group in reverse order; answered by `stopped`. */
   stop(group: string, epoch: number, forced: boolean): void;
-  /** The lease of a group, in milliseconds of the core's clock; Infinity: sole. */
+  /**
+   * Sets when a group's lease expires, in milliseconds on the core's clock. It is Infinity for a
+   * sole replica.
+   */
   lease(group: string, epoch: number, until: number, kept: number, forVolumes: number): void;
-  /** The lease is lost: addresses go before this returns. */
+  /**
+   * Suspends a group that has lost its lease. Its virtual IP addresses are removed before this
+   * returns.
+   */
   suspend(group: string): void;
-  /** The lease of the own epoch is back. */
+  /** Resumes a group that has regained its lease in the same epoch. */
   resume(group: string): void;
   /** Informs the relay or the Primary of a shared volume. */
   share(effect: SharingEffect): void;
-  /** Switches a node off; answered by `fenced`. */
+  /** Powers a node off; answered by `fenced`. */
   fence(node: string, attempt: number): void;
-  /** Answers an operator; `error` is null when it is done. */
+  /** Answers an administrator's command. `error` is null on success. */
   commandDone(id: number, error: string | null): void;
-  /** Maintenance begins or ends. */
+  /** Turns maintenance mode on or off. */
   maintenance(on: boolean): void;
   /** While this is on, no resource outlives its lease. Answered by a `leasesEnforced` event. */
   enforceLeases(on: boolean): void;
-  /** This configuration runs from now on. */
+  /** Applies a new configuration. */
   config(config: Config): void;
-  /** Everything is stopped and released, or the time for it is over. */
+  /** Reports that all groups have been stopped and released, or that the shutdown has timed out. */
   shutdownDone(): void;
-  /** One line for the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(note: Note): void;
 }
 
-/** The core with its queue. */
+/** The cluster core, together with its queues of pending events and effects. */
 export class ClusterShell {
   readonly state: ClusterState;
   readonly failovers = new FailoverObserver();
@@ -103,8 +116,8 @@ export class ClusterShell {
   #deadline: number | null = null;
 
   /**
-   * @param now monotonic milliseconds, the clock of all leases on this node
-   * @param running milliseconds of a clock that stops while the agent is paused
+   * @param now the monotonic clock, in milliseconds, that all leases on this node use
+   * @param running a clock, in milliseconds, that stops while the agent is paused
    */
   constructor(state: ClusterState, ports: ClusterPorts, now: () => number, running = runningMs) {
     this.state = state;
@@ -134,8 +147,9 @@ export class ClusterShell {
   }
 
   /**
-   * Takes an event. Events that effects cause while they run wait for their turn: then it returns false, and
-   * also while a vote is on its way to the disk; true when all is carried out.
+   * Passes an event to the core, and returns true if all resulting effects have been carried out.
+   * It returns false while a vote is being written to disk, and if it is called from within an
+   * effect, in which case the event is only queued.
    */
   dispatch(event: ClusterEvent): boolean {
     this.#events.add(event, this.#now());
@@ -151,12 +165,12 @@ export class ClusterShell {
     return Math.min(this.#deadline, this.#events.dueAt, this.#effects.dueAt);
   }
 
-  /** For how long a vote has been on its way to the disk, milliseconds. */
+  /** The milliseconds for which the pending vote has been waiting to be written to disk. */
   get waitsFor(): number {
     return this.#effects.waitsFor;
   }
 
-  /** Whether a vote takes so long that it may take for ever. */
+  /** Whether writing a vote has taken so long that the disk may be hung. */
   get stalls(): boolean {
     return this.#effects.stalls;
   }
@@ -180,7 +194,10 @@ export class ClusterShell {
     }
   }
 
-  /** Whoever starts the agent again finds the disk hanging at the start. */
+  /**
+   * Fails the agent if writing a vote has timed out. A restarted agent meets the hung disk during
+   * startup.
+   */
   #giveUp(): void {
     if (!this.#effects.isTooLate) return;
     const seconds = Math.round(this.waitsFor / 1000);
@@ -215,7 +232,10 @@ export class ClusterShell {
     }
   }
 
-  /** Whatever an effect waits for, the heartbeats wait too: why a node was late is worth a line. */
+  /**
+   * Carries out an effect, and logs a warning if it was slow. A slow effect delays the heartbeats,
+   * so the warning explains why the node was late.
+   */
   #timed(effect: PromptEffect): void {
     const began = this.#now();
     this.#carryOut(effect);

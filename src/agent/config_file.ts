@@ -11,24 +11,24 @@ import type { Config } from "../config/types.ts";
 import { stampOf } from "../os/disk/file_stamp.ts";
 import { every } from "../os/process/periodic.ts";
 
-/** How often the file is looked at, in milliseconds. */
+/** The interval at which the file is polled, in milliseconds. */
 const INTERVAL = 1000;
 
-/** What the file holds. */
+/** The contents of the configuration file, compared with the running configuration. */
 export interface FileState {
-  /** Another configuration than the running one, and how it differs. */
+  /** The configuration in the file, or null if it is invalid or equal to the running one. */
   readonly found: Config | null;
   readonly differences: Differences;
-  /** The first thing that is wrong with it; null: it is good. */
+  /** The first error in the file, or null if the file is valid. */
   readonly problem: string | null;
 }
 
 const NONE: Differences = { live: [], restart: [], refused: [] };
 
-/** A file that holds what runs. */
+/** The state of a file that matches the running configuration. */
 export const UNCHANGED: FileState = { found: null, differences: NONE, problem: null };
 
-/** The configuration file as it is now, read again when it has changed. */
+/** Polls the configuration file, and rereads it when it has changed. */
 export class ConfigFile {
   readonly #node: string;
   readonly #changed: (state: FileState) => void;
@@ -38,7 +38,7 @@ export class ConfigFile {
   #stamp: string | null = null;
   #state = UNCHANGED;
 
-  /** @param changed told when what the file holds has changed */
+  /** @param changed called when the configuration in the file, or its error, has changed */
   constructor(running: Config, node: string, changed: (state: FileState) => void) {
     this.#running = running;
     this.#node = node;
@@ -46,18 +46,18 @@ export class ConfigFile {
     this.#stopLooking = every(INTERVAL, () => this.#look());
   }
 
-  /** What it holds, as last read. */
+  /** The result of the last read. */
   get state(): FileState {
     return this.#state;
   }
 
-  /** Another configuration runs now. */
+  /** Sets the running configuration, and compares the file with it. */
   runs(config: Config): void {
     this.#running = config;
     this.read();
   }
 
-  /** Reads the file now, changed or not. */
+  /** Reads the file immediately, even if it has not changed. */
   read(): FileState {
     const { file, paths, hash } = this.#running;
     this.#stamp = stampOf(file);
@@ -76,7 +76,6 @@ export class ConfigFile {
     return this.#state;
   }
 
-  /** Stops watching. */
   close(): void {
     this.#stopLooking();
   }
@@ -86,7 +85,10 @@ export class ConfigFile {
   }
 }
 
-/** What a person is told when the file has changed; null: it holds what runs. */
+/**
+ * Returns the log message for a changed file, or null if the file matches the running
+ * configuration.
+ */
 export function newsOf(
   node: string,
   file: string,

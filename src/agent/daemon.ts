@@ -34,12 +34,14 @@ import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
 import { reportHangs } from "../os/process/hang_alarm.ts";
 
-/** So long, in milliseconds, a restart in place waits for journal and alerts. */
+/**
+ * Milliseconds for which a restart in place waits for the event log and the alerts to be flushed.
+ */
 const HASTE = 300;
 /** A hang is reported before systemd's watchdog kills the agent, which it does after 20 to 30 s. */
 const HANG_SECONDS = 15;
 
-/** What a run of the agent needs. */
+/** The parameters of {@linkcode runAgent}. */
 export interface DaemonOptions {
   readonly config: Config;
   readonly node: NodeConfig;
@@ -48,10 +50,10 @@ export interface DaemonOptions {
 }
 
 /**
- * Runs the agent until SIGTERM or SIGINT, which hand its groups over first. SIGHUP makes it look at the
- * configuration file at once.
+ * Runs the agent until it receives SIGTERM or SIGINT, and hands its groups over before returning.
+ * On SIGHUP, the agent rereads the configuration file.
  *
- * @throws {AgentError} if an operator must mend what keeps it from starting or going on
+ * @throws {AgentError} if the agent cannot start or continue until an administrator fixes a problem
  */
 export async function runAgent(options: DaemonOptions): Promise<void> {
   const { config, node, keys } = options;
@@ -95,7 +97,8 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     const outcome = await agent.ended;
     state.crashes.end();
     if (outcome === "parked") {
-      // Heartbeats go on meanwhile, so that the hold is fresh; clients wait.
+      // Heartbeats continue during this wait and renew the hold. The wait is short because clients
+      // are blocked.
       await Promise.race([close("left"), pause(HASTE)]);
       agent.leave();
       service.ready();
@@ -175,7 +178,7 @@ function consoleReport(manager: ServiceManager): ConsoleReport {
 
 function openState({ config, node }: DaemonOptions) {
   const secrets = new ScriptArguments().learn(config);
-  // First of all: it holds the lock that keeps a second agent off this state directory.
+  // Open the voter store first, because its lock keeps a second agent out of this state directory.
   const { state } = config.paths;
   const { voter, journal } = inDirectory(state, "the agent's state", "--state-dir", () => ({
     voter: VoterStore.open(state, {
@@ -205,7 +208,10 @@ function openState({ config, node }: DaemonOptions) {
   return { voter, journal, alerts, crashes, note, secrets, close };
 }
 
-/** Its socket may be full, gone or refused: that is no reason to leave the cluster. Gives whether it was told. */
+/**
+ * Sends a notification to systemd, and returns whether that succeeded. The socket may be full,
+ * missing or inaccessible, none of which should stop the agent.
+ */
 function tell({ notify }: ServiceManager, state: string, complains = true): boolean {
   try {
     notify(state);
@@ -241,7 +247,10 @@ function stayResident(config: Config, node: string, note: (entry: Note) => void)
   note({ level: "warning", rule: "scheduling", node, text, known: {} });
 }
 
-/** Before the first Worker and the first child, which are to be ordinary. */
+/**
+ * Switches to real-time scheduling if it is wanted. Call this before starting any Worker or child
+ * process; those must use normal scheduling.
+ */
 function urgentIf(
   wanted: boolean,
   node: string,

@@ -28,7 +28,7 @@ import { withSharedVolumes } from "./groups/shared_commands.ts";
 import { sendTest } from "./notify/test_message.ts";
 import { providersOf } from "../resource/preflight.ts";
 
-/** The parts of the agent. */
+/** The parts of the agent that carry out commands. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
   readonly fences: Pick<FenceRunner, "fenceByHand">;
   readonly crashes: { clear(): void };
@@ -37,9 +37,9 @@ export interface RequestParts extends Omit<RestartParts, "hold"> {
 }
 
 /**
- * Opens the agent's socket.
+ * Opens the agent's API socket.
  *
- * @throws {AgentError} if another agent serves in the directory
+ * @throws {AgentError} if another agent is using the runtime directory
  */
 export function serveRequests(runtime: string, provider: StatusProvider): StatusApi {
   try {
@@ -55,7 +55,7 @@ export function serveRequests(runtime: string, provider: StatusProvider): Status
   }
 }
 
-/** The commands under way. */
+/** Dispatches commands, and tracks those that are waiting for the core's answer. */
 export class Requests {
   readonly #parts: RequestParts;
   readonly #answers = new Map<number, (error: string | null) => void>();
@@ -112,13 +112,16 @@ export class Requests {
     return await withSharedVolumes(state, command, (each) => this.command(each), proceed);
   }
 
-  /** The core has answered. */
+  /** Completes a pending command with the core's answer. */
   done(id: number, error: string | null): void {
     this.#answers.get(id)?.(error);
     this.#answers.delete(id);
   }
 
-  /** A pushed configuration waits for a restart, for these differences. */
+  /**
+   * Handles a pushed configuration that requires a restart, and restarts the agent automatically if
+   * `differences` allow it.
+   */
   async pushWaits(pushed: Config, differences: readonly string[]): Promise<void> {
     const { state, volumes, note } = this.#parts;
     volumes.followPeers(pushed, false);
@@ -133,7 +136,10 @@ export class Requests {
     );
   }
 
-  /** What the changed resources of a group lack on this node, where those before them lack nothing. */
+  /**
+   * Returns a prerequisite that a changed group would be missing on this node, unless the group is
+   * already missing one.
+   */
   async #newLack(next: Config): Promise<string | null> {
     const { config, self: { node } } = this.#parts.state;
     for (const { name, resources, candidates } of next.groups) {

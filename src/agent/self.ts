@@ -4,10 +4,10 @@
  * @module
  */
 
-/** The command line that runs this very program, without arguments. */
+/** The command line that runs this program, without arguments. */
 export function selfCommand(): string[] {
   const runtime = Deno.execPath();
-  // The one-file executable is its own runtime; a Deno from a package is called deno.
+  // The compiled executable contains its runtime. A separately installed runtime is named deno.
   if (!runtime.endsWith("/deno")) return [runtime];
   return [runtime, "run", "-A", "--quiet", Deno.mainModule];
 }

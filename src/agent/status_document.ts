@@ -32,7 +32,7 @@ import { splitResults } from "../config/ties/check_results.ts";
 import { isInstance, writtenName } from "../config/ties/instances.ts";
 import { lowBatteries } from "../cluster/power/supply.ts";
 
-/** From the worst to the best. */
+/** The connection states, from worst to best. */
 const CONNECTIONS: readonly ConnectionState[] = [
   "StandAlone",
   "Connecting",
@@ -43,7 +43,7 @@ const CONNECTIONS: readonly ConnectionState[] = [
   "Connected",
 ];
 
-/** The document of the contract. `now`: of the core's clock. */
+/** Builds the status document that the API serves. `now` is the time on the core's clock. */
 export function statusDocument(
   config: Config,
   state: ClusterState,
@@ -267,7 +267,7 @@ function volumeStatus(
   if (report === null) {
     const diskOf = (node: string) => {
       const { state, replicas } = seen.nodes.find(({ name }) => name === node) ?? {};
-      // What a dead node said last was UpToDate, whatever it has missed since.
+      // The last report of an offline node may say UpToDate, although it has missed writes since.
       return state === "offline" ? "Unknown" : replicas?.[volume.name]?.disk ?? "Diskless";
     };
     return {
@@ -287,7 +287,7 @@ function volumeStatus(
     ...common,
     role: report.role,
     disk: report.disk,
-    // Without a data plane nobody is connected to.
+    // If the data plane has failed, there is no connection to any peer.
     connection: failure === null
       ? CONNECTIONS[Math.min(...ranks, CONNECTIONS.length - 1)] ?? "StandAlone"
       : "StandAlone",

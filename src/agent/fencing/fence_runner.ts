@@ -12,11 +12,11 @@ import type { StatusDocument } from "../../status/types.ts";
 import { DeviceWatch } from "./device_watch.ts";
 import { fenceNode, type FenceResult, restorePower } from "./fence_methods.ts";
 
-/** What the runner needs of the agent. */
+/** The callbacks from the fence runner to the agent. */
 export interface FencePorts {
-  /** How a fence ended. */
+  /** Reports the result of a fence to the core. */
   event(event: ClusterEvent): void;
-  /** For the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(note: Note): void;
   /** When the last heartbeat of a node arrived, on the boot clock; null: never. */
   lastHeard(node: string): number | null;
@@ -48,7 +48,9 @@ export class FenceRunner {
     return states.length === 0 ? {} : { fenceDevices: states };
   }
 
-  /** Fences a node; answered by a `fenced` event unless the runner is closed before. */
+  /**
+   * Fences a node. The result is reported as a `fenced` event, unless the runner is closed first.
+   */
   fence(node: string, attempt: number): void {
     this.#enqueue(node, ({ confirmed, detail }) => {
       if (this.#closing.signal.aborted) return;
@@ -75,7 +77,7 @@ export class FenceRunner {
     );
   }
 
-  /** Kills a command that runs, and waits for its end. */
+  /** Kills any running fence command, and waits for it to exit. */
   async close(): Promise<void> {
     this.#closing.abort("the agent is shutting down");
     await Promise.all([this.#running, this.#devices.close()]);

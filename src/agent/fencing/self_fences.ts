@@ -12,19 +12,22 @@ import { replaceFile } from "../../os/disk/durable_file.ts";
 
 /** Name of the file in the state directory. */
 const FILE = "self-fences";
-/** Resets that are further apart have nothing to do with each other, milliseconds. */
+/** Resets that are more than this many milliseconds apart do not count as consecutive. */
 const APART = 6 * 3_600_000;
 
 interface Entry {
   readonly group: string;
   readonly reason: string;
-  /** Resets in a row. */
+  /** The number of consecutive resets. */
   readonly count: number;
-  /** Of the group when it happened: a cleanup after that lets it run here at once. */
+  /**
+   * The group's cleanup counter at the time of the reset. A later cleanup lifts the ban
+   * immediately.
+   */
   readonly cleanups: number;
-  /** Wall clock, milliseconds. */
+  /** The wall-clock time of the reset, in milliseconds. */
   readonly at: number;
-  /** The boot that was ended. */
+  /** The id of the boot that the reset ended. */
   readonly boot: string;
 }
 
@@ -39,7 +42,7 @@ export function selfFenceTexts(node: string, group: string, left: string) {
   };
 }
 
-/** The record of own resets, by group, kept over boots. */
+/** The file that records this node's resets for each group. It survives reboots. */
 export class SelfFences {
   readonly #directory: string;
   readonly #boot: string;
@@ -50,7 +53,7 @@ export class SelfFences {
     this.#boot = boot;
   }
 
-  /** Before the reset. */
+  /** Records a reset that is about to happen. */
   add(group: string, reason: string, cleanups: number, at = Date.now()): void {
     const before = this.#read();
     const last = before.find((entry) => entry.group === group && at - entry.at < APART);
@@ -60,7 +63,10 @@ export class SelfFences {
     this.#write(entries);
   }
 
-  /** The groups that are not to be tried here at once. Told only to the first agent after the boot. */
+  /**
+   * Returns the groups to ban from this node. Only the first agent process after a boot receives
+   * them.
+   */
   takeBarred(now = Date.now()): PastFailure[] {
     const entries = this.#read();
     const fresh = entries.filter(({ at, boot }) => now - at < APART && boot !== this.#boot);
@@ -68,7 +74,7 @@ export class SelfFences {
     return fresh.filter(({ count }) => count > 1).map(({ group, reason, cleanups, count }) => ({
       group,
       reason: `the node was reset ${count} times in a row because of this group: ${reason}`,
-      // Once may have been chance.
+      // The first reset does not count, because it may have been a one-off.
       failures: count - 1,
       cleanups,
     }));
@@ -79,7 +85,7 @@ export class SelfFences {
       const bytes = new TextEncoder().encode(`${JSON.stringify(entries)}\n`);
       replaceFile(this.#directory, FILE, bytes).close();
     } catch {
-      // A disk that refuses keeps no machine from its reset.
+      // A failed write must not prevent the reset.
     }
   }
 
@@ -87,7 +93,7 @@ export class SelfFences {
     try {
       return JSON.parse(Deno.readTextFileSync(`${this.#directory}/${FILE}`));
     } catch {
-      // None yet; or a torn one, which only says less.
+      // The file is missing or damaged. At worst, earlier resets are not counted.
       return [];
     }
   }
@@ -101,7 +107,9 @@ export interface SelfFenceParts {
   readonly note: (note: Note) => void;
 }
 
-/** The last step of a stop that has failed. It resolves only if this machine is not reset. */
+/**
+ * Resets this machine, as the last resort after a failed stop. It resolves only if the reset fails.
+ */
 export async function selfFence(
   { config, node, journal, note }: SelfFenceParts,
   watchdog: { reset(now: number): Promise<unknown> },

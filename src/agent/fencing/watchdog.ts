@@ -22,54 +22,69 @@ import type { WatchdogStatus } from "../../status/types.ts";
 import type { WatchdogMark } from "./watchdog_mark.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** Signs of life in each timeout: after a crash nearly all of it is left for the next agent to start in. */
+/**
+ * How many times the watchdog is fed per timeout. After a crash, nearly the whole timeout remains
+ * for the next agent process to start.
+ */
 const FEEDINGS = 20;
-/** How often a device that could not be armed is tried again, milliseconds. */
+/** Milliseconds between attempts to arm a device that could not be armed. */
 const RETRY = 10_000;
-/** The log and the others hear of a reset within so long, milliseconds. */
+/** Milliseconds allowed for the news of a reset to reach the log and the other nodes. */
 const LAST_WORDS = 300;
-/** An agent that lives for so long is no young death, milliseconds. */
+/** A crash counts as early if the agent has run for less than this many milliseconds. */
 const YOUTH = 30_000;
-/** More young deaths in a row than this are not made up for by the next agent. */
+/**
+ * After more than this many consecutive early crashes, the next agent process does not feed the
+ * watchdog.
+ */
 const DEATHS_MOST = 5;
-/** A device that was told to fire has its timeout and so long; milliseconds. */
+/**
+ * Milliseconds to wait beyond the device's timeout before a requested reset is considered to have
+ * failed.
+ */
 const GRACE = 5_000;
 
-/** What the watchdog's keeper needs of the agent. */
+/** The callbacks from the watchdog keeper to the agent. */
 export interface WatchdogPorts {
   /** The name of this node. */
   readonly node: string;
-  /** Whether something of a group runs here, or may. */
+  /** Whether any resource may be running on this node. */
   active(): boolean;
-  /** Why this node may run no group; null: it may. */
+  /** Reports why this node must not run any group. Null lifts the restriction. */
   unfit(reason: string | null): void;
-  /** One line for the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(level: Note["level"], rule: Rule, text: string): void;
 }
 
 /** Arms, feeds and disarms the machine's watchdog. */
 export class WatchdogKeeper {
-  /** An earlier agent left it armed: something of a group may run. */
+  /**
+   * Whether the previous agent process left the watchdog armed, so that resources may still be
+   * running.
+   */
   readonly inherited: boolean;
   readonly #config: WatchdogConfig | undefined;
   readonly #ports: WatchdogPorts;
   readonly #mark: Pick<WatchdogMark, "read" | "write">;
   readonly #arm: typeof armWatchdog;
-  /** Young deaths in a row before this agent. */
+  /** The number of consecutive early crashes before this agent process. */
   #deaths = 0;
   #firstAt: number | null = null;
-  /** Whether it can be armed at all shows at the first step. */
+  /**
+   * True until the first attempt to arm the device. The first step makes one, to reveal problems
+   * early.
+   */
   #untried = true;
   #armed: Watchdog | null = null;
   #problem: string | null = null;
   #triedAt = -Infinity;
   #fedAt = -Infinity;
   #reset: Promise<void> | null = null;
-  /** Told once in a run. */
+  /** These flags ensure that each message is logged only once per agent process. */
   #saidReset = false;
   #saidLetGo = false;
 
-  /** @param arm opens the device; tests put in their own */
+  /** @param arm opens the device; tests pass a fake */
   constructor(
     config: WatchdogConfig | undefined,
     ports: WatchdogPorts,
@@ -87,7 +102,10 @@ export class WatchdogKeeper {
     mark.write(this.#deaths);
   }
 
-  /** Before something starts. Gives the reason why it must not. */
+  /**
+   * Arms the watchdog before a group starts. Returns the reason why the group must not start, or
+   * null.
+   */
   arm(now: number): string | null {
     const config = this.#config;
     if (config === undefined || this.#armed !== null) return null;
@@ -110,10 +128,13 @@ export class WatchdogKeeper {
     }
   }
 
-  /** The cluster core has made a step, and its effects are carried out. */
+  /**
+   * Arms, feeds or disarms the watchdog. Called when all effects of a step of the core have been
+   * carried out.
+   */
   stepped(now: number): void {
     const { timeout = Infinity } = this.#config ?? {};
-    // Some devices have less time than they were asked for.
+    // Some devices use a shorter timeout than the requested one.
     const counts = Math.min(timeout, (this.#armed?.timeout ?? Infinity) * 1000);
     if (now - this.#fedAt < counts / FEEDINGS || this.#reset !== null) return;
     this.#fedAt = now;
@@ -133,14 +154,14 @@ export class WatchdogKeeper {
     }
   }
 
-  /** Whether something runs here, or may, is to be asked anew at the next step. */
+  /** Makes the next step check again whether resources may be running. */
   recheck(): void {
     this.#fedAt = -Infinity;
   }
 
   /**
-   * Has this machine reset. Resolves only if that does not happen. To be called when everybody who has to know
-   * was told.
+   * Resets this machine, and resolves only if the reset fails. The caller must log and announce the
+   * reset first.
    */
   reset(now: number): Promise<void> {
     this.arm(now);
@@ -149,7 +170,9 @@ export class WatchdogKeeper {
     return this.#reset;
   }
 
-  /** The agent ends in order. What still runs then is left to the watchdog. */
+  /**
+   * Disarms the watchdog when the agent exits. It stays armed if resources may still be running.
+   */
   close(): void {
     const armed = this.#armed;
     if (armed === null || this.#reset !== null) return;
@@ -162,12 +185,15 @@ export class WatchdogKeeper {
     this.#ports.note("error", "watchdog-left", text);
   }
 
-  /** A restart in place is no death. It stays armed, for the next run to feed. */
+  /**
+   * Leaves the watchdog armed for the next agent process. A restart in place does not count as a
+   * crash.
+   */
   leave(): void {
     if (this.#armed !== null) this.#mark.write(0);
   }
 
-  /** For the status; undefined without a watchdog. */
+  /** The watchdog's part of the status document, or undefined if none is configured. */
   get status(): WatchdogStatus | undefined {
     const config = this.#config;
     if (config === undefined) return undefined;
@@ -294,7 +320,7 @@ function whyNot(device: string, error: unknown): string {
     (fix === undefined ? "" : `; ${fix.replaceAll("DEVICE", device)}`);
 }
 
-/** What to do where there is no such device. */
+/** The advice that is given when the watchdog device does not exist. */
 export const NO_DEVICE =
   'load the driver for the hardware watchdog, or run "modprobe softdog" if there is none';
 

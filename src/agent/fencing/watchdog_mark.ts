@@ -7,7 +7,6 @@ import { bootId } from "../../os/clock.ts";
 /** Name of the file in the runtime directory. */
 const FILE = "watchdog";
 
-/** The file by which one agent tells the next one of the armed watchdog. */
 export class WatchdogMark {
   readonly #path: string;
   readonly #boot: string;
@@ -18,7 +17,10 @@ export class WatchdogMark {
     this.#boot = boot;
   }
 
-  /** How many agents in a row died young before the one that left the watchdog armed; null: none left it so. */
+  /**
+   * Returns the number of consecutive early crashes before the agent process that left the watchdog
+   * armed, or null if it was not left armed.
+   */
   read(): number | null {
     try {
       const [boot, deaths] = Deno.readTextFileSync(this.#path).trim().split(" ");
@@ -28,13 +30,14 @@ export class WatchdogMark {
     }
   }
 
-  /** Null: it is off. */
+  /** Stores the number of early crashes. Null records that the watchdog is disarmed. */
   write(deaths: number | null): void {
     try {
       if (deaths === null) Deno.removeSync(this.#path);
       else Deno.writeTextFileSync(this.#path, `${this.#boot} ${deaths}\n`);
     } catch {
-      // Then a successor does not feed what it does not know of, and the machine is reset: the safe side.
+      // Without the file, the next agent process does not feed the watchdog. The machine is then
+      // reset, which is safe.
     }
   }
 }

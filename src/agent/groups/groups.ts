@@ -25,7 +25,7 @@ import { Leftovers } from "./leftovers.ts";
 import { deviceVolumes, volumeControl } from "./volume_control.ts";
 import { backingDisksOf } from "../../resource/host/prerequisites.ts";
 
-/** A group with what drives it here. */
+/** A group together with its runner and guard on this node. */
 export interface RunningGroup {
   config: GroupConfig;
   readonly runner: GroupRunner;
@@ -35,17 +35,17 @@ export interface RunningGroup {
 interface Managed extends RunningGroup {
   readonly leftovers: Leftovers;
   readonly migration: Migrations;
-  /** The record under which the group was started last. */
+  /** The record under which the group was last started. */
   started: GroupRecord | null;
   /** Newest known-chosen record. */
   known: GroupRecord | null;
-  /** Of CLOCK_BOOTTIME, milliseconds. */
+  /** When the lease expires, in milliseconds of CLOCK_BOOTTIME. */
   leaseUntil: number;
-  /** To be told when it has stopped, beside the core. */
+  /** Called when the group has stopped, in addition to the event for the core. */
   stopped?: () => void;
 }
 
-/** Every group of which this node is a candidate. */
+/** Manages every group for which this node is a candidate. */
 export class Groups {
   readonly #ports: GroupsPorts;
   readonly #node: string;
@@ -54,17 +54,17 @@ export class Groups {
   readonly #volumes: Config["volumes"];
   readonly #managed = new Map<string, Managed>();
   readonly #restarts = new RestartCounts();
-  /** The cluster is in maintenance. */
+  /** Whether the cluster is in maintenance mode. */
   #held = false;
   #textHash: string | undefined;
   readonly #paths: Config["paths"];
-  /** Those that groups have had here. */
+  /** The virtual IP addresses that groups have used on this node. */
   readonly addresses: ServedAddresses;
 
   /**
-   * Nothing is started before the core says so.
+   * Creates the runners. No group starts until the core requests it.
    *
-   * @param died an earlier run died while something ran
+   * @param died whether the previous agent process died while resources were running
    */
   constructor(config: Config, node: string, ports: GroupsPorts, died = false) {
     this.#ports = ports;
@@ -83,25 +83,28 @@ export class Groups {
     }
   }
 
-  /** By group: the epoch of what an earlier run has left, and waits for its adoption. */
+  /**
+   * The groups whose leftover resources are waiting to be adopted, each with the epoch in which it
+   * ran.
+   */
   get left(): Record<string, number> {
     const all = [...this.#managed].map(([name, { leftovers }]) => [name, leftovers.epoch]);
     return Object.fromEntries(all.filter(([, epoch]) => epoch !== null));
   }
 
-  /** Whether something that is left is not yet under this run's watch. */
+  /** Whether the adoption of any leftover resources is pending or in progress. */
   get adopts(): boolean {
     return [...this.#managed.values()].some(({ leftovers, runner }) =>
       leftovers.epoch !== null || runner.adopts
     );
   }
 
-  /** The groups of which something runs here. */
+  /** The groups that have at least one resource that is not stopped on this node. */
   get running(): readonly RunningGroup[] {
     return [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
   }
 
-  /** Another configuration runs. */
+  /** Applies a new configuration. */
   follow({ groups, textHash }: Config): void {
     this.#textHash = textHash;
     for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
@@ -112,7 +115,10 @@ export class Groups {
     }
   }
 
-  /** TAKE is known chosen: start in order; `part`: only these volumes. */
+  /**
+   * Starts a group's resources in order, once its TAKE is known chosen. If `part` is given, only
+   * those volumes are started.
+   */
   start(group: string, record: GroupRecord, part?: readonly string[]): void {
     const managed = this.#expect(group);
     managed.started = record;
@@ -127,7 +133,9 @@ export class Groups {
     if (leftovers.epoch === null) runner.warmUp();
   }
 
-  /** A newer record is known chosen. Comes before the `start` that follows from it. */
+  /**
+   * Handles a newer known-chosen record. This is called before any `start` that the record causes.
+   */
   record(group: string, record: GroupRecord): void {
     const managed = this.#managed.get(group);
     if (!managed) return;
@@ -139,20 +147,28 @@ export class Groups {
     void managed.leftovers.sweepAgain();
   }
 
-  /** The group's lease, in milliseconds of CLOCK_BOOTTIME; `kept`: what outlives this run. */
+  /**
+   * Sets when the group's lease expires, in milliseconds of CLOCK_BOOTTIME. `kept` is the deadline
+   * that applies if this agent process ends.
+   */
   lease(group: string, until: number, kept = until): void {
     const managed = this.#managed.get(group);
     if (managed) managed.leaseUntil = until;
     managed?.guard?.lease(until, kept);
   }
 
-  /** Looks after what an earlier run left, see `Leftovers.begin`. Before any group is started. */
+  /**
+   * Deals with the resources that the previous agent process left (see `Leftovers.begin`). Call
+   * this before starting any group.
+   */
   async sweep(known = Promise.resolve()): Promise<void> {
     if (this.#managed.size === 0) return await known.then(() => this.#sweepWithoutGroups());
     await Promise.all([...this.#managed.values()].map(({ leftovers }) => leftovers.begin(known)));
   }
 
-  /** What is left of a group is not adopted; answered by a `swept` event. */
+  /**
+   * Stops the leftover resources of a group instead of adopting them; answered by a `swept` event.
+   */
   giveUp(group: string, reason: string): void {
     this.#expect(group).leftovers.giveUp(reason);
   }
@@ -175,14 +191,16 @@ export class Groups {
     managed.migration.carryOut(effect, managed);
   }
 
-  /** Stop in reverse; answered by a `stopped` event. */
+  /** Stops a group's resources in reverse order; answered by a `stopped` event. */
   stop(group: string, epoch: number, forced: boolean): void {
     this.#expect(group).runner.stop({ epoch, forced });
   }
 
   /**
-   * Stops all that runs without the core, which decides nothing any more: addresses at once, the rest in order
-   * while nobody else can start it, then by force. In maintenance nobody does, and it stays.
+   * Stops all groups after the core has failed. Virtual IP addresses are removed immediately. The
+   * other resources are stopped cleanly until deadtime has passed and another node could start
+   * them, and then by force. Nothing is stopped in maintenance mode, because no failover occurs
+   * then.
    */
   async abandon(): Promise<void> {
     const running = [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
@@ -199,17 +217,20 @@ export class Groups {
     clearTimeout(timer);
   }
 
-  /** The lease is lost: addresses are gone when this returns. */
+  /**
+   * Suspends a group that has lost its lease. Its virtual IP addresses are removed before this
+   * returns.
+   */
   suspend(group: string): void {
     this.#managed.get(group)?.runner.suspend();
   }
 
-  /** The lease is back. */
+  /** Resumes a group that has regained its lease. */
   resume(group: string): void {
     this.#managed.get(group)?.runner.resume();
   }
 
-  /** Maintenance begins or ends: what runs stays as it is. */
+  /** Turns maintenance mode on or off. While it is on, running resources are left alone. */
   hold(on: boolean): void {
     this.#held = on;
     this.#sweepWithoutGroups();
@@ -230,7 +251,7 @@ export class Groups {
     this.#ports.event({ type: "leasesEnforced" });
   }
 
-  /** Whether something runs here, or may, that another node could start as well. */
+  /** Whether this node may be running a resource that another node could start in a failover. */
   get active(): boolean {
     return !this.#held &&
       [...this.#managed.values()].some(({ leftovers, runner }) =>
@@ -238,18 +259,22 @@ export class Groups {
       );
   }
 
-  /** Names of the volumes of a group. */
   volumesOf(group: string): string[] {
     const resources = this.#managed.get(group)?.config.resources ?? [];
     return resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
   }
 
-  /** How often an operator has cleaned the group up, as far as is known. */
+  /**
+   * The number of times an administrator has cleaned up the group, according to the newest known
+   * record.
+   */
   cleanups(group: string): number {
     return this.#managed.get(group)?.known?.cleanups ?? 0;
   }
 
-  /** State of a group's resources on this node; null where it cannot run here. */
+  /**
+   * The states of a group's resources on this node, or null if this node is not a candidate for it.
+   */
   resources(group: string): ResourceStatus[] | null {
     const resources = this.#managed.get(group)?.runner.resources();
     return resources?.map((resource) => this.#restarts.describe(group, resource)) ?? null;
@@ -265,18 +290,24 @@ export class Groups {
     return this.#managed.get(group)?.leftovers.isUnmonitored ?? false;
   }
 
-  /** Ends timers. Resources stay as they are. */
+  /** Cancels all timers, without stopping any resource. */
   close(): void {
     for (const { leftovers } of this.#managed.values()) leftovers.close();
     for (const { runner } of this.#managed.values()) runner.close();
   }
 
-  /** The group of a device may have left the configuration. */
+  /**
+   * Disconnects leftover devices even on a node without groups, since a device's group may have
+   * been removed from the configuration.
+   */
   #sweepWithoutGroups(): void {
     if (this.#managed.size === 0 && !this.#held) void this.#ports.sweepDevices([]);
   }
 
-  /** What is left runs by the resources that it was started with, until it is adopted or swept. */
+  /**
+   * Creates the runner and guard of a group. Leftover resources keep the configuration with which
+   * they were started until they are adopted or stopped.
+   */
   #manage(config: GroupConfig, died: boolean): Managed {
     const { name: group } = config;
     const guard = guardOf(config, {
@@ -357,7 +388,8 @@ export class Groups {
       startFailed: (epoch: number, reason: string) =>
         event({ type: "startFailed", group, epoch, reason }),
       stopped: (epoch: number, clean: boolean) => {
-        // Whatever was left has been stopped with the rest, or shows now.
+        // Check the stray copies again. The stop may have ended them too; otherwise they are
+        // reported.
         void this.#expect(group).leftovers.sweepAgain();
         const tell = () => {
           event({ type: "stopped", group, epoch, clean });
@@ -365,7 +397,7 @@ export class Groups {
         };
         const left = this.#withstood(group);
         if (left === "") tell();
-        // Until the reset the lease is held, so that nobody takes the group before.
+        // Keep the lease until the reset, so that no other node takes the group earlier.
         else void this.#ports.selfFence(group, left).then(tell);
       },
       failed: (reason: string) => event({ type: "failed", group, reason }),
@@ -374,10 +406,13 @@ export class Groups {
     };
   }
 
-  /** What of a stopped group may still run, where this machine is to be reset for that; else nothing. */
+  /**
+   * Lists the resources that could not be stopped if they require a self-fence. Otherwise returns
+   * "".
+   */
   #withstood(group: string): string {
     const { config, runner } = this.#expect(group);
-    // In maintenance no other node starts it.
+    // No reset is needed in maintenance mode, because no other node starts the group.
     if (config.onStopFailure !== "self-fence" || this.#held) return "";
     return runner.resources().filter(({ state }) => state === "unclean").map(({ id }) => id)
       .join(", ");

@@ -3,18 +3,23 @@ import type { ClusterEvent } from "../../protocol/events.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { VolumePorts } from "./volume_control.ts";
 
-/** What groups need of the agent. */
 export interface GroupsPorts extends VolumePorts {
-  /** Disconnects kernel devices of an earlier run, but those of these volumes. */
+  /**
+   * Disconnects the kernel devices that the previous agent process left, except those of the
+   * `spared` volumes.
+   */
   sweepDevices(spared: readonly string[]): Promise<void>;
   /** See `ResourceContext.vacate`. */
   vacate(address: string): Promise<() => void>;
   /** See `ResourceContext.runsElsewhere`. */
   runsElsewhere?(group: string): boolean;
-  /** Has this machine reset, for what did not stop; resolves only if that does not happen. */
+  /**
+   * Resets this machine because the resources `left` did not stop. Resolves only if the reset
+   * fails.
+   */
   selfFence(group: string, left: string): Promise<void>;
-  /** To the cluster core. */
+  /** Passes an event to the cluster core. */
   event(event: ClusterEvent): void;
-  /** One line for the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(note: Note): void;
 }

@@ -12,36 +12,39 @@ import type { Inheritance } from "../../resource/guard/left_cells.ts";
 import { StopRetry } from "../../resource/runner/stop_retry.ts";
 import type { Swept } from "../../resource/sweep.ts";
 
-/** The group, and what is needed of the agent. */
+/** The group whose leftovers are handled, and the callbacks to the agent. */
 export interface LeftoversInit {
   readonly group: string;
   readonly node: string;
   readonly runner: GroupRunner;
   readonly guard: GroupGuard | undefined;
-  /** Null: nothing can be adopted. */
+  /** Describes the running resources that can be adopted, or is null if there are none. */
   readonly inheritance: Inheritance | null;
   /** The agent's state directory. */
   readonly instance: string;
-  /** An earlier run died while something ran. */
+  /** Whether the previous agent process died while resources were running. */
   readonly died: boolean;
-  /** Whether the cluster is in maintenance. */
+  /** Whether the cluster is in maintenance mode. */
   readonly isHeld: () => boolean;
   /** Disconnects the kernel's devices of the group's volumes. */
   readonly sweepDevices: () => Promise<void>;
-  /** The resources of the earlier run are needed no more. */
+  /**
+   * Called when the adoption is abandoned, so that the previous resource configuration can be
+   * dropped.
+   */
   readonly givenUp: () => void;
   readonly event: (event: ClusterEvent) => void;
   readonly note: (level: Note["level"], rule: Note["rule"], text: string) => void;
 }
 
-/** Of one group. */
+/** Adopts or sweeps the leftover resources of one group. To sweep is to find and stop them. */
 export class Leftovers {
   readonly #init: LeftoversInit;
   #inheritance: Inheritance | null;
   #known = Promise.resolve();
-  /** It is still there, for the cluster is in maintenance. */
+  /** Whether the sweep has been postponed because of maintenance mode. */
   #unswept = false;
-  /** Nobody has looked yet. */
+  /** Whether a dead agent process may have left resources that no sweep has checked yet. */
   #unseen: boolean;
   /** Resources that the last sweep could not stop, each with the reason. */
   #strays: readonly string[] = [];
@@ -56,7 +59,7 @@ export class Leftovers {
     this.#unseen = init.died;
   }
 
-  /** The epoch of what waits for its adoption; null: nothing does. */
+  /** The epoch of the resources that are waiting to be adopted, or null if there are none. */
   get epoch(): number | null {
     return this.#inheritance?.epoch ?? null;
   }
@@ -75,16 +78,17 @@ export class Leftovers {
     return this.#strays.length > 0;
   }
 
-  /** Whether something may run that no runner knows of. */
+  /** Whether resources may be running that the group's runner does not manage. */
   get mayRun(): boolean {
     return this.#unseen || this.#stays || this.#inheritance !== null;
   }
 
   /**
-   * Sweeps, unless there is something to adopt. A start waits for that. In maintenance it may be an operator's
-   * work, and is left until that ends.
+   * Sweeps the leftover resources unless they can be adopted. A start of the group waits for the
+   * sweep. The sweep is postponed during maintenance mode, because an administrator may have
+   * started the resources.
    *
-   * @param known resolves when it is known whether the cluster is in maintenance
+   * @param known resolves once it is known whether the cluster is in maintenance mode
    */
   async begin(known: Promise<void>): Promise<void> {
     this.#known = known;
@@ -95,7 +99,7 @@ export class Leftovers {
     if (deaths >= CRASH_LOOP) event({ type: "crashLoop", group, deaths });
   }
 
-  /** The group starts: gives whether that is with what is left. */
+  /** Called when the group starts. Returns true if the leftover resources have been adopted. */
   adopt(): boolean {
     const { guard, group, node, note } = this.#init;
     if (this.#inheritance === null) return false;
@@ -115,7 +119,7 @@ export class Leftovers {
     return true;
   }
 
-  /** Sweeps what waited for its adoption. */
+  /** Abandons the adoption, and stops the resources that were waiting for it. */
   giveUp(reason: string): void {
     const { group, node, event, givenUp, note } = this.#init;
     if (this.#inheritance === null) return;
@@ -131,7 +135,7 @@ export class Leftovers {
     givenUp();
   }
 
-  /** Maintenance is over. */
+  /** Runs the postponed sweep when maintenance mode ends. */
   release(): void {
     if (this.#unswept) void this.#sweepAll();
   }
@@ -146,7 +150,10 @@ export class Leftovers {
     if (this.isUnmonitored || this.#unswept && isActiveNode()) await this.#sweepAll(() => false);
   }
 
-  /** Not while the group runs here, or an operator works: then it is looked at later. */
+  /**
+   * Tries again to stop the stray copies, except in maintenance mode or while the group runs on
+   * this node.
+   */
   async sweepAgain(): Promise<void> {
     const { isHeld, runner } = this.#init;
     if (this.#stays && !isHeld() && runner.isIdle) await this.#sweep();
@@ -176,7 +183,10 @@ export class Leftovers {
     clearTimeout(this.#timer);
   }
 
-  /** Devices first, so that nothing waits for them. */
+  /**
+   * Disconnects the kernel devices before stopping the resources, so that no stop blocks on a
+   * device.
+   */
   async #sweepAll(isHeld = this.#init.isHeld): Promise<void> {
     const { sweepDevices } = this.#init;
     this.#unswept = false;

@@ -13,19 +13,22 @@ import type { GroupsPorts } from "./groups_ports.ts";
 import { lackOfNbdModule } from "../volumes/nbd_module.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
-/** Between two looks, milliseconds: while all is there, and while somebody may be mending. */
+/**
+ * Milliseconds between two checks. They are more frequent while a prerequisite is missing, so that
+ * a fix is noticed quickly.
+ */
 const PAUSES = { ready: 60_000, unready: 5000 } as const;
 
-/** What it tells. */
+/** The callbacks from the readiness checks to the agent. */
 export interface ReadinessPorts
   extends Pick<VolumePorts, "health">, Pick<GroupsPorts, "runsElsewhere"> {
-  /** By group: what is lacking. Told when that changes. */
+  /** Reports the missing prerequisite of each group. Called only on changes. */
   unready(groups: Readonly<Record<string, string>>): void;
-  /** One line for the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(note: Note): void;
 }
 
-/** The looks of one agent; the first one is at once. */
+/** Runs the readiness checks of one agent. The first check starts immediately. */
 export class Readiness {
   #groups: readonly GroupConfig[];
   readonly #volumes: Config["volumes"];
@@ -43,13 +46,13 @@ export class Readiness {
     void this.#look();
   }
 
-  /** Another configuration runs. */
+  /** Applies a new configuration. */
   follow({ groups }: Config): void {
     this.#groups = groups;
     void this.#look();
   }
 
-  /** Nothing is told afterwards. */
+  /** Stops the checks. No callback is called afterwards. */
   close(): void {
     this.#closed = true;
     clearTimeout(this.#timer);

@@ -10,11 +10,14 @@ import { takenExport } from "../network/taken_ports.ts";
 export interface VolumePorts {
   /** Makes a volume Primary in the epoch of this record; rejects with the reason. */
   promote(volume: string, record: GroupRecord): Promise<void>;
-  /** Makes it Secondary; `clean`: drained, and flushed on every member. */
+  /**
+   * Makes a volume Secondary. `clean` means that its requests were drained and every in-sync
+   * replica was flushed.
+   */
   demote(volume: string, forced: boolean): Promise<{ clean: boolean }>;
-  /** How the volume is now. */
+  /** Returns the current health of a volume. */
   health(volume: string): Health;
-  /** Its device of the kernel, if it is to have one. */
+  /** Returns the kernel device of a volume, if one is configured. */
   device?(volume: string): VolumeDevice | null;
   /** The node's attachment to a shared volume. `epoch` returns that of the group's start. */
   attachment?(volume: string, epoch: () => number): VolumeControl;

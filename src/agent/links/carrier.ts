@@ -1,25 +1,25 @@
 /** The interface that every kind of heartbeat link implements to exchange datagrams with peers. */
 import type { LinkConfig } from "../../config/types.ts";
 
-/** One link that was opened, or is about to be. */
+/** A heartbeat link that is open or is being opened. */
 export interface Carrier {
-  /** Sends to the other end of the link, or loses it. */
+  /** Sends a datagram to the other end of the link. Delivery is not guaranteed. */
   send(to: LinkConfig, datagram: Uint8Array): void;
-  /** Whether long datagrams of that end come in pieces only: see `pieces.ts`. */
+  /** Whether long datagrams from that peer arrive only as fragments (see `pieces.ts`). */
   isNarrow(to: LinkConfig): boolean;
-  /** Ends it; nothing is told afterwards. */
+  /** Closes the link. No callback is called afterwards. */
   close(): void;
 }
 
-/** Sends a datagram back to where one came from. */
+/** Sends a datagram back to the sender of a received one. */
 export type Reply = (datagram: Uint8Array) => void;
 
-/** What a carrier tells; never from within its opening. */
+/** The callbacks of a link. They are never called synchronously by the function that opens it. */
 export interface CarrierEvents {
-  /** From the other end, or from anybody. */
+  /** Called for each incoming datagram. Its sender has not been authenticated. */
   received(datagram: Uint8Array, reply?: Reply): void;
-  /** It can send from now on. */
+  /** Called when the link is ready to send. */
   opened(): void;
-  /** It is of no use any more, and is to be closed. */
+  /** Called when the link has become unusable and must be closed. */
   failed(error: string): void;
 }

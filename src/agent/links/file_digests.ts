@@ -17,19 +17,24 @@ import {
 } from "../../resource/host/named_files.ts";
 import type { FileStatus, NodeStatus } from "../../status/types.ts";
 
-/** How often the files are looked at, in milliseconds. */
+/** The interval at which the files are read, in milliseconds. */
 const INTERVAL = 5_000;
-/** Digests in one heartbeat. */
+/** The maximum number of digests in one heartbeat. */
 const AT_ONCE = 3;
-/** Hex digits of SHA-256 that are compared: against mistakes, not against forgers. */
+/**
+ * The number of hex digits of SHA-256 that are compared. This detects mistakes, but not forgeries.
+ */
 const DIGITS = 12;
-/** In place of a digest: it is no text, or comes with the system or a volume. */
+/**
+ * The placeholder digest of a file that is not compared, because it is not text, belongs to the
+ * operating system or is on a volume.
+ */
 const NOT_COMPARED = "";
 
-/** By the digest of the path. */
+/** Maps the digest of a file's path to the digest of its content. */
 type Digests = Map<string, string>;
 
-/** What this node has, and what the others say that they have. */
+/** The digests of this node's files, and those that the other nodes have reported. */
 export class FileDigests {
   readonly #node: string;
   readonly #config: () => Config;
@@ -39,13 +44,13 @@ export class FileDigests {
   #nextLook = -Infinity;
   #turn = 0;
 
-  /** @param config gives the one that runs */
+  /** @param config returns the running configuration */
   constructor(node: string, config: () => Config) {
     this.#node = node;
     this.#config = config;
   }
 
-  /** A frame as it is to be sent. */
+  /** Adds the next few digests to an outgoing heartbeat. Other frames are returned unchanged. */
   told(frame: Frame): Frame {
     if (frame.body.type !== "HEARTBEAT") return frame;
     if (performance.now() > this.#nextLook) void this.look();
@@ -56,10 +61,10 @@ export class FileDigests {
     return { ...frame, body };
   }
 
-  /** Takes a genuine frame of another node. */
+  /** Records the digests in an authenticated frame from another node. */
   hear({ node, incarnation, body }: Frame): void {
     if (body.type !== "HEARTBEAT") return;
-    // The next run may be of a program that tells nothing.
+    // Forget a peer's digests when it restarts, because it may now run a version that sends none.
     if (this.#heard.get(node)?.incarnation !== incarnation) {
       this.#heard.set(node, { incarnation, digests: new Map() });
     }
@@ -69,7 +74,7 @@ export class FileDigests {
     }
   }
 
-  /** The files of which something is known. Nodes that are offline are left out. */
+  /** Lists the files for which any digest is known. Offline nodes are omitted. */
   status(nodes: readonly Pick<NodeStatus, "name" | "state">[]): FileStatus[] {
     return [...this.#files].flatMap(([key, { path, nodes: needing }]) => {
       const known = nodes.flatMap(({ name, state }) => {
@@ -80,11 +85,11 @@ export class FileDigests {
     });
   }
 
-  /** Reads the files now. While one of them hangs no further look begins. */
+  /** Recomputes the digests of the local files. While a read hangs, no further scan is started. */
   async look(): Promise<void> {
     this.#nextLook = Infinity;
     const config = this.#config();
-    // Heartbeats are not encrypted: nothing that is made of a key goes into them.
+    // Heartbeats are not encrypted, so they must not contain anything derived from a key.
     const secret = config.volumes.flatMap(({ export: { tcp } }) =>
       !tcp?.tls ? [] : [resolve("psk" in tcp.tls ? tcp.tls.psk : tcp.tls.key)]
     );

@@ -22,22 +22,24 @@ import { removedKeyText } from "../../status/removed_keys.ts";
 import { type OpenedFrame, openFrame, sealFrame } from "../../wire/frame.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** How often the file is looked at, milliseconds. */
+/** The interval at which the key file is polled, in milliseconds. */
 const INTERVAL = 1_000;
-/** For so long after its last frame a refused node is reported, milliseconds. */
+/** A refused node is reported for this many milliseconds after its last frame. */
 const RECENT = 30_000;
 
-/** What the ring tells the agent. */
+/** The callbacks from the key ring to the agent. */
 export interface KeyRingPorts {
   /** The name of this node. */
   readonly node: string;
-  /** Other keys are there, or another one seals for a node. */
+  /** Called when the set of keys, or the key used to sign frames for a node, has changed. */
   changed(): void;
-  /** One line for the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(level: Note["level"], rule: Rule, text: string): void;
 }
 
-/** The keys that this node seals and opens frames with. */
+/**
+ * The keys with which this node seals (signs) outgoing frames and opens (verifies) incoming ones.
+ */
 export class KeyRing {
   readonly #cluster: string;
   readonly #deadtime: number;
@@ -45,13 +47,13 @@ export class KeyRing {
   readonly #ports: KeyRingPorts;
   readonly #now: () => number;
   readonly #stopLooking = every(INTERVAL, () => this.look());
-  /** What the file held when it was good. */
+  /** The last valid content of the key file. */
   #file: ClusterKeys;
   /** The keys of the file, and removed ones that a node still uses. */
   #all: ReadonlyMap<number, Uint8Array>;
   /** Keys that were removed during this run. They only identify the node that is refused. */
   readonly #removed = new Map<number, Uint8Array>();
-  /** Ids of the keys that other nodes hold; the one that they seal with is first. */
+  /** The ids of the keys that each peer holds. The first is the key with which it signs. */
   readonly #held = new Map<string, readonly number[]>();
   /** By node: when its last frame was accepted. */
   readonly #heardAt = new Map<string, number>();
@@ -64,8 +66,8 @@ export class KeyRing {
   #seen: string;
 
   /**
-   * @param keys what the cluster's key file holds
-   * @param now monotonic milliseconds
+   * @param keys the content of the cluster's key file
+   * @param now returns the monotonic time in milliseconds
    */
   constructor(cluster: ClusterConfig, keys: ClusterKeys, ports: KeyRingPorts, now = boottimeMs) {
     const path = cluster.keyFile;
@@ -79,7 +81,7 @@ export class KeyRing {
     this.#seen = stampOf(path);
   }
 
-  /** The keys that a node may use, and the one that seals for it. */
+  /** The keys that a node may use, and the key with which frames for it are signed. */
   keysFor(node: string): ClusterKeys {
     const keys = this.#all.size === this.#file.keys.size
       ? this.#all
@@ -98,20 +100,23 @@ export class KeyRing {
     ];
   }
 
-  /** By node: ids of the keys that it holds, as it has last said. `self`: the name of this one. */
+  /** The ids of the keys that each node last reported. `self` is the name of the local node. */
   holders(self: string): Record<string, number[]> {
     const others = [...this.#held].map(([node, ids]) => [node, [...new Set(ids)]]);
     return { ...Object.fromEntries(others), [self]: [...this.#all.keys()] };
   }
 
-  /** The datagram of a frame for any node. Nodes with the same keys share one. */
+  /**
+   * Returns a function that signs and encodes the frame for a recipient. Recipients with the same
+   * keys share one datagram.
+   */
   sealer(frame: Frame, inflates = (_node: string) => false): (node: string) => Uint8Array {
     const { body } = frame;
     const sealed = new Map<string, Uint8Array>();
     return (node) => {
       const { active: id, keys } = this.keysFor(node);
       const ids = [...keys.keys()];
-      // A single key is known by what it seals.
+      // A single key need not be listed, because the frame's signature identifies it.
       const tells = body.type === "HEARTBEAT" && ids.length > 1;
       const whole = tells ? { ...frame, body: { ...body, keys: ids } } : frame;
       const variant = `${id} ${ids} ${inflates(node)}`;
@@ -122,7 +127,10 @@ export class KeyRing {
     };
   }
 
-  /** The frame in a datagram, or why there is none; null: it is refused for a removed key. */
+  /**
+   * Authenticates a datagram, and returns its frame or the error. Returns null if it was signed
+   * with a revoked key.
+   */
   open(datagram: Uint8Array): OpenedFrame | null {
     this.#expire();
     const opened = openFrame(this.#all, this.#cluster, datagram);
@@ -148,7 +156,7 @@ export class KeyRing {
     return this.#now() - (this.#heardAt.get(node) ?? -Infinity) < this.#deadtime;
   }
 
-  /** A removed key ends with the silence of the node that used it. */
+  /** Stops tolerating a removed key once the node that used it has gone offline. */
   #expire(): void {
     for (const node of this.#tolerated.keys()) {
       if (!this.#isOnline(node)) this.#change(() => void this.#tolerated.delete(node));
@@ -156,7 +164,7 @@ export class KeyRing {
   }
 
   #turnAway(node: string, key: number): null {
-    // A frame of a node that has changed its key may arrive late. Names of strangers are not collected.
+    // A frame of a node that has changed its key may arrive late. Unknown senders are not recorded.
     if (this.#isOnline(node) || !this.#held.has(node)) return null;
     const at = this.#now();
     const isNews = at - (this.#refused.get(node)?.at ?? -Infinity) >= RECENT;
@@ -166,7 +174,7 @@ export class KeyRing {
     return null;
   }
 
-  /** Takes a file that has changed, once it is written to no more. */
+  /** Reloads a changed key file once it has stayed the same for two polls. */
   look(): void {
     this.#expire();
     const stamp = stampOf(this.#path);
@@ -175,7 +183,7 @@ export class KeyRing {
     if (settled && stamp !== this.#taken) this.read();
   }
 
-  /** Reads the file now. One that is not good changes nothing. */
+  /** Reloads the key file immediately. If it is invalid, the current keys are kept. */
   read(): void {
     this.#taken = this.#seen = stampOf(this.#path);
     const check = checkKeyFile(this.#path);
@@ -223,7 +231,7 @@ export class KeyRing {
     this.#ports.note("warning", "keys-refused", text);
   }
 
-  /** Nodes that are no longer in the configuration need no key. */
+  /** Forgets the keys held by nodes that are no longer in the configuration. */
   follow(nodes: readonly { readonly name: string }[]): void {
     this.#change(() => {
       for (const node of this.#held.keys()) {
@@ -232,12 +240,12 @@ export class KeyRing {
     });
   }
 
-  /** Stops looking. */
+  /** Stops polling the key file. */
   close(): void {
     this.#stopLooking();
   }
 
-  /** The first of the keys is the one that the node seals with. */
+  /** Records the keys that a peer holds. The first is the key with which it signs. */
   #heard(node: string, held: readonly number[]): void {
     if (this.#held.get(node)?.join() === held.join()) return;
     this.#change(() => void this.#held.set(node, held));

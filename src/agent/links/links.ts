@@ -17,17 +17,19 @@ import { openUdp } from "./udp_link.ts";
 /** How often a link that could not be opened is tried again, in milliseconds. */
 const REOPEN_INTERVAL = 1000;
 
-/** What the links call. */
+/** The callbacks from the heartbeat links to the agent. */
 export interface LinkEvents {
   /** A datagram came in over link number `link`. */
   received(link: number, datagram: Uint8Array, reply?: Reply): void;
   /** A datagram of the event exchange arrived. It is no sign of life for the cluster core. */
   aside?(datagram: Uint8Array): void;
-  /** The link was opened, or could not be: `error` says why. Called on changes only. */
+  /** Reports that a link was opened (`error` is null) or is unusable. Called only on changes. */
   state(link: number, error: string | null): void;
 }
 
-/** A link on which nothing came for so many heartbeats may lose what is long. */
+/**
+ * After this many heartbeat intervals of silence, a link is suspected of dropping long datagrams.
+ */
 const SILENT_BEATS = 3;
 
 /** Returns the level, rule and text of the event for a link that was opened or has failed. */
@@ -64,7 +66,10 @@ export class Links {
     for (let link = 0; link < node.links.length; link++) this.#open(link);
   }
 
-  /** Sends to one node, or to all (`*`), over every link that both have: what `datagramFor` gives for it. */
+  /**
+   * Sends to one node, or to all nodes (`*`), over every shared link. `datagramFor` returns the
+   * datagram for each recipient.
+   */
   send(to: string, datagramFor: (node: string) => Uint8Array): void {
     for (const peer of this.#peers) {
       if (to !== "*" && to !== peer.name) continue;
@@ -83,7 +88,7 @@ export class Links {
     });
   }
 
-  /** Sends to these nodes from now on. The own links stay as they are. */
+  /** Updates the list of peers. The local links are not changed. */
   follow(nodes: readonly NodeConfig[]): void {
     this.#peers = nodes.filter((peer) => peer.name !== this.#self.name);
   }
@@ -93,7 +98,7 @@ export class Links {
     return this.#errors[link] === null;
   }
 
-  /** Whether long datagrams of this node do not arrive whole over a link. */
+  /** Whether long datagrams from the node `from` arrive only as fragments on this link. */
   isNarrow(from: string, link: number): boolean {
     const to = this.#peers.find(({ name }) => name === from)?.links[link];
     return to !== undefined && this.#carriers[link]?.isNarrow(to) === true;

@@ -8,27 +8,30 @@ import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Frame, Heartbeat, NodeIncarnation, Note } from "../../protocol/messages.ts";
 import { type ClusterState, protocolInForce } from "../../cluster/state/cluster_state.ts";
 
-/** Between two answers to one node, milliseconds. */
+/** The minimum interval between two replies to one node, in milliseconds. */
 const PAUSE = 1000;
-/** For so long an answer holds, beyond a deadtime; milliseconds. */
+/** A received reply stays valid for deadtime plus this many milliseconds. */
 const VALID = 5000;
 
-/** Both sides of it. Times are monotonic milliseconds. */
+/**
+ * Replies to unconfigured nodes, and records such replies when this node is the unconfigured one.
+ * Times are monotonic milliseconds.
+ */
 export class Outsiders {
   readonly #state: ClusterState;
   readonly #note: (note: Note) => void;
-  /** By node: when it was answered last. */
+  /** When each unconfigured node was last sent a reply. */
   readonly #answered = new Map<string, number>();
-  /** By node: when it said last that it does not know this one. */
+  /** When each peer last replied that this node is not in its configuration. */
   readonly #told = new Map<string, number>();
 
-  /** The core is only looked at. */
+  /** @param state the core's state, which this class only reads */
   constructor(state: ClusterState, note: (note: Note) => void) {
     this.#state = state;
     this.#note = note;
   }
 
-  /** Takes a genuine frame; gives whether it is one for the core. */
+  /** Processes an authenticated frame, and returns whether it should be passed to the core. */
   handle({ node, incarnation, body }: Frame, now: number, reply: (frame: Frame) => void): boolean {
     if (body.type !== "HEARTBEAT") return true;
     const { self, membership: { peers } } = this.#state;
@@ -54,7 +57,7 @@ export class Outsiders {
     return true;
   }
 
-  /** Who says, just now, that this node is not in their configuration. */
+  /** The nodes that have recently replied that this node is not in their configuration. */
   unknownTo(now: number): string[] {
     const since = now - VALID - this.#state.timing.deadtime;
     return [...this.#told].filter(([, at]) => at > since).map(([node]) => node).sort();

@@ -1,61 +1,76 @@
 /**
  * Keeps a heartbeat link working despite an MTU mismatch, where long datagrams are lost and only
- * short ones arrive. An end that stops receiving datagrams sends a minimal request for pieces. It does
+ * short ones arrive. An end that stops receiving datagrams sends a minimal request for fragments. It does
  * so only for a few seconds, or when it is asked itself, because an older version counts the request
- * as foreign traffic. The other end then also sends each long datagram in pieces. Whole datagrams are
+ * as foreign traffic. The other end then also sends each long datagram in fragments. Whole datagrams are
  * always sent too, and the arrival of one ends the requests. A reassembled datagram is authenticated
  * like any other.
  *
  * ```
  * offset size
  *  0     4   magic "BSCP"
- *  4     4   which datagram, any number
- *  8     1   index of the piece
- *  9     1   how many there are; 0: none, this asks for pieces
- * 10         its bytes
+ *  4     4   datagram id, arbitrary
+ *  8     1   index of the fragment
+ *  9     1   number of fragments; 0 in a request for fragments
+ * 10         payload
  * ```
  */
 
-/** What every path takes: packets of 1280 bytes (RFC 8200), less the headers of IPv6 and UDP. */
+/**
+ * The largest datagram that every path carries: 1280 bytes (RFC 8200) minus the IPv6 and UDP
+ * headers.
+ */
 export const SHORT_DATAGRAM = 1232;
 const MAGIC = 0x42534350;
 const HEADER = 10;
 const PIECE = SHORT_DATAGRAM - HEADER;
-/** It is asked for pieces for so long, from the silence or the last datagram in pieces on, milliseconds. */
+/**
+ * Fragments are requested for this many milliseconds after the link falls silent, or after the last
+ * reassembly.
+ */
 const ASKING = 10_000;
-/** Who was asked gives pieces for so long. */
+/** Fragments are sent for this many milliseconds after the peer has requested them. */
 const GIVING = 3000;
-/** Datagrams of which pieces are kept. */
+/** The maximum number of partly reassembled datagrams. */
 const OPEN = 4;
 
-/** One end of the path between two links. Times are monotonic milliseconds. */
+/**
+ * Fragments and reassembles the datagrams exchanged with one peer address. Times are monotonic
+ * milliseconds.
+ */
 export class Pieces {
   readonly #silence: number;
   #id = Math.floor(Math.random() * 2 ** 32);
-  /** When something came whole, or was put together. */
+  /** When a datagram last arrived, either whole or reassembled. */
   #heardAt: number;
-  /** The other end has long ones: that a short one came shows nothing. */
+  /**
+   * Whether the peer sends long datagrams. If so, the arrival of a short one does not prove that
+   * the path works.
+   */
   #long = false;
-  /** When a long one came whole. */
+  /** When a long datagram last arrived whole. */
   #longAt = -Infinity;
-  /** When one was put together that had not come whole. */
+  /** When a datagram that had not arrived whole was last reassembled. */
   #joinedAt = -Infinity;
   #givingUntil = -Infinity;
-  /** By number of the datagram, oldest first. */
+  /** The fragments received so far, by datagram id, oldest first. */
   readonly #open = new Map<number, (Uint8Array | undefined)[]>();
 
-  /** After so much `silence`, milliseconds, it asks for pieces. */
+  /** @param silence the milliseconds of silence after which fragments are requested */
   constructor(silence: number, now: number) {
     this.#silence = silence;
     this.#heardAt = now;
   }
 
-  /** Whether long datagrams of the other end come in pieces only. */
+  /** Whether the peer's long datagrams arrive only as fragments. */
   isNarrow(now: number): boolean {
     return now < this.#joinedAt + GIVING;
   }
 
-  /** What is to be sent for a datagram. */
+  /**
+   * Returns the packets to send: the datagram itself and, if needed, a request for fragments and
+   * the datagram's fragments.
+   */
   split(datagram: Uint8Array, now: number): readonly Uint8Array[] {
     const all = [datagram];
     if (this.#asks(now)) all.push(piece(0, 0, 0, new Uint8Array(0)));
@@ -68,7 +83,7 @@ export class Pieces {
     return all;
   }
 
-  /** The datagram that came, or is complete with this piece; null: there is none. */
+  /** Processes an incoming packet. Returns the complete datagram, or null if there is none yet. */
   join(datagram: Uint8Array, now: number): Uint8Array | null {
     const view = new DataView(datagram.buffer, datagram.byteOffset, datagram.length);
     if (!isPiece(datagram)) {
@@ -86,7 +101,7 @@ export class Pieces {
       return null;
     }
     const whole = this.#keep(id, index, count, datagram.subarray(HEADER));
-    // The other end gives pieces for some time after whole ones arrive again.
+    // The peer keeps sending fragments for a while after whole datagrams get through again.
     if (whole !== null && now - this.#longAt > this.#silence) {
       this.#long = true;
       this.#heardAt = this.#joinedAt = now;
@@ -123,7 +138,7 @@ export class Pieces {
   }
 }
 
-/** Whether it is one, or asks for them. */
+/** Whether a packet is a fragment or a request for fragments. */
 export function isPiece(datagram: Uint8Array): boolean {
   const view = new DataView(datagram.buffer, datagram.byteOffset, datagram.length);
   return datagram.length >= HEADER && view.getUint32(0) === MAGIC;

@@ -21,11 +21,11 @@ const ABILITIES = { exchange: EXCHANGE_VERSION, inflates: true } as const;
 export interface NoticeCarrier {
   /** Returns the frames to send in place of `frame`. */
   frames(frame: Frame): Frame[];
-  /** Takes a current, authenticated frame of another node. */
+  /** Processes a current, authenticated frame from another node. */
   hear(frame: Frame): void;
 }
 
-/** Opens datagrams, and tells of senders who do not belong here. */
+/** Authenticates datagrams, and reports senders that do not belong to the cluster. */
 export class Reception {
   /** The findings that this node's heartbeats carry. There are none before the first evaluation. */
   findings: readonly Finding[] | undefined;
@@ -69,7 +69,7 @@ export class Reception {
     return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each, inflates));
   }
 
-  /** The frame in a datagram; null: there is none for the core. */
+  /** Returns the frame in a datagram, or null if it must not be passed to the core. */
   open(link: number, datagram: Uint8Array, reply?: Reply): Frame | null {
     const arrived = boottimeMs();
     const opened = this.#keys.open(datagram);
@@ -98,7 +98,7 @@ export class Reception {
     return null;
   }
 
-  /** A status document with what is known here. */
+  /** Adds the link quality, keys, file digests and rejected frames to a status document. */
   described(document: StatusDocument): StatusDocument {
     const unknownTo = this.#outsiders.unknownTo(boottimeMs());
     const removedKeys = this.#keys.removedKeys();

@@ -5,14 +5,17 @@
  */
 import type { FrameError } from "../../wire/frame.ts";
 
-/** Between two lines, milliseconds: at first, and at most. */
+/** The initial and the maximum interval between two log entries, in milliseconds. */
 const PAUSES = { first: 10_000, most: 12 * 3_600_000 } as const;
-/** Longer than the pauses of what keeps coming, as a probe of a monitor does; milliseconds. */
+/**
+ * The interval is reset after this many quiet milliseconds. This exceeds the period of recurring
+ * traffic, such as monitoring probes.
+ */
 const CALM = 3_600_000;
-/** For so long after the last one with another key its sender counts as there, milliseconds. */
+/** A sender with a different key is reported for this many milliseconds after its last datagram. */
 const RECENT = 30_000;
 
-/** Counts refused datagrams, and says when to tell of them. Times are monotonic milliseconds. */
+/** Counts refused datagrams, and decides when to log them. Times are monotonic milliseconds. */
 export class RefusedFrames {
   readonly #counts = new Map<FrameError, number>();
   #pause: number = PAUSES.first;
@@ -22,7 +25,7 @@ export class RefusedFrames {
   /** When the last heartbeat with a different key named each configured node as its sender. */
   readonly #suspects = new Map<string, number>();
 
-  /** How many there were since the start, by cause. */
+  /** The number of refused datagrams since the agent started, by cause. */
   get counts(): Readonly<Record<string, number>> {
     return Object.fromEntries(this.#counts);
   }
@@ -32,7 +35,7 @@ export class RefusedFrames {
     this.#counts.set(error, (this.#counts.get(error) ?? 0) + 1);
     if (sender !== undefined) this.#suspects.set(sender, now);
     else if (error === "key" || error === "hmac") this.#otherKeyAt = now;
-    // After a calm it is news again.
+    // After a quiet period, return to the shortest interval between log entries.
     if (now - this.#refusedAt >= CALM && now - this.#toldAt >= this.#pause) {
       this.#pause = PAUSES.first;
     }

@@ -12,18 +12,18 @@ import { MAX_DATAGRAM } from "../../wire/frame.ts";
 import { encodeSlip, SlipReader } from "../../wire/slip.ts";
 import type { Carrier, CarrierEvents } from "./carrier.ts";
 
-/** Bits that the line takes for a byte: a start and a stop bit with each. */
+/** Bits per byte on the line, including the start and stop bits. */
 const BITS = 10;
-/** A frame may wait so long for those before it, milliseconds. */
+/** A frame is dropped if it would wait longer than this many milliseconds for the line. */
 const LONGEST_WAIT = 100;
-/** The kernel's buffer of a line, bytes: what does not fit is cut off. */
+/** The size of the kernel's serial buffer, in bytes. A longer write would be truncated. */
 const BUFFER = 4096;
 
-/** Opens the device of `own`; what becomes of it is told. */
+/** Opens the local serial device, and reports its state and incoming datagrams to `events`. */
 export function openSerial(own: SerialLinkConfig, events: CarrierEvents): Carrier {
   const line = new SerialLine(own.device, own.speed);
   const reader = new SlipReader(BUFFER);
-  /** When everything will have left, monotonic milliseconds. */
+  /** When all queued bytes will have been transmitted, in monotonic milliseconds. */
   let free = 0;
 
   async function listen(): Promise<void> {
@@ -56,13 +56,13 @@ export function openSerial(own: SerialLinkConfig, events: CarrierEvents): Carrie
   };
 }
 
-/** Why a device would not do as a link on this machine; null: nothing speaks against it. */
+/** Returns why a device cannot be a serial link on this machine, or null if no problem is found. */
 export function whyNoLine(device: string): string | null {
   let isThere = false;
   try {
     isThere = Deno.statSync(device).isCharDevice === true;
   } catch {
-    // Whatever keeps it from being looked at keeps it from being used.
+    // A device that cannot be examined cannot be used either.
   }
   if (!isThere) return "the device does not exist";
   const name = device.slice("/dev/".length);
@@ -73,7 +73,7 @@ export function whyNoLine(device: string): string | null {
     `console=${name} from the kernel command line and reboot`;
 }
 
-/** Null: noise has spoilt it. */
+/** Returns null if line noise has corrupted the data. */
 function inflate(compressed: Uint8Array): Uint8Array | null {
   try {
     return inflateRawSync(compressed, { maxOutputLength: MAX_DATAGRAM });

@@ -10,7 +10,7 @@ import { isPiece, Pieces } from "./pieces.ts";
 
 /** Binds `own`, and reports the result. See {@linkcode Pieces} for `silence`. */
 export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEvents): Carrier {
-  /** By the address of the other end, which sends from where it listens. */
+  /** The fragmentation state by peer address. A peer sends from the address on which it listens. */
   const paths = new Map<string, Pieces>();
   const sockaddrs = new WeakMap<object, Uint8Array<ArrayBuffer>>();
   const send = (datagram: Uint8Array, to: Pick<UdpLinkConfig, "host" | "port">) => {
@@ -22,7 +22,7 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
       // These are always short, so their arrival must not hide the loss of long heartbeats.
       if (isExchange(datagram)) return events.received(datagram);
       const path = paths.get(placeOf(host, port));
-      // One that asks for pieces may have started before this node has sent anything.
+      // A peer may request fragments before this node has sent it anything.
       if (path === undefined && isPiece(datagram)) return;
       const whole = path === undefined ? datagram : path.join(datagram, monotonicMs());
       if (whole !== null) events.received(whole, (answer) => send(answer, { host, port }));

@@ -14,25 +14,27 @@ const NUMBERS = 2 ** 32;
 interface Target {
   readonly host: string;
   readonly family: 4 | 6;
-  /** Requests since the last answer, the newest included. */
+  /** The number of requests since the last reply, including the newest request. */
   unanswered: number;
   answers: boolean | null;
 }
 
-/** What a pinger tells. */
+/** The callbacks from the pinger to the agent. */
 export interface PingerEvents {
-  /** By target; those that were not measured yet are left out. Called on changes only. */
+  /**
+   * Reports whether each target is reachable, omitting those without a result. Called only on
+   * changes.
+   */
   reach(targets: Readonly<Record<string, boolean>>): void;
-  /** Targets of a family cannot be asked on this machine. Called once for each. */
+  /** Reports that this machine cannot ping addresses of a family. Called once per family. */
   unable(family: 4 | 6, reason: string): void;
 }
 
-/** Echo requests to all ping targets, and which of them answer. */
 export class Pinger {
   readonly #events: PingerEvents;
   readonly #token = crypto.getRandomValues(new Uint8Array(8));
   readonly #sockets = new Map<4 | 6, EchoSocket | null>();
-  /** By number of the request, the last few of every target. */
+  /** The targets of the most recent requests, by sequence number. */
   readonly #asked = new Map<number, Target>();
   #targets: Target[] = [];
   #timer: ReturnType<typeof setInterval> | undefined;
@@ -42,12 +44,12 @@ export class Pinger {
   #next = 1;
   #told = "{}";
 
-  /** Asks nobody before `follow`. */
+  /** No request is sent until `follow` is called. */
   constructor(events: PingerEvents) {
     this.#events = events;
   }
 
-  /** Asks the targets of this configuration from now on. What is known of those that stay is kept. */
+  /** Pings the targets of this configuration from now on. Unchanged targets keep their results. */
   follow(config: Config): void {
     const hosts = [...new Set(config.groups.flatMap(({ ping }) => ping))];
     this.#targets = hosts.map((host) =>
@@ -59,7 +61,10 @@ export class Pinger {
     this.#tell();
   }
 
-  /** Reaches a verdict on every target within so many milliseconds; Infinity ends the hurry. */
+  /**
+   * Pings fast enough to judge every target in `within` milliseconds. Infinity restores the usual
+   * interval.
+   */
   hurry(within: number): void {
     this.#hurriedInterval = within / (PING_MISSES + 2);
     this.#schedule();
@@ -75,7 +80,7 @@ export class Pinger {
     if (interval > 0) this.#timer = setInterval(() => this.#round(), interval);
   }
 
-  /** Stops asking. */
+  /** Stops pinging and closes the sockets. */
   close(): void {
     clearInterval(this.#timer);
     for (const socket of this.#sockets.values()) socket?.close();
@@ -86,7 +91,8 @@ export class Pinger {
     for (const socket of this.#sockets.values()) if (socket !== null) this.#hear(socket);
     for (const target of this.#targets) {
       const socket = this.#socket(target.family);
-      // A machine that may not ask measures nothing, and must not be taken for one without a network.
+      // A machine that is not permitted to ping reports no result, so that it does not appear to
+      // have lost its network.
       if (socket === null) continue;
       if (target.unanswered >= PING_MISSES) target.answers = false;
       target.unanswered++;

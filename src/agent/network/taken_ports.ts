@@ -12,7 +12,10 @@ interface Port {
   readonly port: number;
 }
 
-/** Each with its key and the mend. An agent that runs has them itself. */
+/**
+ * Describes each port that is in use, with its configuration key and advice. The ports of a running
+ * agent also count as in use.
+ */
 export async function takenPorts(config: Config, { name, links }: NodeConfig): Promise<string[]> {
   const found: string[] = [];
   const tell = (key: string, kind: string, port: Port) => found.push(inUse(key, kind, port));

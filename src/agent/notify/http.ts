@@ -151,7 +151,10 @@ async function contentOf(path: string): Promise<string> {
   }
 }
 
-/** A file on a disk that hangs must not keep the turn on this node. */
+/**
+ * Stops waiting when `signal` aborts, so that a file on a hung disk cannot keep another node from
+ * sending the message.
+ */
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     signal.addEventListener("abort", reject, { once: true });

@@ -9,7 +9,10 @@ const MOST = 200;
 const BEFORE = 120_000;
 /** Informational events that show where a group runs or that a problem has ended. */
 const GOOD_NEWS: ReadonlySet<string> = new Set(["running", "peer-alive", "resync-done"]);
-/** Warnings that pass automatically, that any stranger can cause, or that concern the alert. */
+/**
+ * Warnings that are omitted: they are transient, can be caused by any host on the network, or
+ * concern the alert itself.
+ */
 const NO_NEWS: ReadonlySet<string> = new Set(["peer-late", "status-refused", "alert-failed"]);
 
 /** The warnings, errors and recoveries that no alert of this node has included yet. */
@@ -21,7 +24,7 @@ export class RecentEvents {
     this.#node = node;
   }
 
-  /** Takes an entry of the event log. */
+  /** Keeps an entry of the event log if it is relevant to alerts. */
   add(note: Note, now: number): void {
     const { level, rule, node = this.#node } = note;
     const isTrouble = level === "warning" || level === "error";

@@ -10,10 +10,13 @@ import { pause } from "../../resource/process/process_group.ts";
 import type { Groups } from "../groups/groups.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 
-/** Between two looks, milliseconds. */
+/** The polling interval, in milliseconds. */
 const LOOK = 50;
 
-/** Resolves to null when all runs again, else to why not. Volumes stay Primary, which they become once an epoch. */
+/**
+ * Resolves to null when all resources are running again, or to an error. Volumes are not restarted,
+ * because they can be promoted only once per epoch.
+ */
 export async function restartGroup(
   state: ClusterState,
   groups: Groups,

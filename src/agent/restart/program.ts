@@ -11,21 +11,30 @@ import { within } from "../../resource/process/process_group.ts";
 import { findProgram } from "../../resource/process/program.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
-/** In the environment: the run before was told to stop while it restarted. */
+/**
+ * This environment variable is set if the previous agent process was told to stop during its
+ * restart.
+ */
 const STOPS = "BASCULE_STOPS";
-/** They would end the new program before it listens for them. */
+/**
+ * These signals are blocked across the exec, because they would kill the new program before it
+ * installs its handlers.
+ */
 const DEFERRED = [SIGNAL.SIGHUP, SIGNAL.SIGINT, SIGNAL.SIGTERM];
 const FIT = /^fit: cluster protocol (\d+) to (\d+)$/;
 
-/** What `run --dry-run` says of a program that would start. */
+/** The line that `run --dry-run` prints if the program could start. */
 export function fitLine({ least, newest }: ProtocolRange): string {
   return `fit: cluster protocol ${least} to ${newest}`;
 }
 
-/** To be made at the start, while the path still leads to what runs. */
+/**
+ * The agent's executable. Create this at startup, while the path still refers to the running
+ * program.
+ */
 export class Program {
   readonly path: string;
-  /** A SIGTERM is owed from the run before. */
+  /** Whether the previous agent process received a stop signal that this process must act on. */
   readonly stops: boolean = Deno.env.has(STOPS);
   readonly #words = wordsOf("cmdline");
 
@@ -34,7 +43,10 @@ export class Program {
     this.path = typedPath(this.#words[0] ?? "") ?? Deno.execPath();
   }
 
-  /** Lets it read configuration and keys. Rejects with why it would not start within so many milliseconds. */
+  /**
+   * Runs the executable with `--dry-run`, which reads the configuration and the keys, and returns
+   * its protocol versions. Rejects if that fails or takes more than `limit` milliseconds.
+   */
   async rehearse(limit: number): Promise<ProtocolRange> {
     const lines: string[] = [];
     const command = [this.path, ...this.#words.slice(1), "--dry-run"];
@@ -52,7 +64,10 @@ export class Program {
     throw new Error(`${this.path} ${why}`);
   }
 
-  /** Becomes it, with the environment of the start, which tells it of systemd. Throws an OsError. */
+  /**
+   * Replaces this process with the executable. It receives the original environment, which includes
+   * systemd's variables. Throws an OsError on failure.
+   */
   become(stops: boolean): never {
     const variables = wordsOf("environ").filter((word) => word.includes("="))
       .map((word) => word.split(/=(.*)/s, 2)).filter(([name]) => name !== STOPS);
@@ -65,7 +80,10 @@ function wordsOf(file: string): string[] {
   return Deno.readTextFileSync(`/proc/self/${file}`).split("\0").slice(0, -1);
 }
 
-/** Links are not followed: an upgrade may let one lead elsewhere. Null: the name is not that of this program. */
+/**
+ * Returns the absolute path by which this program was invoked, or null if `name` refers to a
+ * different file. Symbolic links are not resolved, because an upgrade may redirect them.
+ */
 function typedPath(name: string): string | null {
   try {
     const path = resolve(findProgram(name, Deno.env.get("PATH") ?? ""));

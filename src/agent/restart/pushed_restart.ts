@@ -7,16 +7,20 @@ import type { Config } from "../../config/types.ts";
 import { pause } from "../../resource/process/process_group.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 
-/** Milliseconds between two looks, and between two attempts. */
+/** Milliseconds between two polls, and between two restart attempts. */
 const LOOK = 1000;
-/** So many looks a node is waited for whose turn is before this one's: it may be down, or of an older version. */
+/**
+ * The number of polls to wait for each node that restarts earlier. The wait is limited because that
+ * node may be down or run an older version.
+ */
 const TURN = 15;
 const ATTEMPTS = 5;
 
 /**
- * Waits for this node's turn and restarts. Resolves to why it gave up; null: it has begun, or is not needed any more.
+ * Waits for this node's turn, and restarts the agent. Resolves to null if the restart has begun or
+ * is no longer needed, and otherwise to the reason for giving up.
  *
- * @param wait between two looks; tests put in their own
+ * @param wait sleeps between two polls; tests pass a fake
  */
 export async function restartInTurn(
   state: ClusterState,
@@ -40,14 +44,20 @@ export async function restartInTurn(
   }
 }
 
-/** Else a restart is refused, however long that takes: a group here starts, stops, or has only its volumes. */
+/**
+ * Whether no local group is starting, stopping or running only its volumes. A restart is refused in
+ * those states, which can last indefinitely.
+ */
 function isAtRest(state: ClusterState): boolean {
   return [...state.groups.values()].every((group) =>
     group.phase === "idle" || group.phase === "running" && !knownGroup(state, group)?.stopped
   );
 }
 
-/** Owners go last: their holds need the others. */
+/**
+ * The nodes that restart before this one. Active nodes go last, because they need the others to
+ * grant their holds.
+ */
 function nodesBefore(state: ClusterState): string[] {
   const owners = [...state.groups.values()].filter(({ config }) => !isInstance(config.name)).map((
     group,

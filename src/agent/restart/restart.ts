@@ -17,11 +17,14 @@ import type { Volumes } from "../volumes/volumes.ts";
 import type { Program } from "./program.ts";
 
 /**
- * Milliseconds for the rehearsal. Where groups run it is less than half of a hold or of a lease, as the Workers
- * need as long again.
+ * The time limits of the dry run, in milliseconds. On a node with running groups, the limit is less
+ * than half of a hold or lease, because starting the Workers takes as long again.
  */
 const START = { held: 1200, ofLease: 0.4, most: 25_000 } as const;
-/** Milliseconds for volumes to be flushed and closed. Kernels' devices wait for ten seconds in all. */
+/**
+ * Milliseconds allowed for flushing and closing the volumes. Kernel devices wait ten seconds for
+ * the whole restart.
+ */
 const PARK = 1500;
 const HAND_OVER = 'To restart with a switchover instead, run "bascule move" first, or run ' +
   '"systemctl restart bascule"';
@@ -34,15 +37,18 @@ export interface RestartParts {
   readonly program: Program;
   readonly hooks: { interrupt(): Promise<void> };
   readonly network: { close(): void };
-  /** The configuration file, read now. */
+  /** Rereads the configuration file. */
   readonly file: () => FileState;
-  /** Resolves to null when the voters hold the groups, else to why not. */
+  /** Requests a hold from the voters. Resolves to null when it is granted, or to an error. */
   readonly hold: () => Promise<string | null>;
-  /** The process is to become the new program. */
+  /** Called when the process is ready to execute the new program. */
   readonly parked: () => void;
 }
 
-/** Resolves to null when it has begun, else to why nothing was done. `disconnect`: NBD clients may be. */
+/**
+ * Resolves to null when the restart has begun, or to the reason why it was refused. `disconnect`
+ * permits disconnecting NBD clients.
+ */
 export async function restartInPlace(
   parts: RestartParts,
   disconnect: boolean,
@@ -56,7 +62,7 @@ export async function restartInPlace(
     await parts.hold();
   if (refusal !== null) return `the agent was not restarted: ${refusal}. ${HAND_OVER}`;
   parts.groups.close();
-  // The answer leaves first.
+  // Let the reply to the command be sent first.
   setTimeout(() => park(parts).then(parts.parked), 20);
   return null;
 }
@@ -71,7 +77,7 @@ async function againstProgram({ program, state, groups }: RestartParts): Promise
   const time = Math.round(Math.max(START.held, START.ofLease * state.timing.lease));
   const limit = Math.min(groups.running.length === 0 ? Infinity : time, START.most);
   try {
-    // The first time a new file may have to come from the disk.
+    // Try twice, because the first run may be slow while a new executable is read from disk.
     const speaks = await program.rehearse(limit).catch(() => program.rehearse(limit));
     return unfitFor(knownCluster(state), speaks);
   } catch (error) {
@@ -79,7 +85,10 @@ async function againstProgram({ program, state, groups }: RestartParts): Promise
   }
 }
 
-/** One that does not connect anew would go on with errors, where a handover stops it in order. */
+/**
+ * Refuses the restart while NBD clients are connected. A client that does not reconnect would get
+ * I/O errors, whereas a switchover stops it cleanly.
+ */
 function againstClients({ state, volumes }: RestartParts): string | null {
   const used = state.config.volumes.find(({ name }) =>
     (volumes.stats(name)?.clients ?? 0) > (volumes.device(name)?.path ? 1 : 0)

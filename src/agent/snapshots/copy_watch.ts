@@ -34,7 +34,7 @@ export class CopyWatch {
     void this.#read();
   }
 
-  /** They follow from the present reports, so that no timer delays them. */
+  /** The verdicts are computed from the current reports, so that no timer delays them. */
   get problems(): CopyProblem[] {
     const [{ volume, kind, reportOf }, records] = [this.#parts, this.#records];
     if (records === null) return [];
@@ -44,7 +44,7 @@ export class CopyWatch {
     });
     const isSuspect = this.#verdicts.isSuspect(factsOf(volume), this.#renewer());
     const set = [...records.keys()];
-    // The first volume speaks for its set.
+    // Only the first volume of a set reports the problems of the whole set.
     const isUnmatched = set[0] === volume &&
       this.#verdicts.isUnmatched(set.map(factsOf), this.#isIdle);
     return [
@@ -53,7 +53,7 @@ export class CopyWatch {
     ];
   }
 
-  /** Ends the readings. */
+  /** Stops reading the records. */
   close(): void {
     clearInterval(this.#timer);
   }

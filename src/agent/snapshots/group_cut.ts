@@ -1,4 +1,7 @@
-/** Cuts one or several volumes at one moment, and returns several volumes to such a moment. */
+/**
+ * Takes snapshots of one or several volumes at the same moment (a cut), and rolls several volumes
+ * back to such a cut.
+ */
 import { randomBytes } from "node:crypto";
 import { HOLD_ENDED } from "../../snapshot/request_hold.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";

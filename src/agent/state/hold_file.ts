@@ -4,10 +4,13 @@
  */
 import { HOLD } from "../../cluster/register/windows.ts";
 
-/** Name in the state directory. */
+/** The name of the file in the state directory. */
 const FILE = "hold";
 
-/** Milliseconds for which an earlier run may still have to refuse takes; 0: no longer than deadtime. */
+/**
+ * Returns the length in milliseconds of a hold that the previous agent process may have granted,
+ * during which takes must be refused. Returns 0 if no hold exceeded deadtime.
+ */
 export function readHold(directory: string): number {
   try {
     return Math.max(HOLD, Number(Deno.readTextFileSync(`${directory}/${FILE}`)) || 0);
@@ -16,19 +19,22 @@ export function readHold(directory: string): number {
   }
 }
 
-/** Writes and removes it in the order of asking, beside the main thread. */
+/** Writes and removes the hold file in the background, in the order of the requests. */
 export class HoldFile {
   readonly #directory: string;
   readonly #kept: (durable: boolean) => void;
   #work = Promise.resolve();
 
-  /** @param kept told how each write has ended */
+  /** @param kept called after each write, with whether it became durable */
   constructor(directory: string, kept: (durable: boolean) => void) {
     this.#directory = directory;
     this.#kept = kept;
   }
 
-  /** 0 removes it; one that stays only makes the next run wait. */
+  /**
+   * Stores the length of a hold, or removes the file if it is 0. A failed removal only makes the
+   * next agent process wait.
+   */
   keep(length: number): void {
     const path = `${this.#directory}/${FILE}`;
     const remove = () => Deno.remove(path).catch(() => {});

@@ -10,14 +10,14 @@ import { AgentError } from "../agent_error.ts";
 const FILE = "incarnation";
 
 /**
- * Raises the incarnation durably and returns it.
+ * Increments the incarnation durably, and returns it.
  *
- * It is never below the wall clock's seconds: when the state directory was lost, the new run is still
- * higher than the lost ones, so peers do not drop its frames as those of an older run.
+ * It is never less than the wall clock in seconds. Even if the state directory is lost, the new
+ * incarnation therefore exceeds the earlier ones, and peers do not drop its frames as outdated.
  *
- * @param directory state directory of this agent, which must exist
- * @param wallClockSeconds seconds since 1970; a floor only, decides nothing else
- * @throws if the file is there but unreadable: guessing could reuse an incarnation
+ * @param directory the agent's state directory, which must exist
+ * @param wallClockSeconds seconds since 1970, used only as a lower bound
+ * @throws if the file exists but is unreadable, because a guess could reuse an incarnation
  */
 export function raiseIncarnation(directory: string, wallClockSeconds: number): number {
   const path = `${directory}/${FILE}`;

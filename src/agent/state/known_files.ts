@@ -13,18 +13,20 @@ const FILE = "known-files.json";
 const EARLIER_FILE = "seen-push";
 const shape = object({ ran: list(name), reservations: list(reservation) }, "drop");
 
-/** The file in a state directory. */
 export class KnownFiles {
   readonly #directory: string;
   readonly #file: LazyFile;
 
-  /** In this state directory. */
+  /** @param directory the agent's state directory */
   constructor(directory: string) {
     this.#directory = directory;
     this.#file = new LazyFile(`${directory}/${FILE}`);
   }
 
-  /** What earlier runs have written; nothing, if the file is missing or damaged. */
+  /**
+   * Returns what previous agent processes have stored. The result is empty if the file is missing
+   * or damaged.
+   */
   read(): FileMemory {
     const text = this.#text(FILE);
     if (text === null) {
@@ -41,7 +43,7 @@ export class KnownFiles {
     }
   }
 
-  /** Writes it after any write that is under way. */
+  /** Stores `memory` in the background, after any write that is in progress. */
   keep(memory: FileMemory): void {
     this.#file.keep(JSON.stringify(memory));
   }

@@ -2,10 +2,12 @@
 import { dirname } from "node:path";
 import { pause } from "../../resource/process/process_group.ts";
 
-/** Milliseconds: a disk that hangs does not keep an agent from ending. */
+/**
+ * Milliseconds to wait for a pending write, so that a hung disk cannot keep the agent from exiting.
+ */
 const PATIENCE = 10_000;
 
-/** Replaces it whole, behind the agent's back. */
+/** Replaces a file atomically, without making the caller wait. */
 export class LazyFile {
   readonly #path: string;
   #next: string | null = null;
@@ -15,13 +17,16 @@ export class LazyFile {
     this.#path = path;
   }
 
-  /** Writes a text when the last one is written; only the newest counts. */
+  /**
+   * Writes `text` after any write in progress. If several texts are queued, only the newest is
+   * written.
+   */
   keep(text: string): void {
     this.#next = text;
     this.#writing ??= this.#write();
   }
 
-  /** Resolves when all that was to be kept is in place, or cannot be. */
+  /** Resolves when the pending writes have finished, failed or timed out. */
   async written(): Promise<void> {
     const over = new AbortController();
     await Promise.race([this.#writing, pause(PATIENCE, over.signal)]);
@@ -44,7 +49,8 @@ export class LazyFile {
         using directory = await Deno.open(dirname(this.#path));
         await directory.sync();
       } catch {
-        // A full disk is named where it matters; what was kept before still finds most.
+        // A full disk is reported elsewhere, and the file's previous content is still mostly
+        // useful.
       }
     }
     this.#writing = null;

@@ -18,7 +18,7 @@ import type { CrashRecord } from "./crash_record.ts";
 import type { SeenVotesFile } from "./seen_votes_file.ts";
 import { freshVoterId, type VoterStoreOpening } from "./voter_store.ts";
 
-/** What a run is started with. */
+/** The inputs from which the core's initial state is built. */
 export interface RecoveryInit {
   readonly config: Config;
   readonly node: NodeConfig;
@@ -28,9 +28,9 @@ export interface RecoveryInit {
 }
 
 /**
- * The core's state at the start of a run. What was lost on the way is noted.
+ * Returns the core's state at startup, and logs any loss of stored voter state.
  *
- * @throws {AgentError} if the incarnation cannot be raised
+ * @throws {AgentError} if the incarnation cannot be incremented
  */
 export function recoverState(
   { config, node: { name: node }, voter, crashes, note }: RecoveryInit,

@@ -21,18 +21,21 @@ const shape = map(
   }, "drop"),
 );
 
-/** The file, written behind the agent's back. */
+/** Reads the file of seen votes, and writes it in the background. */
 export class SeenVotesFile {
   readonly #path: string;
   readonly #file: LazyFile;
 
-  /** In this state directory. */
+  /** @param directory the agent's state directory */
   constructor(directory: string) {
     this.#path = `${directory}/${FILE}`;
     this.#file = new LazyFile(this.#path);
   }
 
-  /** What earlier runs have seen; nothing where that cannot be read. */
+  /**
+   * Returns what previous agent processes have stored. The result is empty if the file is missing
+   * or invalid.
+   */
   read(): Readonly<Record<string, SeenVotes>> {
     try {
       return shape(JSON.parse(Deno.readTextFileSync(this.#path)), FILE);
@@ -43,12 +46,15 @@ export class SeenVotesFile {
     }
   }
 
-  /** Writes it when the last one is written; only the newest counts. */
+  /** Stores `seen` after any write in progress. Only the newest queued value is written. */
   keep(seen: Readonly<Record<string, SeenVotes>>): void {
     this.#file.keep(JSON.stringify(seen));
   }
 
-  /** Before the agent ends: its next run is to find a voter that was restored meanwhile. */
+  /**
+   * Waits for the last write, so that the next agent process can detect a voter that was restored
+   * in the meantime.
+   */
   close(): Promise<void> {
     return this.#file.written();
   }

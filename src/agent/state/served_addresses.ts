@@ -9,7 +9,7 @@ import { LazyFile } from "./lazy_file.ts";
 /** Name of the file in the state directory. */
 const FILE = "addresses";
 
-/** The record of addresses that groups have had here, kept over boots. */
+/** The virtual IP addresses that groups have used on this node. The list survives reboots. */
 export class ServedAddresses implements AddressRecord {
   readonly #path: string;
   readonly #file: LazyFile;
@@ -17,7 +17,8 @@ export class ServedAddresses implements AddressRecord {
 
   /**
    * @param directory the agent's state directory
-   * @param configured addresses of today's groups: one that left the configuration is the machine's own again
+   * @param configured the addresses of the current groups. Any other recorded address is forgotten,
+   * and counts as the machine's own again.
    */
   constructor(directory: string, configured: readonly string[]) {
     this.#path = `${directory}/${FILE}`;
@@ -30,15 +31,15 @@ export class ServedAddresses implements AddressRecord {
   }
 
   /**
-   * Neither a takeover nor a heartbeat waits for the disk. An address that does not reach it passes for the
-   * machine's own after a boot, as it did before.
+   * Records an address in the background, so that neither a failover nor a heartbeat waits for the
+   * disk. If the write is lost, the address merely counts as the machine's own after a reboot.
    */
   add(address: string): void {
     this.#addresses.add(address);
     this.#file.keep([...this.#addresses].join("\n"));
   }
 
-  /** Before the agent ends. */
+  /** Waits for the last write before the agent exits. */
   close(): Promise<void> {
     return this.#file.written();
   }
@@ -47,7 +48,7 @@ export class ServedAddresses implements AddressRecord {
     try {
       return Deno.readTextFileSync(this.#path).split("\n");
     } catch {
-      // None yet.
+      // No address has been recorded yet.
       return [];
     }
   }

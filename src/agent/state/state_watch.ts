@@ -5,12 +5,12 @@
  */
 
 import type { Rule } from "../../journal/rules.ts";
-/** Milliseconds between two looks. */
+/** Milliseconds between two checks. */
 const INTERVAL = 3000;
-/** As much as a page of the journal. */
+/** The data of the test write, which is as large as one page of the event log. */
 const PROBE = new Uint8Array(4096);
 
-/** Told when something is wrong, and when it is over. */
+/** Logs the beginning or the end of a problem with the state directory. */
 export type StateNote = (level: "error" | "info", rule: Rule, text: string) => void;
 
 /** Watches the state directory of a running agent. */
@@ -30,19 +30,19 @@ export class StateWatch {
     this.#timer = setInterval(() => this.#begin(), interval);
   }
 
-  /** What is wrong, and the fix; null: nothing. */
+  /** The current problem and its fix, or null if there is none. */
   get problem(): string | null {
     return this.#problem;
   }
 
-  /** Looks no more; resolves when the last look is over. */
+  /** Stops checking, and resolves when the last check has finished. */
   async close(): Promise<void> {
     this.#closed = true;
     clearInterval(this.#timer);
     await this.#looking;
   }
 
-  /** A disk that hangs keeps one look waiting, not many. */
+  /** Starts a check unless one is in progress, so that checks do not pile up on a hung disk. */
   #begin(): void {
     this.#looking ??= this.#look().finally(() => this.#looking = null);
   }
@@ -65,7 +65,8 @@ export class StateWatch {
     try {
       await Deno.stat(`${directory}/voter.log`);
       await Deno.writeFile(probe, PROBE, { mode: 0o600 });
-      // It stays, empty: a file that comes and goes makes a backup of the directory fail.
+      // Empty the file instead of removing it, because a vanishing file would make a backup of the
+      // directory fail.
       await Deno.truncate(probe);
       return null;
     } catch (error) {

@@ -42,36 +42,41 @@ import { AgentError } from "../agent_error.ts";
 const LOG = "voter.log";
 const MARK = "voter.mark";
 const LOCK = "voter.lock";
-/** Bytes of a log beyond which it is rewritten while running; so many zeros it gets to grow into. */
+/**
+ * The size in bytes above which the log is compacted at run time. The same amount is preallocated.
+ */
 const REWRITE_ABOVE = 1024 * 1024;
 
-/** The id of a voter without a state: 64 random bits, hex. */
+/** Returns an id for a voter that has no stored state: 64 random bits in hexadecimal. */
 export function freshVoterId(): string {
   return crypto.getRandomValues(new Uint8Array(8)).toHex();
 }
 
-/** How a state is opened. */
+/** The options of {@linkcode VoterStore.open}. */
 export interface VoterStoreOptions {
-  /** Bytes; for tests. */
+  /** Overrides the size in bytes above which the log is compacted. Used by tests. */
   readonly rewriteAbove?: number;
-  /** Why these records are not this node's; null: they are. */
+  /** Returns why the records belong to a different node, or null if they are this node's. */
   readonly foreign?: (records: readonly VoterLogRecord[]) => string | null;
 }
 
-/** What was found at the opening. */
+/** The opened store, and the state that was recovered from it. */
 export interface VoterStoreOpening {
   readonly store: VoterStore;
-  /** In order, already compacted. Empty for a new or a lost state. */
+  /** The compacted records in log order. Empty if the state is new or was lost. */
   readonly records: readonly VoterLogRecord[];
-  /** The id in the identity record; null: this voter has no state and needs a new id. */
+  /** The id in the identity record, or null if this voter has no state and needs a new id. */
   readonly voterId: string | null;
   /** Why an earlier state could not be read. The files were moved aside under the given names. */
   readonly lost?: { readonly reason: string; readonly kept: readonly string[] };
-  /** A record that was never answered for was cut. For the log. */
+  /**
+   * A log message, set if an incomplete record was removed. No answer was ever sent for that
+   * record.
+   */
   readonly torn?: string;
 }
 
-/** The voter's log of one node run. One process at a time holds it. */
+/** The open voter log. A lock restricts it to one process at a time. */
 export class VoterStore {
   readonly #dir: string;
   readonly #lock: Deno.FsFile;
@@ -117,8 +122,9 @@ export class VoterStore {
   }
 
   /**
-   * Opens the state in `dir`, which is created if it is missing. Throws when another process holds
-   * it, when the log is another version's, or when the disk refuses; the message names the way out.
+   * Opens the state in `dir`, which is created if it is missing. Throws if another process holds
+   * the lock, if the log has an incompatible version, or on a disk error. The message explains how
+   * to recover.
    */
   static open(
     dir: string,
@@ -148,9 +154,9 @@ export class VoterStore {
   }
 
   /**
-   * Appends records; resolves when they are durable, without holding up this thread, and is not to be called
-   * before. Rejects when the disk refuses: from then on every call does, because nobody knows what a failed
-   * fsync left; the agent has to start again.
+   * Appends records without blocking this thread, and resolves when they are durable. Calls must
+   * not overlap. After a disk error, this and all later calls reject and the agent must restart,
+   * because the file's content is unknown after a failed fsync.
    */
   async append(...records: readonly VoterLogRecord[]): Promise<void> {
     if (this.#failure !== null) throw new AgentError(this.#failure);
@@ -168,7 +174,7 @@ export class VoterStore {
         pieces.push(bytes);
         this.#state = state;
         const slot = recordSlot(record);
-        // Delete first: the map keeps the order of the log.
+        // Delete the entry first, so that the map stays in log order.
         this.#live.delete(slot);
         this.#live.set(slot, record);
       }
@@ -187,7 +193,10 @@ export class VoterStore {
     }
   }
 
-  /** What this voter knew is of the past: the state is moved away, and the next run begins another. Throws. */
+  /**
+   * Discards an outdated voter state by moving its files aside, and throws. The next agent process
+   * starts with an empty state.
+   */
   forget(reason: string): never {
     const kept = moveAside(this.#dir);
     this.#failure =
@@ -197,8 +206,8 @@ export class VoterStore {
   }
 
   /**
-   * Gives the log its zeros. To be called when all else that a start needs is written: on a full disk that has
-   * no more than the zeros of the run before.
+   * Preallocates the log with zeros. Call this after all other writes at startup, because on a full
+   * disk they need the space that the previous preallocation has freed.
    */
   reserve(): void {
     this.#reserves = true;
@@ -290,7 +299,7 @@ function startAnew(dir: string, create: Create, reason: string): VoterStoreOpeni
   return { store: create(1, []), records: [], voterId: null, lost: { reason, kept } };
 }
 
-/** What was zeros to grow into is space for the new log. */
+/** Truncates the old log, which frees its preallocated space for the new log. */
 function cut(path: string, length: number): void {
   const log = Deno.openSync(path, { write: true });
   try {
@@ -300,7 +309,9 @@ function cut(path: string, length: number): void {
   }
 }
 
-/** The mark's file; its name is made durable at once, since only its content is synced later. */
+/**
+ * Opens the mark file. Its directory entry is synced now, because only its content is synced later.
+ */
 function openMark(dir: string): Deno.FsFile {
   const mark = Deno.openSync(`${dir}/${MARK}`, { create: true, write: true, mode: 0o600 });
   try {
@@ -313,7 +324,7 @@ function openMark(dir: string): Deno.FsFile {
   return mark;
 }
 
-/** Keeps unreadable files for a look at what happened, under the first free number. */
+/** Renames the unusable files with the first free number, to keep them for diagnosis. */
 function moveAside(dir: string): string[] {
   for (let number = 1; number < 10_000; number++) {
     if (readIfThere(`${dir}/${LOG}.lost-${number}`) !== null) continue;

@@ -6,17 +6,17 @@ import { TlsContext } from "../../os/crypto/tls.ts";
 
 interface Credentials {
   readonly context: TlsContext;
-  /** Of the files, when they were read. */
+  /** The metadata of the files when they were read, used to detect changes. */
   readonly version: string;
 }
 
-/** What was read of each export's files. */
+/** A cache of the TLS context of each export. */
 export class TlsCredentials {
   readonly #known = new Map<string, Credentials>();
 
   /**
-   * For a new client. Files that have changed are read again, so that a new certificate, or a key that
-   * was withdrawn, needs no restart. Throws an Error that says what is wrong with them.
+   * Returns the TLS context for a new client. Changed files are read again, so that a new
+   * certificate or a revoked key needs no restart. Throws if the files are invalid.
    */
   context(tls: TlsConfig): TlsContext {
     const name = JSON.stringify(tls);
@@ -30,7 +30,7 @@ export class TlsCredentials {
     return context;
   }
 
-  /** Gives everything back. */
+  /** Frees all cached contexts. */
   free(): void {
     for (const { context } of this.#known.values()) context.free();
     this.#known.clear();

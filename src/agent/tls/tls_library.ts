@@ -3,8 +3,8 @@ import type { Config } from "../../config/types.ts";
 import { openSsl } from "../../os/crypto/openssl.ts";
 
 /**
- * Why a node, if it is this machine, cannot serve the exports over TLS that it may have to; null: it
- * can, or has none. Without a node: any of them.
+ * Returns why this machine cannot serve the TLS exports of `node`, or null if it can or there are
+ * none. If `node` is undefined, the exports of all nodes are considered.
  */
 export function whyNoTls(config: Config, node: string | undefined): string | null {
   const served = config.volumes.filter((volume) =>

@@ -21,40 +21,43 @@ import {
 } from "./tls_relay_messages.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** What the relay may say for the log. */
+/** Logs an event of the TLS relay. */
 export type RelayNote = (level: Note["level"], rule: Rule, text: string) => void;
 
-/** A Worker that has not ended so long after it was told to is ended by force, in milliseconds. */
+/** Milliseconds after which a Worker that was told to exit is terminated. */
 const CLOSE_PATIENCE = 2000;
 
-/** The Worker, and the way to it. */
+/** The running Worker, and the pipe that carries its orders. */
 interface Running {
   readonly worker: Worker;
   readonly pipe: OrderPipe<TlsRelayOrder>;
-  /** It has its end of the pipe. */
+  /** Whether the Worker has been given its end of the pipe. */
   connected: boolean;
   readonly loaded: PromiseWithResolvers<void>;
   readonly ended: PromiseWithResolvers<void>;
 }
 
-/** The main thread's side of it. */
+/** Controls the TLS Worker from the main thread. */
 export class TlsRelay {
   readonly #note: RelayNote;
   readonly #moduleUrl: string;
   #running: Running | null = null;
 
-  /** `moduleUrl`: what the Worker loads; default the program's main module. */
+  /** @param moduleUrl the module that the Worker loads */
   constructor(note: RelayNote, moduleUrl = Deno.mainModule) {
     this.#note = note;
     this.#moduleUrl = moduleUrl;
   }
 
-  /** Starts the Worker, if it does not run; resolves when it does. */
+  /** Starts the Worker if necessary, and resolves when it is running. */
   start(): Promise<void> {
     return this.#run().loaded.promise;
   }
 
-  /** Begins TLS on the connection `fd`, for `plain`. Takes over both descriptors. */
+  /**
+   * Starts TLS on the connection `fd`, and relays the plain data to and from `plain`. Takes
+   * ownership of both descriptors.
+   */
   begin(fd: number, plain: number, tls: TlsConfig): void {
     this.#run().pipe.send({ type: "begin", fd, plain, tls });
   }
@@ -104,7 +107,7 @@ export class TlsRelay {
     }
   }
 
-  /** The next client starts another Worker. */
+  /** Handles a crash of the Worker. A new one is started for the next client. */
   #broken(running: Running, reason: string): void {
     this.#note(
       "error",

@@ -4,10 +4,10 @@ import { closeQuietly, libc, negErrno } from "../../os/libc.ts";
 import { endSending } from "../../os/net/sockets.ts";
 import { TLS_AGAIN, TLS_END, type TlsStream } from "../../os/crypto/tls.ts";
 
-/** Bytes that are on their way at most, in each direction; whoever sends more waits. */
+/** The buffer size for each direction, in bytes. A sender has to wait while its buffer is full. */
 const BUFFER_BYTES = 64 * 1024;
 
-/** Bytes that were taken from one side and not yet given to the other. */
+/** Holds the bytes that have been read from one side but not yet written to the other. */
 class Passage {
   readonly bytes = new Uint8Array(BUFFER_BYTES);
   start = 0;
@@ -35,20 +35,21 @@ class Passage {
   }
 }
 
-/** What a connection needs of its surroundings. */
+/** The callbacks from a connection to the relay's event loop. */
 export interface RelayHost {
-  /** Have the end of waiting reported: `plain` takes more. */
+  /** Enables or disables the notification that `plain` is writable. */
   awaitRoom(plain: number, awaited: boolean): void;
-  /** The descriptor will be closed. */
+  /** Stops watching a descriptor that is about to be closed. */
   forget(fd: number): void;
-  /** A handshake failed. */
+  /** Reports a failed handshake. */
   refused(reason: string): void;
 }
 
 /**
- * A client from its first word of TLS to its last. `step` moves what can be moved now; nothing waits
- * in it. When the volume's Worker has ended its side, the client gets what is left, then close_notify,
- * and is listened to until it hangs up: to close earlier could take the last answers with it.
+ * One TLS connection, from the handshake until it closes. `step` transfers data without blocking.
+ * When the volume's Worker closes its side, the client receives the remaining data and
+ * close_notify. Its input is then discarded until it disconnects, because closing earlier could
+ * lose the last replies.
  */
 export class RelayConnection {
   readonly fd: number;
@@ -60,12 +61,12 @@ export class RelayConnection {
   #state: "handshake" | "open" | "parted" | "closed" = "handshake";
   #clientEnded = false;
   #awaitsRoom = false;
-  /** Sockets that may have something to read: nothing is asked of the others. */
+  /** Whether each socket may have data. A socket is read only while its flag is set. */
   #clientReady = true;
   #plainReady = true;
   #plainEnding = false;
 
-  /** Takes over both descriptors, which must not block, and the stream on `fd`. */
+  /** Takes ownership of both descriptors, which must be non-blocking, and of the stream on `fd`. */
   constructor(host: RelayHost, fd: number, plain: number, stream: TlsStream) {
     this.#host = host;
     this.fd = fd;
@@ -73,17 +74,21 @@ export class RelayConnection {
     this.#stream = stream;
   }
 
-  /** Is only the client left, who may take its time for ever? */
+  /**
+   * Whether the connection is only waiting for the client to disconnect, which it might never do.
+   */
   get leaving(): boolean {
     return this.#plainEnding || this.#state === "parted";
   }
 
-  /** Is everything given back? */
+  /** Whether both descriptors and the TLS stream have been released. */
   get closed(): boolean {
     return this.#state === "closed";
   }
 
-  /** Something happened on one of the two sockets. `ending`: the other end will say no more. */
+  /**
+   * Records an epoll event on either socket. `ending` means that its peer will send no more data.
+   */
   woken(fd: number, ending: boolean): void {
     if (fd === this.fd) {
       this.#clientReady = true;
@@ -93,7 +98,10 @@ export class RelayConnection {
     }
   }
 
-  /** Moves at most one buffer in each direction. True: there may be more to do at once. */
+  /**
+   * Transfers at most one buffer in each direction. Returns true if more work may be possible
+   * immediately.
+   */
   step(): boolean {
     try {
       if (this.#state === "handshake") this.#shakeHands();
@@ -108,7 +116,7 @@ export class RelayConnection {
     }
   }
 
-  /** Ends at once. */
+  /** Closes the connection immediately. */
   close(): void {
     if (this.#state === "closed") return;
     this.#part();
@@ -121,12 +129,12 @@ export class RelayConnection {
     if (this.#stream.handshake()) {
       this.#state = "open";
     } else if (this.#plainReady && !this.#outward!.full && this.#read(this.#outward!) === 0) {
-      // The volume's Worker hangs up on a client that does not get through its handshake in time.
+      // The volume's Worker closes its socket if the client does not finish the handshake in time.
       throw new Error("the handshake timed out");
     }
   }
 
-  /** From the client to the volume's Worker. */
+  /** Transfers data from the client to the volume's Worker. */
   #moveInward(): boolean {
     const passage = this.#inward!;
     if (passage.empty) {
@@ -138,7 +146,7 @@ export class RelayConnection {
       const sent = negErrno(libc.write(this.plain, waiting, waiting.length));
       if (sent === -ERRNO.EINTR) continue;
       if (sent === -ERRNO.EAGAIN) return this.#awaitRoom(true);
-      // The Worker is gone; what it said before is still to be read.
+      // The Worker has closed its socket, but its earlier replies must still be read.
       if (sent < 0) return false;
       passage.passed(sent);
     }
@@ -147,7 +155,7 @@ export class RelayConnection {
     return this.#clientReady;
   }
 
-  /** As many as there are and fit. */
+  /** Reads TLS records until none is available or the buffer is full. */
   #readRecords(passage: Passage): void {
     while (!passage.full) {
       const count = this.#stream.read(passage.room);
@@ -160,7 +168,7 @@ export class RelayConnection {
     }
   }
 
-  /** From the volume's Worker to the client. */
+  /** Transfers data from the volume's Worker to the client. */
   #moveOutward(): boolean {
     const passage = this.#outward!;
     if (passage.empty) {
@@ -180,8 +188,9 @@ export class RelayConnection {
   }
 
   /**
-   * Reads what the volume's Worker says: bytes, 0: nothing will follow, -1: nothing now. There must be
-   * room: a read of no bytes looks like the end.
+   * Reads from the volume's Worker. Returns the number of bytes, 0 at the end of the stream, or -1
+   * if no data is available. The buffer must not be full, because an empty read looks like the end
+   * of the stream.
    */
   #read(passage: Passage): number {
     const { room } = passage;
@@ -192,13 +201,13 @@ export class RelayConnection {
       return -1;
     }
     if (count <= 0) return 0;
-    // All that there was. More, or the end, is reported anew.
+    // A short read has drained the socket. epoll reports further data or the end of the stream.
     if (count < room.length && !this.#plainEnding) this.#plainReady = false;
     passage.end += count;
     return count;
   }
 
-  /** Nothing more is said or done for this client. */
+  /** Stops relaying, and shuts down the sending side of the client's socket. */
   #part(): void {
     if (this.#state === "parted" || this.#state === "closed") return;
     this.#state = "parted";
@@ -209,7 +218,7 @@ export class RelayConnection {
     endSending(this.fd);
   }
 
-  /** Passes over what the client still says. */
+  /** Discards the client's remaining input, and closes the connection at its end. */
   #listen(): boolean {
     const count = negErrno(libc.read(this.fd, IGNORED, IGNORED.length));
     if (count === -ERRNO.EAGAIN) return false;

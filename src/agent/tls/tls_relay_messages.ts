@@ -6,16 +6,22 @@ import type { Note } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** Name of the Worker, by which the program's main module knows what it is to be. */
+/** The Worker's name, from which the main module recognizes that it must run the TLS relay. */
 export const TLS_RELAY = "bascule tls";
 
-/** The first and only message to the Worker. */
+/** The only message that the Worker receives through `postMessage`. */
 export interface TlsRelayInit {
-  /** Where orders come from; the Worker closes it, and ends when the main thread has closed its end. */
+  /**
+   * The socket from which the Worker reads orders. When the main thread closes the other end, the
+   * Worker closes it and exits.
+   */
   readonly orders: number;
 }
 
-/** A connection on which TLS begins, and the socket that takes what is within. */
+/**
+ * Tells the Worker to start TLS on the connection `fd`, and to relay the plain data through
+ * `plain`.
+ */
 export interface TlsRelayOrder {
   readonly type: "begin";
   readonly fd: number;
@@ -23,9 +29,9 @@ export interface TlsRelayOrder {
   readonly tls: TlsConfig;
 }
 
-/** What the Worker posts. */
+/** A message from the Worker to the main thread. */
 export type TlsRelayMessage =
-  /** It listens. */
+  /** The Worker is ready to receive its first message. */
   | { readonly type: "loaded" }
   | {
     readonly type: "note";
@@ -33,5 +39,5 @@ export type TlsRelayMessage =
     readonly rule: Rule;
     readonly text: string;
   }
-  /** Everything is closed. */
+  /** The Worker has closed all its descriptors. */
   | { readonly type: "ended" };

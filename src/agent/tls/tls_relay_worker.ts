@@ -11,9 +11,12 @@ import { RelayConnection, type RelayHost } from "./tls_relay_connection.ts";
 import type { TlsRelayInit, TlsRelayMessage, TlsRelayOrder } from "./tls_relay_messages.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** For so long a client that was given up may go on reading, in milliseconds. */
+/** Milliseconds for which a client may keep reading after the server has ended its connection. */
 const LEAVING_PATIENCE = 10_000;
-/** And so many of them at most: who hangs up on us and comes again costs no more than that. */
+/**
+ * The maximum number of such lingering connections. This bounds the cost of clients that keep
+ * reconnecting.
+ */
 const MOST_LEAVING = 64;
 
 const CLIENT_EVENTS = EPOLL.IN | EPOLL.OUT | EPOLL.RDHUP | EPOLL.ET;
@@ -25,7 +28,7 @@ interface WorkerScope {
   postMessage(message: TlsRelayMessage): void;
 }
 
-/** Makes this Worker a relay. */
+/** Runs the TLS relay in the current Worker. */
 export function serveTlsRelay(): void {
   const scope = globalThis as unknown as WorkerScope;
   scope.onmessage = ({ data }) => {
@@ -43,16 +46,16 @@ class Relay {
   readonly #reader = new OrderReader<TlsRelayOrder>();
   readonly #received = new Uint8Array(64 * 1024);
   readonly #credentials = new TlsCredentials();
-  /** By either of its two descriptors. */
+  /** Each connection is listed under both of its descriptors. */
   readonly #connections = new Map<number, RelayConnection>();
-  /** Connections with something to do. */
+  /** The connections that have pending work. */
   readonly #ready = new Set<RelayConnection>();
-  /** Until when a client that was given up is waited for, first come first. */
+  /** The deadline of each lingering connection, oldest first. */
   readonly #leaving = new Map<RelayConnection, number>();
   #ended = false;
   readonly #strangers = new Strangers();
 
-  /** Takes over the descriptor that orders come from. */
+  /** Takes ownership of `orders`, the descriptor from which orders are read. */
   constructor(orders: number, post: (message: TlsRelayMessage) => void) {
     this.#orders = orders;
     this.#post = post;
@@ -60,7 +63,7 @@ class Relay {
     this.#epoll.add(orders, EPOLL.IN);
   }
 
-  /** Serves until the main thread has closed its end. */
+  /** Runs the event loop until the main thread closes its end of the order socket. */
   run(): void {
     try {
       while (!this.#ended) this.#turn();
@@ -142,7 +145,7 @@ class Relay {
     this.#connections.set(fd, connection);
   }
 
-  /** Milliseconds until a client that was given up is waited for no more; -1: there is none. */
+  /** Milliseconds until the next lingering connection expires, or -1 if there is none. */
   #untilNextFarewell(): number {
     for (const until of this.#leaving.values()) return Math.max(0, until - monotonicMs());
     return -1;

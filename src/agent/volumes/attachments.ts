@@ -48,7 +48,7 @@ export class Attachments {
     }
   }
 
-  /** The cluster's keys have changed. */
+  /** Passes the cluster's changed keys to the attachments. */
   rekey(): void {
     for (const { attachment } of this.#own.values()) attachment.follow();
   }

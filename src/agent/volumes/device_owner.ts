@@ -2,7 +2,10 @@
 import { bootId } from "../../os/clock.ts";
 import { readAttribute } from "../../disk/block_device.ts";
 
-/** What tells a volume of this agent from all others on one kernel, those in containers included. */
+/**
+ * Identifies a volume of this agent among all volumes on the same kernel, including those in
+ * containers.
+ */
 export interface DeviceIdentity {
   readonly cluster: string;
   readonly node: string;
@@ -16,9 +19,11 @@ export function indexOf(path: string): number {
   return Number(path.slice("/dev/nbd".length));
 }
 
-/** Knows its devices again by the name that the kernel keeps with them. */
+/**
+ * Recognizes a volume's devices by the backend identifier that the kernel stores for each device.
+ */
 export class DeviceOwner {
-  /** For the kernel. */
+  /** The identifier that is passed to the kernel when a device is connected. */
   readonly backend: string;
   readonly #file: string;
   readonly #sysfs: string;
@@ -29,7 +34,10 @@ export class DeviceOwner {
     this.#sysfs = sysfs;
   }
 
-  /** Who has connected a device, until its last user has closed it: null, "us", or words for another. */
+  /**
+   * Returns "us" if this volume connected the device, a description of any other owner, or null if
+   * it is free. A device keeps its owner until its last user closes it.
+   */
   of(index: number): string | null {
     const pid = this.#attribute(index, "pid");
     if (pid === undefined) return null;
@@ -40,20 +48,23 @@ export class DeviceOwner {
     return `process ${pid}${program === undefined ? "" : ` (${program})`}`;
   }
 
-  /** The devices that this run or an earlier one has connected. */
+  /** The devices that this or a previous agent process has connected for the volume. */
   own(): number[] {
     return [...Deno.readDirSync(this.#sysfs)].filter(({ name }) => /^nbd\d+$/.test(name))
       .map(({ name }) => indexOf(`/dev/${name}`)).filter((index) => this.of(index) === "us");
   }
 
-  /** The first device that nobody has connected, other than these. The kernel makes it if need be. */
+  /** The first free device that is not in `spared`. The kernel creates it if necessary. */
   free(spared: readonly number[]): number {
     let index = 0;
     while (spared.includes(index) || this.of(index) !== null) index++;
     return index;
   }
 
-  /** Notes a device that was just connected: kernels before 5.14 keep no name with it. */
+  /**
+   * Records a newly connected device in a file, because kernels before 5.14 store no backend
+   * identifier.
+   */
   remember(index: number): void {
     const pid = this.#attribute(index, "pid");
     if (this.#attribute(index, "backend") !== undefined || pid === undefined) return;

@@ -4,24 +4,29 @@ import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { DeviceIdentity } from "./device_owner.ts";
 import type { VolumeWorker } from "../../dataplane/control/handle.ts";
 
-/** Least time for a new connection, in milliseconds. After it new requests to a dead agent fail. */
+/**
+ * The minimum time that the kernel waits for a reconnection, in milliseconds. After it, new
+ * requests to a dead agent fail.
+ */
 const RECONNECT = 10_000;
 
-/** Which device, of what. */
+/** The settings of one volume's kernel device. */
 export interface KernelDeviceSettings extends DeviceIdentity {
   /** `/dev/nbdN`, or "auto" for any that is free. */
   readonly device: string;
   /** Devices that other volumes ask for by name. */
   readonly reserved: readonly string[];
-  /** Leads to the device for as long as it is this volume's. */
+  /** The symbolic link that points to the device while it belongs to this volume. */
   readonly link: string;
-  /** How long the kernel lets requests wait for a connection in place of a broken one, milliseconds. */
+  /**
+   * Milliseconds for which the kernel queues requests while a broken connection is being replaced.
+   */
   readonly reconnect: number;
   /** The volume is shared, so its sectors must have the same size on every node. */
   readonly shared?: true;
 }
 
-/** What a configuration says of the device of a volume on a node; null: it has none. */
+/** Returns the settings of a volume's device on a node, or null if no device is configured. */
 export function deviceSettings(
   { cluster, paths, volumes }: Config,
   node: string,

@@ -1,7 +1,7 @@
 /** The report that the cluster receives for a volume without a Worker. */
 import type { VolumeReport } from "../../volume/types.ts";
 
-/** The report of a replica that nobody can read. */
+/** Returns the report for a replica whose disk cannot be read. */
 export function diskless(): VolumeReport {
   return {
     size: 0,

@@ -3,7 +3,7 @@ import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import { setSocketAccess } from "../../os/disk/files.ts";
 import { findAccount, findGroup } from "../../resource/process/account.ts";
 
-/** Of a socket that is there. Rejects with the reason. */
+/** Sets the owner, group and mode of the export's socket, which must exist. Rejects on failure. */
 export async function grantAccess({ path, access }: ExportConfig): Promise<void> {
   if (access === undefined) return;
   setSocketAccess(path, ...await idsOf(access), access.mode);
@@ -30,7 +30,7 @@ async function idsOf(
   ];
 }
 
-/** A number needs no account: it may be one within a container. */
+/** A numeric id is not looked up, because its account may exist only inside a container. */
 async function idOf(
   name: string | undefined,
   find: (name: string) => Promise<number>,

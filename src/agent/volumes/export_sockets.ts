@@ -16,15 +16,17 @@ import { closeQuietly, OsError } from "../../os/libc.ts";
 import { duplicate, listenTcp, listenUnix } from "../../os/net/sockets.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** How often a socket that could not be made is tried again, in milliseconds. */
+/** Milliseconds between attempts to open a listening socket. */
 const RETRY = 2000;
 
 interface SharedSocket {
   readonly config: ExportConfig;
-  /** In the order of the configuration, which clients see. */
+  /** The volumes in configuration order, which is the order in which clients see them listed. */
   readonly volumes: readonly string[];
   readonly serving: Map<string, { readonly entry: NbdExport; readonly worker: VolumeWorker }>;
-  /** The listening socket; null while nothing is served, or while it cannot be had. */
+  /**
+   * The listening socket, or null if no volume is being served or the socket could not be opened.
+   */
   fd: number | null;
   timer: ReturnType<typeof setTimeout> | undefined;
 }
@@ -34,7 +36,7 @@ export class ExportSockets {
   readonly #sockets = new Map<string, SharedSocket>();
   readonly #note: (level: Note["level"], rule: Rule, text: string) => void;
 
-  /** Of these volumes; `note` takes lines for the log. */
+  /** Finds the volumes that share an export address. `note` writes to the log. */
   constructor(
     volumes: readonly VolumeConfig[],
     note: (level: Note["level"], rule: Rule, text: string) => void,
@@ -54,12 +56,12 @@ export class ExportSockets {
     }
   }
 
-  /** Does this volume share its socket with another one? */
+  /** Whether the volume shares its socket with another volume. */
   shared(volume: string): boolean {
     return this.#sockets.has(volume);
   }
 
-  /** A volume is served from now on by this Worker, or, without an export, no more. */
+  /** Records that `worker` now serves the volume or, if `entry` is null, that it no longer does. */
   serving(volume: string, worker: VolumeWorker, entry: NbdExport | null): void {
     const socket = this.#sockets.get(volume);
     if (socket === undefined) return;
@@ -71,17 +73,20 @@ export class ExportSockets {
     else this.#shut(socket);
   }
 
-  /** Nobody comes in by this address, in its canonical form, before `occupy`. */
+  /**
+   * Stops accepting clients at the address `host`, given in canonical form, until `occupy` is
+   * called.
+   */
   vacate(host: string): void {
     for (const socket of this.#at(host)) this.#shut(socket);
   }
 
-  /** Clients may come in again. */
+  /** Accepts clients at the address again, after `vacate`. */
   occupy(host: string): void {
     for (const socket of this.#at(host)) if (socket.serving.size > 0) this.#open(socket);
   }
 
-  /** A client that has chosen a volume of another Worker. */
+  /** Passes a client to the Worker of the volume that it has selected. */
   pass(client: PassedClient): void {
     const worker = this.#sockets.get(client.volume)?.serving.get(client.volume)?.worker;
     if (worker === undefined) closeQuietly(client.fd);
@@ -137,7 +142,7 @@ export class ExportSockets {
   }
 }
 
-/** Do clients come to this export by an address, which is given in its canonical form? */
+/** Whether the export accepts clients at the address `host`, given in canonical form. */
 export function servesAt({ tcp }: ExportConfig, host: string): boolean {
   if (tcp === undefined) return false;
   const own = formatIp(parseIp(tcp.host.split("%", 1)[0]!));

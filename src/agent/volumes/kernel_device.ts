@@ -27,51 +27,61 @@ import type { Rule } from "../../journal/rules.ts";
 import type { DeviceServer, KernelDeviceSettings } from "./device_settings.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
-/** Smallest sector that the kernel knows, bytes. */
+/** The kernel's smallest sector size, in bytes. */
 const SECTOR = 512;
-/** Largest request that the kernel is to make, KiB; its own choice is 128. */
+/** The maximum size of the kernel's requests, in KiB. The kernel's default is 128. */
 const LARGEST_REQUEST = 1024;
-/** What either end may send before the other has read it, bytes. */
+/** The send buffer size of each end of the socket pair, in bytes. */
 const SEND_BYTES = 1 << 20;
 const RETRY = 100;
-/** The agent ends without a device that does not let go for so long, in milliseconds. */
+/** Milliseconds for which an exiting agent waits for the device to disconnect. */
 const CLOSE_PATIENCE = 10_000;
-/** How often it is looked whether the connection is whole, in milliseconds. */
+/** The interval at which the connection is checked, in milliseconds. */
 const LOOK = 1_000;
 /**
- * What was on its way to an agent that has ended is sent again only when its own timer runs out, in milliseconds.
- * The kernel's choice is 30 s; it also logs a line for each request that has waited so long.
+ * The kernel's request timeout, in milliseconds. A request that was in flight when the agent exited
+ * is resent only after this time. The default is 30 s. The kernel logs a line for each request that
+ * times out.
  */
 const RESEND = { ordinary: 2_000, restart: 250 } as const;
 
-/** One volume as `/dev/nbdN`, attached while it is served here. */
+/** The `/dev/nbdN` device of one volume. It is attached while this node serves the volume. */
 export class KernelDevice {
   readonly #settings: KernelDeviceSettings;
   readonly #note: (level: Note["level"], rule: Rule, text: string) => void;
   readonly #owners: DeviceOwner;
-  /** Of the device that was used last; -1: none yet. */
+  /** The index of the most recently used device, or -1 if there has been none. */
   #index = -1;
-  /** Who serves the volume now. */
+  /** The Worker that currently serves the volume, and its export. */
   #served: { readonly worker: DeviceServer; readonly entry: NbdExport } | null = null;
-  /** The kernel's end of the connection; -1: there is none. */
+  /** The kernel's end of the connection, or -1 if there is no connection. */
   #socket = -1;
   #wanted = false;
-  /** An earlier run connected it, and its requests wait for this one. */
+  /**
+   * Whether the previous agent process connected the device, so that its requests are waiting for
+   * this process.
+   */
   #inherited = false;
-  /** Its requests wait for the next run. */
+  /**
+   * Whether the device has been left connected, with its requests waiting for the next agent
+   * process.
+   */
   #parked = false;
   /**
-   * The kernel waits for the answers to all requests before it changes the size, and disconnects nothing
-   * meanwhile: without its connection it would wait for ever.
+   * Whether a resize is in progress. The kernel first waits for all requests to complete, and
+   * performs no disconnect meanwhile. Ending the connection during a resize would therefore block
+   * it forever.
    */
   #resizing = false;
-  /** Counts what was asked for: who waited must not undo what came later. */
+  /**
+   * Counts the calls of `attach` and `detach`, so that a detach that had to wait does not undo a
+   * later call.
+   */
   #turn = 0;
-  /** What is being done at the device; one thing at a time. */
+  /** Serializes the operations on the device. */
   #work: Promise<unknown> = Promise.resolve();
   #timer: ReturnType<typeof setInterval> | undefined;
 
-  /** Nothing happens before the first call. */
   constructor(
     settings: KernelDeviceSettings,
     note: (level: Note["level"], rule: Rule, text: string) => void,
@@ -81,14 +91,18 @@ export class KernelDevice {
     this.#owners = new DeviceOwner(settings);
   }
 
-  /** `/dev/nbdN` while it is this volume's: connected, or failed and still open. Else null. */
+  /**
+   * `/dev/nbdN` while the device belongs to this volume (it is connected, or has failed but is
+   * still open). Otherwise null.
+   */
   get path(): string | null {
     return this.#owner() === "us" ? this.#path : null;
   }
 
   /**
-   * The Worker serves the volume, or has let it grow; without `entry` it serves it no more. Whoever still has
-   * the device open then gets errors: nobody would ever answer.
+   * Called when the Worker starts serving the volume or has resized it. If `entry` is null, it has
+   * stopped serving. Remaining users of the device then get errors, because their requests would
+   * never be answered.
    */
   serving(worker: DeviceServer, entry: NbdExport | null): void {
     const before = this.#served?.entry.size;
@@ -100,7 +114,9 @@ export class KernelDevice {
     );
   }
 
-  /** Takes away what an earlier run of this agent left connected, and says so. Never rejects. */
+  /**
+   * Disconnects and logs the devices that a previous agent process left connected. Never rejects.
+   */
   async sweep(): Promise<void> {
     try {
       await loadNbdModule();
@@ -110,7 +126,7 @@ export class KernelDevice {
     }
   }
 
-  /** The device that an earlier run has left, and that the link leads to, is to go on. */
+  /** Adopts the device that the previous agent process left, to which the symbolic link points. */
   inherit(): void {
     try {
       this.#index = indexOf(Deno.readLinkSync(this.#settings.link));
@@ -120,11 +136,14 @@ export class KernelDevice {
     this.#inherited = this.#owner() === "us";
   }
 
-  /** Before a restart in place: ends the connection and not the device, so that its requests wait. */
+  /**
+   * Closes the connection before a restart in place, but keeps the device, so that its requests
+   * wait.
+   */
   async park(): Promise<void> {
     if (this.#socket < 0) return;
     await this.#setQueue("io_timeout", RESEND.restart);
-    // For requests from before that to end.
+    // Let the requests that were issued with the longer timeout complete.
     await pause(RETRY);
     await this.#do(() => Promise.resolve(this.#socket >= 0 && endConnection(this.#socket)));
     this.#parked = true;
@@ -132,7 +151,10 @@ export class KernelDevice {
     this.#close();
   }
 
-  /** Resolves once the device has the size of the volume, which is being served. */
+  /**
+   * Connects the device, and resolves once it has the volume's size. The volume must already be
+   * served.
+   */
   async attach(): Promise<void> {
     this.#turn++;
     this.#wanted = true;
@@ -141,7 +163,8 @@ export class KernelDevice {
   }
 
   /**
-   * Disconnects the device. Rejects if somebody has it open, and says who; `forced`: they get errors.
+   * Disconnects the device. If it is open, this rejects and names its users. With `forced`, the
+   * users get I/O errors instead.
    */
   async detach(forced: boolean): Promise<void> {
     if (this.#parked) return;
@@ -151,7 +174,8 @@ export class KernelDevice {
       if (turn !== this.#turn) throw new Error(`the detach of ${this.#path} was interrupted`);
     }
     this.#wanted = false;
-    // Who sends to a Worker that hangs would hold up the kernel in what follows.
+    // End the connection first, because a send to a hung Worker would block the kernel's
+    // disconnect.
     const end = () => {
       if (forced && this.#socket >= 0) endConnection(this.#socket);
     };
@@ -162,7 +186,10 @@ export class KernelDevice {
     });
   }
 
-  /** For the end of the agent: disconnects the device by force, neither rejects nor waits for ever. */
+  /**
+   * Disconnects the device by force when the agent exits. Never rejects, and gives up after a
+   * timeout.
+   */
   async close(): Promise<void> {
     const patience = new AbortController();
     await Promise.race([this.fail(), pause(CLOSE_PATIENCE, patience.signal)]);
@@ -170,7 +197,7 @@ export class KernelDevice {
     clearInterval(this.#timer);
   }
 
-  /** Whoever uses the device, or waits for it, gets errors from now on. Never rejects. */
+  /** Makes all pending and future requests to the device fail. Never rejects. */
   fail(): Promise<void> {
     return this.detach(true).catch((error) =>
       this.#complain("device", `could not be disconnected: ${error.message}`)
@@ -190,7 +217,8 @@ export class KernelDevice {
       await disconnectNbd({ ...this.#device, index });
       this.#note("info", "leftover-swept", `disconnected the leftover device /dev/nbd${index}`);
     }
-    // The mount that is swept next finds its file system by this device.
+    // Prefer a mounted device, because the cleanup of the mount finds its file system by this
+    // device.
     const sources = (await mountTable()).map(({ source }) => source);
     this.#index = left.find((index) => sources.includes(`/dev/nbd${index}`)) ?? left[0] ?? -1;
     this.#keepLink();
@@ -242,7 +270,7 @@ export class KernelDevice {
     const { device } = this.#settings;
     this.#index = device === "auto" ? this.#owners.free(spared) : indexOf(device);
     const owner = this.#owner();
-    // Left by an earlier run, whose last user may just have closed it.
+    // A previous agent process left this device, and its last user may have just closed it.
     if (owner === "us") return await disconnectNbd(this.#device);
     if (owner === null || device === "auto") return;
     throw new Error(
@@ -257,14 +285,15 @@ export class KernelDevice {
         ...this.#device,
         fd,
         size: entry.size,
-        // Partition tables count in these: the disk's own, as ever.
+        // Keep the backing disk's sector size, because partition tables count in sectors.
         blockSize: this.#settings.shared ? SECTOR : Math.max(SECTOR, worker.ready?.sector ?? 1),
         flags: transmissionFlags(entry, HeaderStyle.Simple, []),
         reconnect: Math.ceil(this.#settings.reconnect / 1000),
       })
     );
     this.#owners.remember(this.#index);
-    // Not waited for: the kernel lets requests under way end first, and a frozen volume answers none.
+    // Do not wait for these settings. The kernel first drains pending requests, and a frozen volume
+    // completes none.
     void this.#setQueue("io_timeout", RESEND.ordinary);
     void this.#setQueue("max_sectors_kb", LARGEST_REQUEST);
   }
@@ -276,7 +305,10 @@ export class KernelDevice {
     if (Number(readAttribute(this.#sysfs, "size")) * SECTOR !== size) await this.#resize(size);
   }
 
-  /** The device works without it, only more slowly. */
+  /**
+   * Sets a queue attribute in sysfs. Errors are ignored, because the device merely works more
+   * slowly then.
+   */
   #setQueue(attribute: string, value: number): Promise<void> {
     return Deno.writeTextFile(`${this.#sysfs}/queue/${attribute}`, String(value)).catch(() => {});
   }
@@ -312,7 +344,7 @@ export class KernelDevice {
     if (this.#socket < 0 && !this.#inherited) return this.#keepLink();
     this.#inherited = false;
     try {
-      // Somebody else may have disconnected it, and connected it to something else.
+      // Another program may have disconnected the device and reused it.
       if (this.#owner() === "us") await disconnectNbd(this.#device);
     } finally {
       this.#close();
@@ -327,7 +359,7 @@ export class KernelDevice {
     this.#socket = -1;
   }
 
-  /** A connection that broke is made anew; meanwhile the kernel lets requests wait. */
+  /** Replaces the connection if it has broken. The kernel queues requests in the meantime. */
   #look(): void {
     if (!this.#wanted && this.path === null) return void this.fail();
     if (this.#socket < 0 || this.#served === null || !hasHungUp(this.#socket)) return;
@@ -337,7 +369,8 @@ export class KernelDevice {
         this.#keepLink();
         return this.#complain("device-lost", "was disconnected by another program");
       }
-      // The kernel has to have seen it, too: else it takes no new connection, and says nothing.
+      // Give the kernel time to notice the broken connection. Otherwise it silently ignores the new
+      // one.
       await pause(RETRY);
       await this.#handOver((fd) => changeNbd({ ...this.#device, fd }));
       this.#complain("device-reconnected", "lost its connection and was reconnected");
@@ -369,7 +402,10 @@ export class KernelDevice {
     return { index: this.#index, backend: this.#owners.backend };
   }
 
-  /** A link that outlived the connection would lead to whoever gets the device next. */
+  /**
+   * Updates or removes the symbolic link. A stale link would point to the device after another
+   * owner has taken it.
+   */
   #keepLink(): void {
     const { path } = this;
     const { link } = this.#settings;

@@ -17,11 +17,11 @@ export interface Managed {
   report: VolumeReport | null;
   failure: string | null;
   timer: ReturnType<typeof setTimeout> | null;
-  /** Until a disk that fails next is taken again, milliseconds. */
+  /** Milliseconds to wait before reopening the disk after its next failure. */
   reattachAfter: number;
   promotion: Waiter<void> | null;
   demotion: Waiter<{ clean: boolean }> | null;
-  /** The newest record and lease, told again to a Worker that starts later. */
+  /** The newest record, which is replayed to a Worker that starts later. */
   record: Extract<VolumeOrder, { type: "record" }> | null;
 }
 

@@ -3,9 +3,10 @@ import type { Config, ReplicaConfig, VolumeConfig } from "../../config/types.ts"
 import { addressesOf } from "../../dataplane/control/handle.ts";
 
 /**
- * The replica beside that of `node`; null: it is as before. A node listens at its former addresses until its
- * agent is restarted, and at the pushed ones afterwards: so both count, and no restart parts the replicas.
- * Another node counts only where the pushed configuration `runs`, as it is not heard before.
+ * Returns the new settings of the peer of `node`, or null if they are unchanged. The peer listens
+ * at its old addresses until its agent restarts, and at the pushed ones afterwards. Both sets are
+ * returned, so that a restart never separates the replicas. A different peer node is accepted only
+ * once the pushed configuration `runs`, because its heartbeats are ignored until then.
  */
 export function movedPeer(
   volume: VolumeConfig,

@@ -8,7 +8,7 @@ const FIX =
   "Alternatively, remove the volume's mount and device from the configuration file, and " +
   "connect another NBD client to its export";
 const UNSUPPORTED = `the kernel has no NBD support. ${FIX}`;
-/** How long loading it may take, in milliseconds. */
+/** The timeout for loading the module, in milliseconds. */
 const PATIENCE = 20_000;
 
 /** Loads the module, unless the kernel has it. The error includes the fix. */
@@ -36,12 +36,15 @@ export async function loadNbdModule(): Promise<void> {
   );
 }
 
-/** Why this machine could not have NBD devices, with the mend; null: it can. Loads nothing. */
+/**
+ * Returns why this machine cannot provide NBD devices, with the fix, or null if it can. The module
+ * is not loaded.
+ */
 export function whyNoNbdModule(): string | null {
   try {
     return isLoaded() ? null : resultOf(dryRun().outputSync());
   } catch {
-    // Without modprobe(8) nothing could be loaded.
+    // Without modprobe(8), the module cannot be loaded.
     return UNSUPPORTED;
   }
 }

@@ -1,19 +1,19 @@
 /** Divides the resync bandwidth of a node evenly among the volumes that are using it. */
 import type { VolumeOrder, VolumeReport } from "../../volume/types.ts";
 
-/** The volumes that are at a resync, and what each may spend. */
+/** Tracks the volumes that are resyncing or verifying, and sets the rate limit of each. */
 export class ResyncShare {
   readonly #most: number | null;
   readonly #order: (volume: string, order: VolumeOrder) => void;
   readonly #walking = new Set<string>();
 
-  /** `most`: bytes per second of the whole node; null: no limit. */
+  /** @param most the limit for the whole node in bytes per second, or null for no limit */
   constructor(most: number | null, order: (volume: string, order: VolumeOrder) => void) {
     this.#most = most;
     this.#order = order;
   }
 
-  /** A volume reported, or (null) is gone. */
+  /** Updates the shares after a volume's report. `report` is null if its Worker has failed. */
   reported(volume: string, report: VolumeReport | null): void {
     if (this.#most === null) return;
     const walks = report?.role === "Primary" &&

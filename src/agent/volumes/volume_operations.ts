@@ -12,12 +12,15 @@ interface Waiting {
   readonly resolve: (error: string | null) => void;
 }
 
-/** Numbers what is asked, and hands the answers out. */
+/** Assigns an id to each operation, and matches the replies to their callers. */
 export class VolumeOperations {
   readonly #waiting = new Map<number, Waiting>();
   #next = 1;
 
-  /** Asks through `order`; resolves to null when it is done or has begun, else to why not. */
+  /**
+   * Sends an operation through `order`. Resolves to null when it has finished or begun, or to an
+   * error.
+   */
   ask(
     volume: string,
     what: Operation,
@@ -31,14 +34,14 @@ export class VolumeOperations {
     });
   }
 
-  /** The data plane answered. */
+  /** Completes an operation with the data plane's reply. */
   answered({ id, error }: Operated): void {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
     waiting?.resolve(error === null ? null : `volume ${waiting.volume}: ${error}`);
   }
 
-  /** The data plane of a volume is gone: nothing of it will be answered. */
+  /** Fails the pending operations of a volume whose data plane has ended. */
   lost(volume: string, reason: string): void {
     for (const [id, waiting] of this.#waiting) {
       if (waiting.volume !== volume) continue;

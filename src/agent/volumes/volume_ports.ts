@@ -6,23 +6,25 @@ import type { Config } from "../../config/types.ts";
 import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
 import type { AttachmentEvent } from "../../protocol/shared.ts";
 
-/** What the volumes tell the agent. */
+/** The callbacks from the volumes to the agent. */
 export interface VolumeEvents {
   /** The state of a replica changed. */
   report(volume: string, report: VolumeReport): void;
-  /** `shrink`, `grow` and `minted` go to the cluster core. */
+  /**
+   * Handles a request from a volume. `shrink`, `grow` and `minted` are passed to the cluster core.
+   */
   ask(volume: string, ask: VolumeAsk): void;
   /** A relay reports to the cluster core. */
   attachment(event: AttachmentEvent): void;
-  /** One line for the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(note: Note): void;
 }
 
-/** Facts of this node that every volume needs. */
+/** The information about this node that every volume needs. */
 export interface VolumesInit {
   readonly config: Config;
   readonly node: string;
-  /** The cluster's keys, with the one that seals for a node. */
+  /** Returns the cluster's keys. The active key is the one that signs messages for `node`. */
   keys(node: string): ClusterKeys;
   readonly bootId: string;
 }

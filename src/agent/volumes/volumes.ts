@@ -33,7 +33,7 @@ import { Attachments } from "./attachments.ts";
 
 /** How often a volume that could not be opened is tried again, in milliseconds. */
 const REOPEN_INTERVAL = 2000;
-/** A disk that has failed is taken again after at most this many milliseconds. */
+/** The maximum delay before a failed disk is reopened, in milliseconds. */
 const REATTACH_LAST = 300_000;
 
 /** All volumes with a replica on this node. */
@@ -63,7 +63,8 @@ export class Volumes {
       { level, rule, node: init.node, text, known: {} }
     );
     this.#sockets = new ExportSockets(own, (...said) => this.#tell(note(...said)));
-    // It judges strangers where they are met: each note would wake the main thread.
+    // The relay rate-limits its events in its own Worker, because each one would wake the main
+    // thread.
     this.#tls = new TlsRelay((...said) => events.note(note(...said)));
     if (own.some((volume) => volume.export.tcp?.tls)) void this.#tls.start();
     const node = init.config.nodes.find(({ name }) => name === init.node);
@@ -79,7 +80,9 @@ export class Volumes {
     this.attachments = new Attachments(init, events, this.#managed);
   }
 
-  /** Another configuration runs: volumes grow to their size in it, and turn to its replicas. */
+  /**
+   * Applies a new configuration: volumes grow to their new sizes and connect to their new peers.
+   */
   follow(config: Config): void {
     this.followPeers(config, true);
     this.attachments.follow(config);
@@ -91,7 +94,10 @@ export class Volumes {
     }
   }
 
-  /** Looks for the other replicas where a pushed configuration has them, whether it `runs` here or not. */
+  /**
+   * Points each volume at the peer addresses of a pushed configuration. `runs` tells whether that
+   * configuration is already in effect on this node.
+   */
   followPeers(config: Config, runs: boolean): void {
     const { node } = this.#init;
     for (const managed of this.#managed.values()) {
@@ -104,7 +110,7 @@ export class Volumes {
     }
   }
 
-  /** The cluster's keys have changed. */
+  /** Passes the cluster's changed keys to all Workers. */
   rekey(): void {
     this.attachments.rekey();
     for (const managed of this.#managed.values()) managed.worker?.useKeys(this.#keysOf(managed));
@@ -120,17 +126,25 @@ export class Volumes {
     return this.#managed.get(volume)?.failure ?? null;
   }
 
-  /** Counters and latencies of a volume's I/O here since its Worker started; null without one. */
+  /**
+   * The I/O counters and latencies of a volume since its Worker started, or null if it has no
+   * Worker.
+   */
   stats(volume: string): IoSnapshot | null {
     return this.attachments.of(volume)?.stats ?? this.#managed.get(volume)?.worker?.stats() ?? null;
   }
 
-  /** What carries a volume's I/O here, and why; null without a Worker. */
+  /**
+   * The I/O engine that a volume uses and why it was chosen, or null if the volume has no Worker.
+   */
   engine(volume: string): WorkerReady | null {
     return this.#managed.get(volume)?.worker?.ready ?? null;
   }
 
-  /** Passes an order on. A volume without a Worker has nobody to obey it. */
+  /**
+   * Sends an order to a volume's Worker. Without a Worker, the order is dropped, except that a
+   * record is kept for later.
+   */
   order(volume: string, order: VolumeOrder): void {
     const managed = this.#managed.get(volume);
     if (!managed) return;
@@ -138,7 +152,10 @@ export class Volumes {
     managed.worker?.order(order);
   }
 
-  /** What an operator wants; resolves to null when it is done or has begun, else to why not. */
+  /**
+   * Carries out an administrator's operation. Resolves to null when it has finished or begun, or to
+   * an error.
+   */
   operate(volume: string, what: Operation): Promise<string | null> {
     const managed = this.#managed.get(volume);
     if (!managed?.worker) {
@@ -147,12 +164,14 @@ export class Volumes {
     return this.#operations.ask(volume, what, (order) => this.order(volume, order));
   }
 
-  /** The lease of the volume's group, monotonic milliseconds. */
+  /** Sets when the lease of the volume's group expires, in monotonic milliseconds. */
   lease(volume: string, epoch: number, until: number): void {
     this.#managed.get(volume)?.worker?.lease(epoch, until);
   }
 
-  /** Disconnects kernel devices that an earlier run left, so that whoever uses them waits no more. */
+  /**
+   * Disconnects the kernel devices that a previous agent process left, which unblocks their users.
+   */
   async sweepDevices(spared: readonly string[] = []): Promise<void> {
     for (const [name, { device }] of this.#managed) {
       if (!spared.includes(name)) await device?.sweep();
@@ -166,8 +185,8 @@ export class Volumes {
   }
 
   /**
-   * Makes the local replica Primary; done once its superblock names the epoch, and the kernel's device, if
-   * it has one, is there.
+   * Makes the local replica Primary. Resolves once its superblock records the epoch and its kernel
+   * device, if any, is attached.
    */
   async promote(
     volume: string,
@@ -204,8 +223,8 @@ export class Volumes {
   }
 
   /**
-   * Makes the local replica Secondary. `clean`: drained and flushed on every member. Rejects if the kernel's
-   * device is open, unless `forced`.
+   * Makes the local replica Secondary. `clean` means that its requests were drained and every
+   * in-sync replica was flushed. Rejects if the kernel device is open, unless `forced` is set.
    */
   async demote(volume: string, forced: boolean): Promise<{ clean: boolean }> {
     const managed = this.#managed.get(volume);
@@ -220,8 +239,8 @@ export class Volumes {
   }
 
   /**
-   * An address is about to leave this node: resolves when the exports' clients that came to it are gone. What
-   * it resolves to is to be called when the address is.
+   * Disconnects the export clients that use an address, before that address is removed from this
+   * node. Resolves to a function that must be called after the removal.
    */
   async vacate(address: string): Promise<() => void> {
     const host = formatIp(parseIp(address));
@@ -236,7 +255,10 @@ export class Volumes {
     };
   }
 
-  /** How the local replica is, as a resource: running while it is Primary with its disk. */
+  /**
+   * The health of the local replica as a resource. It is running while it is Primary and can access
+   * the data.
+   */
   health(volume: string): Health {
     const managed = this.#managed.get(volume);
     if (!managed?.worker) return { state: "failed", reason: this.#whyClosed(managed) };
@@ -248,14 +270,18 @@ export class Volumes {
     return { state: "running" };
   }
 
-  /** Before a restart in place: devices wait for the next run; what was begun is answered, and flushed everywhere. */
+  /**
+   * Prepares for a restart in place. Devices queue their requests for the next agent process.
+   * Requests in progress are completed and flushed on all replicas.
+   */
   async park(): Promise<void> {
     this.#closing = true;
     this.snapshots.close();
     await this.attachments.end("park");
     await Promise.all([...this.#managed].map(async ([name, managed]) => {
       await managed.device?.park();
-      // Left as by a crash: a Secondary has no `sole` mark to go on under, should the majority be gone.
+      // Leave a sole replica as a crash would. Demoting it would clear the `sole` mark, which it
+      // needs to continue without a majority.
       if (managed.report?.sole) return;
       await this.demote(name, false);
       const { worker } = managed;
@@ -264,7 +290,9 @@ export class Volumes {
     }));
   }
 
-  /** Writes the clean marks and ends every Worker. Only after every group was stopped. */
+  /**
+   * Marks the disks as cleanly closed, and ends every Worker. All groups must have been stopped.
+   */
   async close(): Promise<void> {
     this.#closing = true;
     this.snapshots.close();
@@ -315,7 +343,8 @@ export class Volumes {
       worker.onTls = (fd, plain) => this.#tls.begin(fd, plain, tls);
     }
     worker.onReport = (report) => {
-      // One that ends to be replaced still reports: taken for news, that would put its successor off.
+      // Ignore the reports of a Worker that is being replaced, because they would delay the start
+      // of its successor.
       if (managed.worker !== worker) return;
       this.#share.reported(managed.config.name, report);
       managed.report = report;
@@ -333,8 +362,8 @@ export class Volumes {
   }
 
   /**
-   * A disk that failed under a Secondary may work again: it had no room, or its cable was loose. It is
-   * opened anew and resynced; one that keeps failing is tried ever more seldom.
+   * Reopens and resyncs the failed disk of a Secondary, since the cause may be temporary, such as a
+   * lack of space or a loose cable. The delay doubles with each failure.
    */
   #reattach(managed: Managed, worker: VolumeWorker, report: VolumeReport): void {
     if (report.disk === "UpToDate") managed.reattachAfter = REATTACH_FIRST;
@@ -350,7 +379,7 @@ export class Volumes {
       managed.worker = null;
       this.#operations.lost(managed.config.name, "the disk is being reopened. Try again");
       await worker.close();
-      // One that did not end has failed, and that opens it anew already.
+      // If the Worker did not close, its failure handler has already scheduled the reopening.
       if (!this.#closing && managed.timer === null) this.#open(managed);
     }, delay);
   }
