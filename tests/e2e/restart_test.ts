@@ -111,7 +111,8 @@ e2eTest(
       // Breaks when what was stopped by hand passes for adopted, or a signal ends the new program.
       Deno.kill(pidOf(alpha, "app"), "SIGKILL");
       const signals = setInterval(() => Deno.kill(alpha.pid, "SIGHUP"), 50);
-      await say(alpha, "restart").finally(() => clearInterval(signals));
+      const report = await say(alpha, "restart").finally(() => clearInterval(signals));
+      assert.match(report, /web is down because \S*app is not running/);
       assert.equal(pidOf(alpha, "app"), 0);
       await say(alpha, "maintenance", "off");
       await cluster.until("app is started again", () => pidOf(alpha, "app") > 0);

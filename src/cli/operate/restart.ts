@@ -20,7 +20,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { restartOutcomes } from "./restart_events.ts";
+import { describeAdopted, restartOutcomes } from "./restart_events.ts";
 
 /** How long to wait for the restarted agent and its groups. */
 const PATIENCE = 60_000;
@@ -73,12 +73,12 @@ export async function runRestart(
     return EXIT.done;
   }
   const began = performance.now();
-  const outcomes = await untilBack(directory, before, last);
+  const { outcomes, after } = await untilBack(directory, before, last);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   printLine(`The agent on ${before.node} was restarted in ${seconds} s`);
   const lost: string[] = [];
   for (const [name, why] of outcomes) {
-    if (why === null) printLine(`${name} kept running`);
+    if (why === null) printLine(describeAdopted(after, name));
     else {lost.push(
         `${name} did not keep running through the restart: ${why}. Run "bascule explain ${name}"`,
       );}
@@ -129,7 +129,7 @@ async function untilBack(
   directory: string,
   before: StatusDocument,
   lastEvent: number,
-): Promise<Map<string, string | null>> {
+): Promise<{ outcomes: Map<string, string | null>; after: StatusDocument }> {
   const running = before.groups
     .filter(({ owner, state }) => owner === before.node && state === "running")
     .map(({ name }) => name);
@@ -146,7 +146,7 @@ async function untilBack(
     if (!running.every(runs)) continue;
     events.push(...await allEventsAfter(directory, events.at(-1)?.id ?? lastEvent));
     const outcomes = restartOutcomes(running, events);
-    if (outcomes.keys().every(runs)) return outcomes;
+    if (outcomes.keys().every(runs)) return { outcomes, after: now };
   }
   throw new CommandError(
     `the agent on ${before.node} and its groups have not recovered after ${PATIENCE / 1000} s. ` +

@@ -1,5 +1,6 @@
 /** Reads from a node's event log what a restart of its agent did to its groups. */
 import type { JournalEntry } from "../../status/journal_entries.ts";
+import type { StatusDocument } from "../../status/types.ts";
 
 type Entry = Pick<JournalEntry, "rule" | "group" | "text">;
 
@@ -36,6 +37,15 @@ export function restartOutcomes(
   }
   const byGroup = Map.groupBy(events.slice(split), ({ group }) => group);
   return new Map([...own].map((name) => [name, interruption(byGroup.get(name) ?? [])]));
+}
+
+/** Describes an adopted group. In maintenance mode, the agent also adopts a group that is down. */
+export function describeAdopted({ groups, maintenance }: StatusDocument, name: string): string {
+  const resources = groups.find((group) => group.name === name)?.resources ?? [];
+  const down = resources.find(({ state }) => state === "failed" || state === "stopped");
+  if (!maintenance || down === undefined) return `${name} kept running`;
+  return `${name} is down because ${down.id} is not running. The agent starts it when you run ` +
+    '"bascule maintenance off"';
 }
 
 function interruption(events: readonly Entry[]): string | null {
