@@ -128,6 +128,22 @@ withDirectory("what a start lacked is watched for, and its coming told once", as
   runner.close();
 });
 
+withDirectory("a missing prerequisite of a replaced resource is no longer awaited", async (dir) => {
+  // Breaks when a ban outlasts the push that has fixed its cause.
+  const path = `${dir}/srv`;
+  const mount: ResourceConfig = { kind: "mount", id: `mount:${path}`, ...TIMES, path, device: dir };
+  const { runner, told } = stage([{ ...mount, options: "bind" }]);
+  runner.start(record(1));
+  await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
+  runner.stop({ forced: false, epoch: 1 });
+  await eventually("the stop", () => told.includes("stopped 1 clean"));
+  const resources: readonly ResourceConfig[] = [{ ...mount, path: dir, options: "bind" }];
+  runner.follow({ name: "web", resources } as GroupConfig);
+  await eventually("the end of the ban", () => told.includes("mended")).finally(() =>
+    runner.close()
+  );
+});
+
 withDirectory("a user that the name service does not know yet is waited for", async () => {
   const user = "nobody-of-this-name";
   const { runner, told } = stage([

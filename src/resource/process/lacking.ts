@@ -51,6 +51,11 @@ export class Lacks {
     return true;
   }
 
+  /** The group has these resources now. A replaced one would check an outdated configuration. */
+  retain(resources: readonly ResourceKind[]): void {
+    for (const each of this.#lacking) if (!resources.includes(each)) this.#lacking.delete(each);
+  }
+
   /** The group is started again, or its agent ends. */
   forget(): void {
     this.#lacking.clear();

@@ -106,6 +106,7 @@ export class GroupRunner {
     const from = changed ?? config.resources.length;
     const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
     this.#next = { config, resources };
+    this.#lacks.retain(resources);
     this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
   }
 
