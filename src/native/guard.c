@@ -22,6 +22,7 @@
 #include "guard_addresses.h"
 #include "guard_units.h"
 #include "guard_search.h"
+#include "guard_late_starts.h"
 #include "guarded.h"
 
 #define PRIORITY 11             /* above the agent's, which may spin */
@@ -136,6 +137,7 @@ static void fire(int is_orphan) {
         send_prepared(ADDRESS);
         send_prepared(WITHDRAWAL);
     }
+    EACH(PENDING_STARTS, path) leave_watcher(path);
     STORE(killed, freeze());
     /* Only the processes found so far are killed, so that systemd can run ExecStopPost=. */
     if (!is_contained) search(OF_UNIT, SIGKILL, 0);
@@ -203,7 +205,7 @@ __attribute__((noreturn)) static void guard(const char *path) {
     if (!sleep_until(waits, 0)) record_lock(file, F_SETLK, F_RDLCK);
     /* One at a time: the next one goes on where a guard was killed, or has made way. */
     CALL(flock, file, LOCK_EX);
-    for (int64_t next = 0, next_search = 0; !LOAD(done);) {
+    for (int64_t next = 0, next_search = 0, starting = NONE_PENDING; !LOAD(done);) {
         int is_orphan = sleep_until(waits, next);
         if (is_orphan) {
             record_lock(file, F_SETLK, F_UNLCK);
@@ -225,12 +227,15 @@ __attribute__((noreturn)) static void guard(const char *path) {
             next = 0;
         } else {
             /* The search is repeated at growing intervals, and as soon as a unit has a new process. */
-            if (!frozen_at || time >= next_search || has_unfrozen_unit()) {
+            long before = starting;
+            starting = count_starting();
+            if (!frozen_at || time >= next_search || starting != before || has_unfrozen_unit()) {
                 int is_complete = freeze() != ABANDONED;
                 set_priority(PRIORITY);
                 next_search = is_complete ? now() + 10 + earlier(time - LOAD(frozen_at), 1000) : 0;
             }
             next = earlier(due, next_search);
+            if (starting != NONE_PENDING) next = earlier(next, now() + START_INTERVAL);
             /* A process that cannot be moved must not keep the guard busy. */
             if (next_entry(UNIT, NULL) != NULL)
                 next = earlier(next, now() + (has_unfrozen_unit() ? 10 * UNIT_INTERVAL : UNIT_INTERVAL));

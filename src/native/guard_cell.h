@@ -48,6 +48,7 @@ enum entry {
     UNIT_CGROUP_NAME = 'v',
     HIERARCHY = 'H',   /* the mount point of cgroup v2 */
     START_BLOCK = 'B', /* a file whose existence keeps a unit from starting */
+    PENDING_STARTS = 'L', /* a file that lists the containers that an engine may still start */
     SYSTEMCTL = 'S',
     ADDRESS = 'A',     /* RTM_DELADDR in hexadecimal */
     WITHDRAWAL = 'W',  /* RTM_DELROUTE or RTM_SETLINK in hexadecimal */

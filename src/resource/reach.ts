@@ -28,6 +28,8 @@ export interface Reach {
   addUnit(resource: string, unit: UnitPlace): void;
   /** A container is about to run in the cgroup of this name. Returns false if the plan is full. */
   addCgroup(resource: string, name: string): boolean;
+  /** This file lists the containers that an engine may still start; see `pending_starts.ts`. */
+  addPendingStarts(path: string): void;
   /** Withdraws the units and cgroups of a resource, or only those whose names contain `part`. */
   release(resource: string, part?: string): void;
   /** An address is up for it. */

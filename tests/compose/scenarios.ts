@@ -12,7 +12,7 @@ import { lackOf } from "../../src/resource/host/prerequisites.ts";
 import { pause, within } from "../../src/resource/process/process_group.ts";
 import { must, run } from "../e2e/network.ts";
 import { lives, never, testContext, TIMES } from "../resource/fixtures.ts";
-import { GuardedGroup, installLauncher } from "../resource/guarded_group.ts";
+import { GuardedGroup, guardsOf, installLauncher } from "../resource/guarded_group.ts";
 import { logOf, until, writeStack } from "./stack.ts";
 
 const [engine = "", pattern = "", program] = Deno.args;
@@ -85,6 +85,34 @@ async function withDaemonSettings(settings: object, body: () => Promise<void>): 
   await body();
   await sh("echo {} >/etc/docker/daemon.json; systemctl restart docker");
 }
+
+/** Breaks when a start that Docker carries out after the guard has exited keeps running. */
+async function assertLateStartEnds(resource: ResourceConfig): Promise<void> {
+  const script = `[ $1 != start -o -e ${DIR}/asked ] || { echo $2 >${DIR}/asked; exec sleep 600; }`;
+  Deno.writeTextFileSync(`${DIR}/docker`, `#!/bin/sh\n${script}\nexec docker "$@"`, {
+    mode: 0o755,
+  });
+  const delayed = { ...resource, engine: `${DIR}/docker` };
+  const group = new GuardedGroup(DIR, [delayed], 600_000);
+  group.lease(true);
+  group.runner.start({ version: 1, epoch: 7, owner: null, volumes: {} });
+  await until("the start is requested", () => existsSync(`${DIR}/asked`));
+  group.runner.close();
+  group.guard.lease(0);
+  group.guard.stopping(true);
+  await group.guard.gone();
+  await sh(`docker start $(cat ${DIR}/asked) || true`);
+  await until("the container has ended", async () => await sh("docker ps -q") === "");
+
+  const next = await startGroup(delayed);
+  await until("only the new guard is left", () => guardsOf(DIR).length === 1);
+  next.runner.stop({ epoch: 7, forced: true });
+  await hears(next, "stopped");
+  await next.guard.gone();
+  assert.deepEqual(guardsOf(DIR), []);
+}
+
+const CGROUPFS = { "exec-opts": ["native.cgroupdriver=cgroupfs"] };
 
 const COMMON: Record<string, () => Promise<void>> = {
   async "the stack ends with the lease, and neither a late start nor a boot revives it"() {
@@ -236,10 +264,19 @@ const DOCKER: typeof COMMON = {
   },
 
   "the guard finds the containers of the cgroupfs driver": () =>
-    withDaemonSettings(
-      { "exec-opts": ["native.cgroupdriver=cgroupfs"] },
-      async () => await loseLease(await startGroup()),
-    ),
+    withDaemonSettings(CGROUPFS, async () => await loseLease(await startGroup())),
+
+  "a late start ends with the cgroupfs driver": () =>
+    withDaemonSettings(CGROUPFS, () => assertLateStartEnds(CONFIG)),
+
+  "a late start of a single container ends with the cgroupfs driver": () =>
+    withDaemonSettings(CGROUPFS, async () => {
+      await sh("docker create --name one --network none localhost/shop:1 sleep 600");
+      await assertLateStartEnds({ ...CONFIG, kind: "container", name: "one" });
+    }),
+
+  "a late start ends below the daemon's own cgroupfs parent": () =>
+    withDaemonSettings({ ...CGROUPFS, "cgroup-parent": "/own" }, () => assertLateStartEnds(CONFIG)),
 
   "containers that survive their engine keep running, and a forced stop ends them": () =>
     withDaemonSettings({ "live-restore": true }, async () => {

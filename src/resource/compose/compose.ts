@@ -16,6 +16,7 @@ import { runningMs } from "../../os/process/running_time.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { findEngine } from "../kinds/container_engine.ts";
 import { guardContainers, prepareScopes, releaseScopes } from "../kinds/container_scopes.ts";
+import { announceStarts, withdrawStarts } from "../kinds/pending_starts.ts";
 import type { Earlier } from "../preflight.ts";
 import { EndWatch } from "../process/end_watch.ts";
 import { Lacking } from "../process/lacking.ts";
@@ -83,6 +84,7 @@ export class ComposeKind implements ResourceKind {
     await stopProject(this.#config, started, signal, forced);
     this.#context.guard?.release(this.#config.id);
     releaseScopes(started?.guarded ?? []);
+    withdrawStarts(this.#context, this.#config.id);
     this.#record.set(null);
     return { clean: true };
   }
@@ -167,6 +169,7 @@ export class ComposeKind implements ResourceKind {
       });
       this.#track(containers);
       this.#record.update({ unconfirmed: [] });
+      withdrawStarts(this.#context, this.#config.id);
       if (refusal !== null) throw new Error(refusal);
     }
   }
@@ -183,6 +186,7 @@ export class ComposeKind implements ResourceKind {
     // If the guard has fired since the last query, its successor does not know the containers.
     guardContainers(this.#context, this.#config.id, containers);
     this.#record.update({ unconfirmed: ids });
+    announceStarts(this.#context, this.#config.id, containers);
     const enclosure = this.#context.guard?.enclosure();
     const { code, text } = await call(words, signal, { ...inside(this.#config), enclosure });
     if (code > 128) throw new Error(text);

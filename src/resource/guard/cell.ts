@@ -40,6 +40,7 @@ const ENTRY = {
   unitCgroupName: "v",
   hierarchy: "H",
   startBlock: "B",
+  pendingStarts: "L",
   systemctl: "S",
   address: "A",
   withdrawal: "W",

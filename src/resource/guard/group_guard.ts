@@ -195,6 +195,11 @@ export class GroupGuard implements Reach {
     return !this.#life?.cell.isFull;
   }
 
+  /** This file lists the containers that an engine may still start. */
+  addPendingStarts(path: string): void {
+    this.#life?.cell.add("pendingStarts", path);
+  }
+
   /** Withdraws the units and cgroups of a resource, or only those whose names contain `part`. */
   release(resource: string, part = ""): void {
     this.#life?.cell.release(resource, part);

@@ -26,6 +26,7 @@ import { Lacking } from "../process/lacking.ts";
 import { pause, within } from "../process/process_group.ts";
 import { isAbsence } from "../process/program.ts";
 import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./container_scopes.ts";
+import { announceStarts, withdrawStarts } from "./pending_starts.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 
@@ -98,11 +99,13 @@ export class ContainerKind implements ResourceKind {
       if (!isDown(state)) await this.stop(signal, true);
       this.#first = undefined;
       await prepareScopes(this.#context, this.#config.id, this.#places, signal);
+      announceStarts(this.#context, this.#config.id, this.#places);
       const why = await this.#tell(["start"], signal);
       if (why !== null) throw new Error(why);
       state = await this.#fit(signal);
     }
     this.#enclose(state);
+    withdrawStarts(this.#context, this.#config.id);
     return state;
   }
 
@@ -116,7 +119,7 @@ export class ContainerKind implements ResourceKind {
     const isOver = this.#refused && isDown(await this.#look(signal).catch(() => null));
     if (!isOver) await (forced ? this.#kill(signal) : this.#stop(signal));
     this.#first = undefined;
-    releaseScopes(this.#places);
+    this.#release();
     return { clean: true };
   }
 
@@ -133,12 +136,17 @@ export class ContainerKind implements ResourceKind {
   async leftover(signal: AbortSignal): Promise<Health> {
     try {
       const state = await this.#look(signal);
-      if (isDown(state)) releaseScopes(this.#places);
+      if (isDown(state)) this.#release();
       return this.#healthOf(state);
     } catch (error) {
       if (isAbsence(error)) return { state: "stopped" };
       throw error;
     }
+  }
+
+  #release(): void {
+    releaseScopes(this.#places);
+    withdrawStarts(this.#context, this.#config.id);
   }
 
   async #look(signal: AbortSignal): Promise<ContainerState | null> {

@@ -2,6 +2,7 @@
  * Puts containers under the guard before they start. An engine derives a container's cgroup from
  * its id, so the cgroup is known in advance. With systemd, the cgroup belongs to a scope, whose
  * drop-in refuses a start that the engine carries out after the lease has expired.
+ * `pending_starts.ts` covers such a start with the cgroupfs driver.
  */
 
 import { basename, join } from "node:path";
@@ -39,17 +40,23 @@ export function guardContainers(
 ): void {
   if (guard === undefined) return;
   for (const container of containers) {
-    const { id, runtime, cgroupParent } = container;
-    const { slice, path, prefix } = DEFAULTS[runtime];
+    const { runtime, cgroupParent } = container;
+    const { slice } = DEFAULTS[runtime];
     if (hasSystemd()) {
       const Slice = cgroupParent.endsWith(".slice") ? basename(cgroupParent) : slice;
       const Id = scopeOf(container);
       guard.addUnit(resource, { Id, Slice, LoadState: "loaded", ControlGroup: "" });
     }
-    if (!guard.addCgroup(resource, join("/", cgroupParent || path, prefix + id))) {
+    if (!guard.addCgroup(resource, cgroupfsName(container))) {
       throw new Error("the group has more containers than its guard can cover. Split the group");
     }
   }
+}
+
+/** The name of a container's cgroup with the cgroupfs driver. */
+export function cgroupfsName({ id, runtime, cgroupParent }: Placed): string {
+  const { path, prefix } = DEFAULTS[runtime];
+  return join("/", cgroupParent || path, prefix + id);
 }
 
 /** Writes the drop-ins of containers that are about to start. A new scope needs no reload. */
