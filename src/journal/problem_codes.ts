@@ -157,7 +157,7 @@ const TABLE = {
   ),
   "guest-data-at-risk": critical(
     "A running virtual machine has other disks than its XML file specifies, or its TPM state or " +
-      "UEFI variables cannot be saved.",
+      "UEFI variables cannot be saved or are blank substitutes for the originals.",
   ),
   "guest-state-local": warning(
     "A disk, the TPM state or the UEFI variables of a virtual machine are not replicated.",

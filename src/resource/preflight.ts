@@ -14,8 +14,9 @@ export interface Preflight {
    * the start, except for those that depend on something that the resources `before` may provide.
    *
    * It is called about once a minute on a new instance that is never started, also while the group
-   * runs on this node. It must change nothing and must not touch the group's file systems. A
-   * rejection after the signal was aborted is ignored, because a slow daemon may still work.
+   * runs on this node. It must change nothing except the agent's own records, and must not touch
+   * the group's file systems. A rejection after the signal was aborted is ignored, because a
+   * slow daemon may still work.
    */
   preflight(before: Earlier, signal: AbortSignal): Promise<void> | void;
 }

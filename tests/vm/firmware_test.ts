@@ -5,7 +5,7 @@ import { Archive } from "../../src/resource/vm/firmware/archive.ts";
 import { fileStore, volumeStore } from "../../src/resource/vm/firmware/store.ts";
 import type { VmResource } from "../../src/config/types.ts";
 import { idleContext } from "../../src/resource/host/prerequisites.ts";
-import { adoptionOf, withOrigin } from "../../src/resource/vm/definition.ts";
+import { adoptionOf, withOrigin } from "../../src/resource/vm/marks.ts";
 import { FirmwareKeeper } from "../../src/resource/vm/firmware_keeper.ts";
 import { parseRoot } from "../../src/resource/vm/xml.ts";
 
@@ -112,11 +112,12 @@ Deno.test("firmware: an adopted guest boots elsewhere only with its replicated s
   using nodes = nodesOf();
   const { directory, path } = nodes;
   const text = `<domain><name>g</name><os><nvram>${path}</nvram></os></domain>`;
-  const domain = await parseRoot(await withOrigin(text, "a"));
+  const definition = await withOrigin(text, "a");
+  const domain = await parseRoot(definition);
   const storage = { volumes: [], paths: { state: directory, runtime: directory } };
   const vm = { name: "g", state: { directory } } as VmResource;
   const keeper = new FirmwareKeeper(vm, { ...idleContext("b"), storage });
-  await assert.rejects(keeper.restore(domain, signal), /only a, .* has its UEFI variables/);
+  await assert.rejects(keeper.restore(definition, signal), /only a, .* has its UEFI variables/);
 
   Deno.writeTextFileSync(path, "variables");
   await new Archive(`${directory}/a`, fileStore(`${directory}/g.firmware.json`), adoptionOf(domain))
@@ -126,7 +127,7 @@ Deno.test("firmware: an adopted guest boots elsewhere only with its replicated s
     );
   Deno.removeSync(path);
   await fileStore(`${directory}/guests/g/firmware.json`).write("damaged", signal);
-  await keeper.restore(domain, signal);
+  await keeper.restore(definition, signal);
   assert.equal(Deno.readTextFileSync(path), "variables");
 });
 
@@ -142,13 +143,12 @@ Deno.test("firmware: neither an old copy nor an earlier adoption replaces adopte
     path,
   ], signal);
   for (const adopted of ["first", "second"]) {
-    const domain = await parseRoot(
-      await withOrigin(text, "a", [new TextEncoder().encode(adopted)]),
-    );
+    const definition = await withOrigin(text, "a", [new TextEncoder().encode(adopted)]);
+    const domain = await parseRoot(definition);
     const run = async (node: string, found: string) => {
       const storage = { volumes: [], paths: { state: `${directory}/${node}`, runtime: directory } };
       Deno.writeTextFileSync(path, found);
-      await new FirmwareKeeper(vm, { ...idleContext(node), storage }).restore(domain, signal);
+      await new FirmwareKeeper(vm, { ...idleContext(node), storage }).restore(definition, signal);
       const booted = Deno.readTextFileSync(path);
       Deno.writeTextFileSync(path, `${booted} ${node}`);
       const store = fileStore(`${directory}/g.firmware.json`);

@@ -14,11 +14,11 @@ class Counters {
 
   constructor(readonly cluster: Cluster, readonly hosts: Hosts) {}
 
-  async assertBoots(): Promise<void> {
+  async assertBoots(count = this.#count): Promise<void> {
     const boot = this.#boots++;
     await this.cluster.until("the guest boots", () => this.hosts.reported("tpm").length > boot);
     const found = ["variable", "tpm"].map((word) => this.hosts.reported(word).slice(boot));
-    assert.deepEqual(found, [[this.#count], [this.#count]]);
+    assert.deepEqual(found, [[count], [count]]);
   }
 
   async increment(node: Node): Promise<void> {
@@ -90,6 +90,8 @@ async function survive(cluster: Cluster): Promise<void> {
   assert.doesNotMatch(JSON.stringify(await beta.bascule("check", "--host")), /vm:guest: /);
   await cluster.start();
   await counters.assertBoots();
+  const forecast = /would fail: vm:guest: only alpha, .*beta now has everything/s;
+  await cluster.until("beta predicts its refusal until the boot", () => forecast.test(beta.log));
 
   await counters.increment(alpha);
   await must(witness.command("stop", "web"));
@@ -117,7 +119,39 @@ async function survive(cluster: Cluster): Promise<void> {
   await counters.assertBoots();
 }
 
+/** Breaks when the blank state of a failover replaces the original in the migration back. */
+async function returnBlank(cluster: Cluster): Promise<void> {
+  const { alpha, witness, network: { directory } } = cluster;
+  const hosts = new Hosts(cluster);
+  const counters = new Counters(cluster, hosts);
+  await hosts.prepare('migrate = "qemu+tcp://{node}/system"');
+  cluster.reconfigure(
+    ["[volumes.data]", "[volumes.data]\nshared = true"],
+    [`deadtime = "${DEADTIME}ms"`, 'deadtime = "10s"'],
+  );
+  await buildUefiGuest(`${directory}/kernel`);
+  const definition = uefiDomain(`${directory}/kernel`, `${directory}/console`);
+  Deno.writeTextFileSync(`${directory}/guest.xml`, definition);
+  await cluster.start();
+  await counters.assertBoots();
+  await counters.increment(alpha);
+  await must(witness.command("move", "web", "beta", "--cold"));
+  await counters.assertBoots(0);
+  await must(witness.command("move", "web", "alpha"));
+  const isReported = async () =>
+    JSON.stringify(await witness.status()).includes("Boot the guest with its original state");
+  await cluster.until("the blank state is reported", isReported);
+  await must(alpha.command("restart", "web"));
+  await counters.assertBoots();
+  await cluster.until("the problem has ended", async () => !await isReported());
+}
+
 if (FULL) {
+  e2eTest(
+    "a guest that migrates back with a blank TPM gets the original at its next boot",
+    [...NEEDS, "swtpm_setup", "/usr/share/OVMF/OVMF_CODE_4M.fd"],
+    () => withCluster({ sizeMiB: 8 }, returnBlank),
+  );
   e2eTest(
     "TPM state and UEFI variables survive an adoption, a stop, a migration and a power cut",
     [...NEEDS, "swtpm_setup", "/usr/share/OVMF/OVMF_CODE_4M.fd"],

@@ -6,10 +6,11 @@ import { LOOK_INTERVAL, pause } from "../../resource/process/process_group.ts";
 import type { Reach } from "../../resource/reach.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
-import { adoptionOf, checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
+import { checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
 import { destroy } from "../../resource/vm/domain.ts";
 import { Archive, guestDirectory } from "../../resource/vm/firmware/archive.ts";
 import { hostFilesOf } from "../../resource/vm/firmware_paths.ts";
+import { adoptionOf } from "../../resource/vm/marks.ts";
 import { transfer } from "../../resource/vm/transfer.ts";
 
 /** What migrations need of the agent. */

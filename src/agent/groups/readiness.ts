@@ -32,15 +32,17 @@ export interface ReadinessPorts
 export class Readiness {
   #groups: readonly GroupConfig[];
   readonly #volumes: Config["volumes"];
+  readonly #paths: Config["paths"];
   readonly #node: string;
   readonly #ports: ReadinessPorts;
   readonly #lacks = new Map<string, string>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
-  constructor({ groups, volumes }: Config, node: string, ports: ReadinessPorts) {
+  constructor({ groups, volumes, paths }: Config, node: string, ports: ReadinessPorts) {
     this.#groups = groups;
     this.#volumes = volumes;
+    this.#paths = paths;
     this.#node = node;
     this.#ports = ports;
     void this.#look();
@@ -76,6 +78,7 @@ export class Readiness {
           group: name,
           providers: providersOf(groups, name, this.#node),
           backingDisks: backingDisksOf(this.#volumes, this.#node),
+          storage: { volumes: this.#volumes, paths: this.#paths },
           runsElsewhere: () => this.#ports.runsElsewhere?.(name) ?? false,
         });
       // A slow check of the previous configuration must not replace the result of the present one.

@@ -10,10 +10,12 @@ import { createResource } from "../runner/resource.ts";
 const PATIENCE = 10_000;
 
 /** The parts of a resource's context that the caller knows, and that allow more checks. */
-export type Known = Partial<Pick<ResourceContext, "group" | "backingDisks" | "runsElsewhere">> & {
-  /** The result of `providersOf` for the group. */
-  readonly providers?: Earlier;
-};
+export type Known =
+  & Partial<Pick<ResourceContext, "group" | "backingDisks" | "runsElsewhere" | "storage">>
+  & {
+    /** The result of `providersOf` for the group. */
+    readonly providers?: Earlier;
+  };
 
 /** The first reason why `node`, this machine, would refuse to start these resources, or null. */
 export async function lackOf(

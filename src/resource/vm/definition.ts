@@ -5,7 +5,7 @@ import type { Config, ResourceConfig, VmResource } from "../../config/types.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { virsh } from "./domain.ts";
 import { emulatedTpm } from "./firmware_paths.ts";
-import { attributesOf, edited, parseRoot, select } from "./xml.ts";
+import { edited, parseRoot, select } from "./xml.ts";
 
 /** The parts of a configuration that tell where the volumes are. */
 export type Storage = Pick<Config, "volumes" | "paths">;
@@ -74,33 +74,4 @@ export async function withLastingTpm(text: string): Promise<string> {
   return edited(text, backend, (own) =>
     own.replace(/\spersistent_state\s*=\s*(["']).*?\1/, "")
       .replace("<backend", "<backend persistent_state='yes'"));
-}
-
-/** The host that had the guest's firmware state when `bascule vm adopt` wrote the file. */
-export function originOf(domain: XmlElement): string | undefined {
-  return attributesOf(domain, "metadata", "bascule:adopted").host;
-}
-
-/** Identifies the firmware state that was adopted. A domain can be adopted again after an undo. */
-export function adoptionOf(domain: XmlElement): string | undefined {
-  return attributesOf(domain, "metadata", "bascule:adopted").id;
-}
-
-/** Records what {@linkcode originOf} and {@linkcode adoptionOf} return. */
-export async function withOrigin(
-  text: string,
-  host: string,
-  contents: readonly Uint8Array[] = [],
-): Promise<string> {
-  const domain = await parseRoot(text);
-  const hash = contents.reduce((all, bytes) => all.update(bytes), createHash("sha256"));
-  const mark = `<bascule:adopted xmlns:bascule='urn:bascule' host='${encodeURIComponent(host)}' ` +
-    `id='${hash.digest("hex").slice(0, 16)}'/>`;
-  const [earlier] = select(domain, "metadata", "bascule:adopted");
-  if (earlier) return edited(text, earlier, () => mark);
-  const [metadata] = select(domain, "metadata");
-  const added = (own: string) => own.replace(/\/>$/, "></metadata>").replace(">", `>\n    ${mark}`);
-  return metadata
-    ? edited(text, metadata, added)
-    : edited(text, select(domain, "name")[0]!, (own) => `${own}\n  <metadata>${mark}</metadata>`);
 }

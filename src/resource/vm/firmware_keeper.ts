@@ -5,11 +5,13 @@ import { runningMs } from "../../os/process/running_time.ts";
 import type { ResourceContext } from "../kind.ts";
 import { orAborted } from "../kinds/volume.ts";
 import { pause, within } from "../process/process_group.ts";
-import { adoptionOf, originOf } from "./definition.ts";
+import { AdoptedState } from "./adopted_state.ts";
 import { runningDefinition } from "./domain.ts";
-import { Archive, guestDirectory } from "./firmware/archive.ts";
+import { Archive, guestDirectory, SubstituteState } from "./firmware/archive.ts";
 import { contentText, hostFilesOf } from "./firmware_paths.ts";
 import { fileStore, type Store, volumeStore } from "./firmware/store.ts";
+import { adoptionOf, lineageOf, withLineage } from "./marks.ts";
+import { parseRoot } from "./xml.ts";
 
 /** How often the files are checked for changes, and a failed copy is repeated. In milliseconds. */
 const INTERVALS = { check: 200, retry: 1_000 } as const;
@@ -23,7 +25,7 @@ export class FirmwareKeeper {
   readonly #config: VmResource;
   readonly #context: ResourceContext;
   #watch: { last: AbortController; cancel: AbortController; done: Promise<void> } | undefined;
-  #unsaved: { readonly since: number; why: string } | undefined;
+  #unsaved: { readonly since: number; why: string; isSubstitute?: boolean } | undefined;
 
   constructor(config: VmResource, context: ResourceContext) {
     this.#config = config;
@@ -32,29 +34,27 @@ export class FirmwareKeeper {
 
   /** Describes a change that has been without a copy for too long. */
   get risk(): string | undefined {
+    if (this.#unsaved?.isSubstitute) {
+      return "blank firmware state from another node is in use; the next boot restores the original";
+    }
     if (!this.#unsaved || runningMs() - this.#unsaved.since < SAVE_PATIENCE) return undefined;
     return `its TPM state or UEFI variables cannot be saved: ${this.#unsaved.why}`;
   }
 
-  /** Prepares the files for a boot. Rejects if the guest would not get its own state. */
-  async restore(domain: XmlElement, signal: AbortSignal): Promise<void> {
+  /**
+   * Prepares the files for a boot, and returns the definition to boot. Rejects if the guest would
+   * not get its own state.
+   */
+  async restore(definition: string, signal: AbortSignal): Promise<string> {
+    const domain = await parseRoot(definition);
     const files = await hostFilesOf(domain, this.#context.mounts ?? []);
-    if (files.length === 0) return;
-    const [archive, origin] = [this.#archiveOf(domain), originOf(domain)];
-    const restore = () => archive.restore(files.map(({ path }) => path), signal);
-    if (
-      origin === undefined || this.#config.state === undefined || await archive.hasRecord(signal)
-    ) {
-      return void await restore();
-    }
-    const isOrigin = [this.#context.node, Deno.hostname()].includes(origin);
-    if (isOrigin && (await restore()).length > 0) return;
-    // A blank or outdated TPM would be replicated, and would then replace the real one.
-    throw new Error(
-      `only ${origin}, where the guest was adopted, has its ${contentText(files)}. Start the ` +
-        `group on that host once, or remove <bascule:adopted> from ${this.#config.xml} to boot ` +
-        `with the state that ${this.#context.node} has, which may be blank`,
-    );
+    if (files.length === 0) return definition;
+    const archive = this.#archiveOf(domain);
+    await new AdoptedState(this.#config, this.#context).check(domain, archive, signal);
+    const isBlank = (known: readonly string[]) =>
+      contentText(files.filter(({ path }) => known.includes(path))) !== contentText(files);
+    const lineage = await archive.restore(files.map(({ path }) => path), signal, isBlank);
+    return await withLineage(definition, lineage);
   }
 
   /** Begins to copy changes. QEMU writes the variables of a migrated guest only when it resumes. */
@@ -95,13 +95,15 @@ export class FirmwareKeeper {
         const stamp = (await Promise.all(paths.map(stampOf))).join();
         if (saved.some((each) => each !== stamp)) {
           this.#unsaved ??= { since: runningMs(), why: "the storage does not respond" };
-          await this.#archiveOf(domain).save(paths, cancel);
+          const guest = { epoch: this.#context.epoch?.(), lineage: lineageOf(domain) };
+          await this.#archiveOf(domain).save(paths, cancel, guest);
           saved = [saved[1]!, stamp];
         }
         this.#unsaved = undefined;
       } catch (error) {
         if (cancel.aborted) return;
         this.#unsaved = { since: runningMs(), ...this.#unsaved, why: (error as Error).message };
+        this.#unsaved.isSubstitute = error instanceof SubstituteState;
       }
       if (isLast || paths?.length === 0) return;
       await pause(this.#unsaved ? INTERVALS.retry : INTERVALS.check, last);

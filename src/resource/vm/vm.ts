@@ -13,6 +13,7 @@ import { EndWatch } from "../process/end_watch.ts";
 import { question } from "../process/question.ts";
 import { Lacking } from "../process/lacking.ts";
 import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
+import { AdoptedState } from "./adopted_state.ts";
 import { type Audit, auditGuest } from "./audit.ts";
 import {
   checkLibvirt,
@@ -61,6 +62,8 @@ export class VmKind implements ResourceKind {
   /** Updates `#audit`, and returns the reason if that fails. The files may be on a frozen volume. */
   readonly #compare: () => Promise<string | undefined>;
   #audit: Audit = {};
+  /** The definition of an adopted guest whose last boot was refused for lack of its firmware state. */
+  #refused: string | undefined;
 
   constructor(config: VmResource, context: ResourceContext) {
     this.#config = config;
@@ -87,6 +90,10 @@ export class VmKind implements ResourceKind {
     const domain = await readDefinition(this.#config);
     await checkHostNeeds(domain, before);
     await checkLibvirtNeeds(domain, signal);
+    // Only the agent's regular check knows the storage. A push must not wait for the first boot.
+    if (this.#context.storage) {
+      await new AdoptedState(this.#config, this.#context).predict(domain, signal);
+    }
     if (mountsOf(before).length > 0) return;
     await checkDisks(this.#config, { ...this.#context, needsPools: true }, signal);
   }
@@ -112,11 +119,21 @@ export class VmKind implements ResourceKind {
   }
 
   async ready(signal: AbortSignal): Promise<void> {
-    const isOnMount = this.#context.mounts?.some((path) => isWithin(this.#config.xml, path));
+    await this.#checkHost(signal);
+    if (this.#refused === undefined) return;
+    const text = this.#isOnMount ? this.#refused : await definitionText(this.#config);
+    await new AdoptedState(this.#config, this.#context).predict(await parseRoot(text), signal);
+  }
+
+  get #isOnMount(): boolean {
+    return this.#context.mounts?.some((path) => isWithin(this.#config.xml, path)) ?? false;
+  }
+
+  async #checkHost(signal: AbortSignal): Promise<void> {
     // A daemon that hangs must not delay the failover by a full start_timeout for each restart.
     await within(this.#config.startTimeout / 4, async (limit) => {
       const either = AbortSignal.any([signal, limit]);
-      if (!isOnMount) await checkDisks(this.#config, this.#context, either);
+      if (!this.#isOnMount) await checkDisks(this.#config, this.#context, either);
       await checkLibvirt(this.#config, either);
     });
   }
@@ -190,14 +207,18 @@ export class VmKind implements ResourceKind {
 
   async #create(signal: AbortSignal): Promise<ProcessIdentity> {
     const { name } = this.#config;
+    this.#refused = undefined;
     // At boot, the libvirt daemon may start later than the agent.
-    await this.ready(signal).catch((error) => {
+    await this.#checkHost(signal).catch((error) => {
       throw signal.aborted ? error : new Lacking(error.message);
     });
     await checkDisks(this.#config, { ...this.#context, needsPools: true }, signal);
     await this.stop(signal, false);
-    const text = await definitionText(this.#config);
-    await this.#firmware.restore(await parseRoot(text), signal);
+    const definition = await definitionText(this.#config);
+    const text = await this.#firmware.restore(definition, signal).catch((error) => {
+      if (error instanceof Lacking) this.#refused = definition;
+      throw error;
+    });
     this.#isCreating = true;
     await virsh(["create", "/dev/stdin", "--paused"], signal, undefined, text).catch((error) => {
       throw new Error(error.message.replace("/dev/stdin", this.#config.xml));

@@ -31,11 +31,18 @@ function atRisk({ name, node, detail }: Report): Problem {
     ),
     remedy("If the XML file is right, apply it", manual(node, `Run "bascule restart ${name}"`)),
   ];
+  const ofBlankState = [
+    remedy("Boot the guest with its original state", manual(node, `Run "bascule restart ${name}"`)),
+    remedy(
+      "If the guest now depends on the new state, keep that state",
+      manual(node, "Remove guests/DOMAIN/firmware.json from the agent's state directory"),
+    ),
+  ];
   return problem("guest-data-at-risk", "group", name, {
     at: `${node}:${id}`,
     summary: `Data of group ${name} is at risk on ${node}: ${detail}`,
     consequence: "After a restart or a failover, the guest may not find what it has written",
-    remedies: cause.startsWith("disk ") ? ofDisks : [
+    remedies: cause.startsWith("disk ") ? ofDisks : cause.startsWith("blank ") ? ofBlankState : [
       remedy("Let the agent save the state", manual(node, "Repair the storage that has failed")),
     ],
   });

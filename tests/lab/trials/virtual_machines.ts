@@ -136,8 +136,8 @@ async function keepsFirmware(site: Site, lab: Lab): Promise<void> {
   );
   await boots(a, 1);
   await increment(a, 2);
-  // The group last ran on node2, which has refused to boot the guest with a blank TPM.
-  await a.must("bascule cleanup guest");
+  // The group last ran on node2, whose refusal to boot with a blank TPM must need no cleanup.
+  await succeeds(lab, a, IS_HEALTHY);
   await a.run("bascule move guest node2");
   await succeeds(lab, b, "virsh domstate guest | grep running");
   await increment(b, 3);

@@ -10,12 +10,24 @@
  */
 import { basename } from "node:path";
 import { flushFile, ifMissing, putFile } from "./files.ts";
-import { bytesOf, type Memory, newestOf, readState, type State, versionOf } from "./record.ts";
+import { hasOutrun, isSubstitute, type Lineage } from "./lineage.ts";
+import { bytesOf, type Memory, ownState, readState, type State, versionOf } from "./record.ts";
 import { fileStore, type Store } from "./store.ts";
 
 /** The directory in which a node keeps the copies of a guest's files. */
 export function guestDirectory(stateDirectory: string, name: string): string {
   return `${stateDirectory}/guests/${name}`;
+}
+
+/** The guest whose files are saved. */
+export interface RunningGuest {
+  readonly epoch?: number | undefined;
+  readonly lineage?: Lineage | undefined;
+}
+
+/** A guest has migrated to the node with a state that must not replace the node's own. */
+export class SubstituteState extends Error {
+  override readonly name = "SubstituteState";
 }
 
 /** The copies of one guest's firmware state. Its methods must not run concurrently. */
@@ -37,16 +49,32 @@ export class Archive {
   async hasRecord(signal: AbortSignal): Promise<boolean> {
     const [memory, record] = [await this.#recall(signal), await recordIn(this.#replicated, signal)];
     return [memory, record].some((each) =>
-      !each.isOverwritten && versionOf(this.#unlessOutdated(each).state) !== ""
+      (each.saved || !each.isOverwritten) && versionOf(this.#unlessOutdated(each).state) !== ""
     );
   }
 
-  /** Gives these files their newest content. Returns the paths for which any content is known. */
-  async restore(paths: readonly string[], signal: AbortSignal): Promise<string[]> {
+  /** Whether this node has the content of any of these files. */
+  async hasLocally(paths: readonly string[], signal: AbortSignal): Promise<boolean> {
+    const own = ownState(await readState(paths), this.#unlessOutdated(await this.#recall(signal)));
+    return paths.some((path) => own[path] !== undefined);
+  }
+
+  /**
+   * Gives these files their newest content, and returns its lineage.
+   *
+   * @param isBlank whether libvirt must create some state if only the files `known` exist
+   */
+  async restore(
+    paths: readonly string[],
+    signal: AbortSignal,
+    isBlank = (known: readonly string[]) => known.length < paths.length,
+  ): Promise<Lineage> {
     const [files, local] = [await readState(paths), await this.#recall(signal)];
     const record = await recordIn(this.#replicated, signal);
-    const [memory, replicated] = [this.#unlessOutdated(local), this.#unlessOutdated(record).state];
-    const state = newestOf(files, memory, replicated);
+    const [memory, replicated] = [this.#unlessOutdated(local), this.#unlessOutdated(record)];
+    const own = { ...memory, state: ownState(files, memory) };
+    const [older, newer] = this.#isBehind(own, replicated) ? [own, replicated] : [replicated, own];
+    const state = { ...older.state, ...newer.state };
     await this.#addToHistory(files, local.state, record.state);
     // The paths come from the definition, so a record cannot name other files of the host.
     const known = paths.filter((path) => state[path] !== undefined);
@@ -54,27 +82,42 @@ export class Archive {
       const content = state[path]!;
       if (content.sha256 !== files[path]?.sha256) await putFile(path, await bytesOf(content));
     }
-    const agreed = this.#replicated && { agreed: versionOf(replicated) };
-    if (known.length === 0) return known;
-    await this.#remember({ ...memory, ...agreed, state, isOverwritten: false }, signal);
-    return known;
+    const { saved } = newer;
+    // A boot that failed may have left blank files, but it has not made them the guest's state.
+    const lineage = saved && newer.lineage ||
+      { since: Date.now(), wasBlank: newer.lineage?.wasBlank ?? isBlank(known) };
+    const agreed = this.#replicated && { agreed: versionOf(replicated.state) };
+    const isOverwritten = known.length === 0 && memory.isOverwritten === true;
+    await this.#remember({ ...memory, ...agreed, state, lineage, saved, isOverwritten }, signal);
+    return lineage;
   }
 
   /** Copies the files of a guest that runs on this node, or has just stopped on it. */
-  async save(paths: readonly string[], signal: AbortSignal): Promise<void> {
+  async save(
+    paths: readonly string[],
+    signal: AbortSignal,
+    guest: RunningGuest = {},
+  ): Promise<void> {
     const [memory, adoption] = [this.#unlessOutdated(await this.#recall(signal)), this.#adoption];
+    const { epoch = 0, lineage = memory.lineage } = guest;
+    const isOnlyCopy = !this.#replicated && paths.some((path) => memory.state[path]);
+    if (isOnlyCopy && isSubstitute(lineage, memory)) {
+      throw new SubstituteState("they were created blank on another node");
+    }
     const state = { ...memory.state, ...await readState(paths) };
-    let next: Memory = { ...memory, state, adoption, isOverwritten: false };
+    const saved = { epoch, time: Date.now(), store: this.#replicated?.title };
+    const record = { adoption, lineage, saved, state };
+    let next: Memory = { ...memory, ...record, isOverwritten: false };
     // After a power cut, a file that is older than its copy would be taken for a newer one.
     await Promise.all(paths.map(flushFile));
     try {
       if (this.#replicated === undefined) return;
       const agreed = versionOf(state);
       if (agreed === memory.agreed && !memory.isOverwritten) return;
-      await this.#replicated.write(JSON.stringify({ adoption, state }), signal);
+      await this.#replicated.write(JSON.stringify(record), signal);
       next = { ...next, agreed };
     } finally {
-      if (JSON.stringify(next) !== JSON.stringify(memory)) await this.#remember(next, signal);
+      await this.#remember(next, signal);
     }
   }
 
@@ -82,12 +125,18 @@ export class Archive {
   async expectMigration(paths: readonly string[], signal: AbortSignal): Promise<void> {
     const [files, local] = [await readState(paths), await this.#recall(signal)];
     const memory = this.#unlessOutdated(local);
-    const state = newestOf(files, memory, {});
+    const state = ownState(files, memory);
     await this.#addToHistory(files, local.state);
     await this.#remember(
       { ...memory, state, adoption: this.#adoption, isOverwritten: true },
       signal,
     );
+  }
+
+  /** Whether another node has changed the replicated state since this node had the guest. */
+  #isBehind(own: Memory, replicated: Memory): boolean {
+    return !["", own.agreed].includes(versionOf(replicated.state)) &&
+      !hasOutrun(own, replicated, this.#replicated!.title);
   }
 
   #unlessOutdated(record: Memory): Memory {

@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";
 import { ifMissing } from "./files.ts";
+import type { Provenance } from "./lineage.ts";
 
 /** The content of one file. */
 export interface Content {
@@ -15,7 +16,7 @@ export interface Content {
 export type State = Readonly<Record<string, Content>>;
 
 /** What a node remembers about a guest. */
-export interface Memory {
+export interface Memory extends Provenance {
   /** The files as the node last saw them. */
   readonly state: State;
   /** The {@linkcode versionOf} the replicated state when the node last restored or wrote it. */
@@ -31,14 +32,9 @@ export function versionOf(state: State): string {
   return Object.entries(state).map(([path, { sha256 }]) => `${sha256} ${path}`).sort().join("\n");
 }
 
-/**
- * The state with which the guest boots. The node's own state is the newest unless another node has
- * changed the replicated state since. No clock is involved, and a missing file never wins.
- */
-export function newestOf(files: State, memory: Memory, replicated: State): State {
-  const own = memory.isOverwritten ? memory.state : { ...memory.state, ...files };
-  const isChanged = versionOf(replicated) !== memory.agreed;
-  return isChanged ? { ...own, ...replicated } : { ...replicated, ...own };
+/** The newest state that the node itself has. A missing file never wins. */
+export function ownState(files: State, memory: Memory): State {
+  return memory.isOverwritten ? memory.state : { ...memory.state, ...files };
 }
 
 /** The SHA-256 digest in hexadecimal, computed on another thread. */
