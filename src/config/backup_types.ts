@@ -14,7 +14,7 @@ export interface RepositoryPlace extends Destination {
   readonly credentialsFile?: string;
 }
 
-/** `[volumes.NAME.backup]`. */
+/** The settings in `[volumes.NAME.backup]`. */
 export interface BackupSettings extends RepositoryPlace {
   readonly every?: number;
   /** A time of day. `every` is then a whole number of days. */
@@ -27,14 +27,14 @@ export interface BackupSettings extends RepositoryPlace {
   readonly test?: RestoreTestSettings;
 }
 
-/** `[volumes.NAME.backup.test]`. */
+/** The settings in `[volumes.NAME.backup.test]`. */
 export interface RestoreTestSettings {
   readonly every?: number;
   readonly command?: readonly string[];
   readonly timeout: number;
 }
 
-/** `[volumes.NAME.offsite]`. */
+/** The settings in `[volumes.NAME.offsite]`. */
 export interface OffsiteSettings extends Destination {
   readonly every: number;
   readonly warnAfter: number;

@@ -3,15 +3,16 @@ import { Problems, WHOLE_FILE } from "./syntax/problem.ts";
 import type { PathsConfig } from "./types.ts";
 import { DEFAULT_PATHS } from "./values/default_paths.ts";
 
-/** The file that every node of a cluster has. */
+/** The path of the configuration file if `--config` is not given. */
 export const DEFAULT_CONFIG_FILE = "/etc/bascule/bascule.toml";
 
-/** A configuration is a few kilobytes; whatever is larger is another file. */
+/** A configuration has a few kilobytes, so a file above this limit must be something else. */
 const MAX_BYTES = 1 << 20;
 
 /**
- * The directory that a file names though it has mistakes, in its syntax too: the agent runs on with
- * what it read before. Undefined when there is no such file.
+ * Extracts a directory of `[paths]` from a file that may have errors, including syntax errors.
+ * Commands need it to reach an agent that still runs with an earlier configuration. Returns
+ * undefined if the file is unreadable.
  */
 export function directoryDespiteMistakes(path: string, key: keyof PathsConfig): string | undefined {
   const text = readText(path);
@@ -55,7 +56,10 @@ export function readText(path: string, problems: Problems = new Problems()): str
   }
 }
 
-/** All of a file, or undefined where it is longer: a device may have no end, and no size. */
+/**
+ * Reads a whole file, or returns undefined if it exceeds the limit. The size cannot be checked in
+ * advance, because a device may be endless and report no size.
+ */
 function readAtMost(path: string, most: number): Uint8Array | undefined {
   const file = Deno.openSync(path);
   try {

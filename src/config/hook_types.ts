@@ -13,7 +13,7 @@ export interface HookConfig {
   readonly name: string;
   readonly on: readonly HookEvent[];
   readonly command: readonly string[];
-  /** Milliseconds. */
+  /** The time limit of the command, in milliseconds. */
   readonly timeout: number;
   readonly user?: string;
   readonly environment?: Readonly<Record<string, string>>;

@@ -11,9 +11,9 @@ import { Problems } from "./syntax/problem.ts";
 import type { PathsConfig } from "./types.ts";
 
 /**
- * Reads and checks a configuration file. A file that cannot be read is a problem like any other.
+ * Reads and validates a configuration file. A read error is returned as a problem, not thrown.
  *
- * @param paths directories from the command line, which go before those of the file
+ * @param paths directories from the command line, which override those in the file
  */
 export function loadConfig(path: string, paths: Partial<PathsConfig> = {}): ParsedConfig {
   const problems = new Problems();

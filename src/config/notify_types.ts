@@ -1,6 +1,6 @@
 /** The types of `[notify]`. All durations are in milliseconds. */
 
-/** `[notify]`. */
+/** The settings in `[notify]`. */
 export interface NotifyConfig {
   /** How long a problem must last before it is reported. Absent: derived from `deadtime`. */
   readonly delay?: number;

@@ -32,19 +32,19 @@ import { canonical } from "./syntax/canonical.ts";
 import { readHooks } from "./sections/hooks.ts";
 import { readChecks, reviewChecks } from "./groups/checks.ts";
 
-/** The configuration if it has no errors, and in any case what there is to say about it. */
+/** The result of parsing. `config` is present only if there are no errors. */
 export interface ParsedConfig {
   readonly config?: Config;
-  /** In file order; warnings only if there is a configuration. */
+  /** The errors and warnings, in file order. If `config` is present, they are all warnings. */
   readonly problems: readonly Problem[];
 }
 
 /**
- * Checks the text of a configuration. Never throws, whatever the text.
+ * Parses and validates a configuration. It never throws, whatever the input.
  *
- * @param text the whole file
- * @param file its path, kept in the configuration for messages
- * @param paths directories from the command line, which go before those of the file
+ * @param text the content of the file
+ * @param file its path, which is kept for messages
+ * @param paths directories from the command line, which override those in the file
  */
 export function parseConfig(
   text: string,
@@ -149,7 +149,7 @@ function countNodes(root: TomlTable): number {
   return nodes?.kind === "table" ? nodes.entries.size : 0;
 }
 
-/** The quorum mode of a section that has mistakes elsewhere. */
+/** Reads only the quorum mode, for when other keys of `[cluster]` have errors. */
 function quorumOf(cluster: TomlTable | undefined): QuorumMode | undefined {
   const written = cluster?.entries.get("quorum")?.value;
   return written?.kind === "string"
@@ -158,8 +158,9 @@ function quorumOf(cluster: TomlTable | undefined): QuorumMode | undefined {
 }
 
 /**
- * SHA-256 of what must be the same on every node: not the file's path or the directories, which may
- * differ, and hence not the exports and links that follow the runtime directory.
+ * Returns the SHA-256 of the settings that must be identical on every node. It omits the file's
+ * path and `[paths]`, which may differ, and the default exports and device links that depend on the
+ * runtime directory.
  */
 function hash(checked: Omit<Config, "file" | "hash" | "paths">, volumes: VolumeSet): string {
   const shared = {

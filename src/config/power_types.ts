@@ -12,7 +12,7 @@ export interface UpsConfig {
   readonly port: number;
 }
 
-/** `[power]`. */
+/** The settings in `[power]`. */
 export interface PowerConfig {
   /** By node: one UPS for each power supply. A node that is absent has no UPS. */
   readonly ups: Readonly<Record<string, readonly UpsConfig[]>>;
@@ -24,7 +24,7 @@ export interface PowerConfig {
   readonly unreachableTimeout: number;
   /** How long a change between mains and battery must last before a group moves because of it. */
   readonly moveAfter: number;
-  /** Percent. A lower charge causes a shutdown. */
+  /** The minimum battery charge in percent. A lower charge causes a shutdown. */
   readonly shutdownCharge: number;
   /** A shorter remaining time causes a shutdown. */
   readonly shutdownRuntime: number;

@@ -18,30 +18,35 @@ export type ResourceConfig =
   | ComposeResource
   | VmResource;
 
-/** Common to all kinds. Durations in milliseconds. */
+/** The fields that all resource kinds share. Durations are in milliseconds. */
 export interface ResourceBase {
-  /** As in status: `volume:data`, `ip:192.0.2.3/24`, `process:web`. */
+  /** The name that the status shows, such as `volume:data`, `ip:192.0.2.3/24` or `process:web`. */
   readonly id: string;
   readonly startTimeout: number;
   readonly stopTimeout: number;
-  /** 0: not monitored. */
+  /** The interval between health checks. 0 disables them. */
   readonly monitorInterval: number;
   readonly monitorTimeout: number;
   /** Consecutive failed health checks after which the resource has failed. Absent means 1. */
   readonly fall?: number;
   /** Consecutive successful health checks after which it is running. Absent means 1. */
   readonly rise?: number;
-  /** Restarts in place allowed within `restartWindow` before the group fails on this node. */
+  /**
+   * How often the resource may be restarted within `restartWindow` before the group fails on this
+   * node.
+   */
   readonly restarts: number;
   readonly restartWindow: number;
 }
 
-/** `"container:NAME"`. */
+/** A Podman or Docker container, written as `"container:NAME"`. */
 export interface ContainerResource extends ResourceBase {
   readonly kind: "container";
-  /** What its engine knows it by. */
+  /** The name of the container in its engine. */
   readonly name: string;
-  /** A name or a path; default: podman where that is installed, else docker. */
+  /**
+   * The name or path of the engine. The default is podman if it is installed, and otherwise docker.
+   */
   readonly engine?: string;
 }
 
@@ -75,7 +80,10 @@ export interface MigrationSettings {
   readonly options: readonly string[];
 }
 
-/** `"volume:NAME"`: the volume is Primary and its export served. */
+/**
+ * A volume, written as `"volume:NAME"`. While it runs, the local replica is Primary and is
+ * exported.
+ */
 export interface VolumeResource extends ResourceBase {
   readonly kind: "volume";
   readonly volume: string;
@@ -87,32 +95,38 @@ export interface AttachmentResource extends ResourceBase {
   readonly volume: string;
 }
 
-/** `"mount:/PATH"` or a table. */
+/** A mounted file system, written as `"mount:/PATH"` or as a table. */
 export interface MountResource extends ResourceBase {
   readonly kind: "mount";
   /** The mount point. */
   readonly path: string;
   /** The block device or a link to it. For a bind mount, the source directory or file. */
   readonly device: string;
-  /** Whose device that is; absent: no volume's. */
+  /** The volume that provides `device`, if any. */
   readonly volume?: string;
-  /** When it is checked before it is mounted; absent: when it says that it has errors. */
+  /**
+   * Whether fsck runs before mounting. By default it runs only if the file system is marked as
+   * having errors.
+   */
   readonly fsck?: "always" | "never";
-  /** Of the file system; default: what mount(8) finds. */
+  /** The file system type. By default, mount(8) detects it. */
   readonly type?: string;
-  /** As for `mount -o`. */
+  /** The options that are passed to `mount -o`. */
   readonly options?: string;
   /** Present if several nodes mount the file system at once. */
   readonly ocfs2?: O2cbConfig;
 }
 
-/** `"ip:ADDRESS/PREFIX"` or a table with `interface`. */
+/** A virtual IP address, written as `"ip:ADDRESS/PREFIX"` or as a table. */
 export interface IpResource extends ResourceBase {
   readonly kind: "ip";
   readonly address: string;
   readonly prefix: number;
   readonly family: 4 | 6;
-  /** One name, or one by node. Default: the interface that has an address in the same network. */
+  /**
+   * One interface name, or one per node. The default is the interface that has an address in the
+   * same network.
+   */
   readonly interface?: string | Readonly<Record<string, string>>;
   /** A whole label such as `eth0:web`, or only the part after the colon. */
   readonly label?: string;
@@ -127,7 +141,7 @@ export interface IpResource extends ResourceBase {
 /** `"route:NETWORK via GATEWAY"` or a table. It has a gateway, an interface or both. */
 export interface RouteResource extends ResourceBase {
   readonly kind: "route";
-  /** `ADDRESS/PREFIX`. */
+  /** The destination network, in the form `ADDRESS/PREFIX`. */
   readonly destination: string;
   readonly gateway?: string;
   readonly interface?: NonNullable<IpResource["interface"]>;
@@ -137,72 +151,87 @@ export interface RouteResource extends ResourceBase {
   readonly table?: number;
 }
 
-/** `"systemd:UNIT"`. */
+/** A systemd unit, written as `"systemd:UNIT"`. */
 export interface SystemdResource extends ResourceBase {
   readonly kind: "systemd";
-  /** With its suffix: `nginx.service`. */
+  /** The full name of the unit, such as `nginx.service`. */
   readonly unit: string;
 }
 
-/** `"lsb:NAME"` or a table with `script`: an init script. */
+/** An init script, written as `"lsb:NAME"` or as a table with `script`. */
 export interface LsbResource extends ResourceBase {
   readonly kind: "lsb";
-  /** Absolute path. */
+  /** The absolute path of the script. */
   readonly script: string;
 }
 
-/** `"heartbeat:SCRIPT::ARG::ARG"`, as in Heartbeat's haresources. */
+/**
+ * A Heartbeat resource script, written as `"heartbeat:SCRIPT::ARG::ARG"` like an entry of
+ * haresources.
+ */
 export interface HeartbeatResource extends ResourceBase {
   readonly kind: "heartbeat";
-  /** A file name. */
+  /** The file name of the script, without a directory. */
   readonly script: string;
   readonly args: readonly string[];
-  /** Default: Heartbeat's directory of scripts, then that of the init scripts. */
+  /**
+   * The script's directory. By default, Heartbeat's script directory is searched, and then that of
+   * the init scripts.
+   */
   readonly directory?: string;
 }
 
-/** `"ocf:PROVIDER:AGENT"` or a table with parameters. */
+/**
+ * A resource that an OCF resource agent manages, written as `"ocf:PROVIDER:AGENT"` or as a table.
+ */
 export interface OcfResource extends ResourceBase {
   readonly kind: "ocf";
   readonly provider: string;
   readonly agent: string;
-  /** What the agent knows this resource by. */
+  /** The instance name that is passed to the resource agent. */
   readonly name: string;
   readonly parameters: Readonly<Record<string, string>>;
-  /** How thorough a monitor is: 0, 10 or 20. */
+  /** The depth of the monitor action (OCF_CHECK_LEVEL): 0, 10 or 20. */
   readonly checkLevel: number;
-  /** Actions whose timeout the file leaves to the agent's meta-data: the one here is only the most. */
+  /**
+   * The actions without a configured timeout. They use the timeout that the resource agent's
+   * metadata recommends, and this resource's timeout is only an upper limit.
+   */
   readonly advised?: readonly ("start" | "stop" | "monitor")[];
-  /** Its agent can promote, and serves without that. */
+  /** Confirms that a promotable resource agent provides its service without being promoted. */
   readonly unpromoted?: true;
 }
 
-/** A child that the agent supervises itself. */
+/** A child process that the agent supervises directly. */
 export interface ProcessResource extends ResourceBase {
   readonly kind: "process";
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   readonly directory?: string;
   readonly user?: string;
-  /** Exit code 0 means healthy. */
+  /** The health check command. Exit code 0 means healthy. */
   readonly health?: readonly string[];
-  /** Number of the signal that asks it to end; default: TERM. */
+  /** The number of the signal that stops the process. The default is SIGTERM. */
   readonly stopSignal?: number;
 }
 
-/** Three commands in the manner of a resource script. */
+/** A service that is controlled by start, stop and status commands, like an init script. */
 export interface CommandResource extends ResourceBase {
   readonly kind: "command";
   readonly start: readonly string[];
   readonly stop: readonly string[];
   /**
-   * Exit 0: running, 3 or 7: not running, anything else: failed. 1 or 2 after a stop that failed: stopped, if
-   * its processes were seen and none is left.
+   * The status command. Exit code 0 means running, 3 or 7 not running, and any other code failed.
+   * After a failed stop, 1 or 2 also means stopped if the service's processes were tracked and none
+   * remains.
    */
   readonly status?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly directory?: string;
   readonly user?: string;
-  /** Number of the signal for what the stop command leaves running; default: that runs on. */
+  /**
+   * The number of the signal that is sent to processes that survive the stop command. By default
+   * they keep running.
+   */
   readonly stopSignal?: number;
 }

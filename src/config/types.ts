@@ -14,29 +14,33 @@ import type { EndpointConfig } from "./endpoint_types.ts";
 
 export type * from "./resource_types.ts";
 
-/** Nodes of a cluster at most; parts of the protocol rest on it. */
+/** The maximum number of nodes in a cluster. Parts of the protocol depend on this limit. */
 export const MAX_NODES = 16;
 
-/** Every {@linkcode QuorumMode}. */
+/** The valid values of `cluster.quorum`. */
 export const QUORUM_MODES = ["majority", "fencing", "survivor"] as const;
 
 /**
- * Which nodes may decide. `majority`: more than half of the voters. `fencing`: both nodes of a pair, or
- * one that has had the other switched off. `survivor`: a pair in which a silent peer is taken for
- * dead, so that a cut between them makes both serve.
+ * Determines which nodes may make decisions.
+ *
+ * - `majority`: more than half of the voters.
+ * - `fencing`: both nodes of a two-node cluster, or one that has fenced the other.
+ * - `survivor`: either of two nodes if its peer is unreachable. A partition causes split brain.
  */
 export type QuorumMode = typeof QUORUM_MODES[number];
 
 /** Replication protocol, as DRBD names them: A asynchronous, B memory-synchronous, C synchronous. */
 export type ReplicationProtocol = "A" | "B" | "C";
 
-/** A checked `bascule.toml`. The same file, hence the same value, on every node. */
+/** A validated `bascule.toml`. All nodes use the same file. */
 export interface Config {
   /** Path of the file as the user gave it, for messages. */
   readonly file: string;
   /** SHA-256, hex, of the parsed content; the same on every node that has the same configuration. */
   readonly hash: string;
-  /** Of the file as it is written, which no version of this program reads otherwise. */
+  /**
+   * The SHA-256 of the file's text. Unlike `hash`, it does not depend on the version of bascule.
+   */
   readonly textHash?: string;
   readonly cluster: ClusterConfig;
   readonly paths: PathsConfig;
@@ -47,7 +51,7 @@ export interface Config {
   readonly groups: readonly GroupConfig[];
   /** Absent, never empty. */
   readonly checks?: readonly DeclaredCheck[];
-  /** Absent: agents answer only on their unix sockets. */
+  /** If absent, agents serve their status only on their unix sockets. */
   readonly status?: StatusConfig;
   /** Absent: no node has a UPS. */
   readonly power?: PowerConfig;
@@ -57,75 +61,95 @@ export interface Config {
   readonly hooks?: readonly HookConfig[];
 }
 
-/** `[status]`: what agents answer over TCP, and whom. */
+/** The settings in `[status]`: where agents serve their status over TCP, and to which clients. */
 export interface StatusConfig {
-  /** As in `0.0.0.0:6940`. */
+  /** The listening address with its port, such as `0.0.0.0:6940`. */
   readonly listen: string;
-  /** The unspecified address, or a loopback one. */
+  /** Either a wildcard address or a loopback address. */
   readonly host: string;
   readonly port: number;
-  /** Who asks comes from one of these networks. Empty: from anywhere. */
+  /** The networks from which clients may connect. An empty list allows all clients. */
   readonly allow: readonly IpNetwork[];
-  /** Names by which browsers may ask, and all below them, beside those of the nodes; lower case. */
+  /**
+   * The host names, in lower case, that browsers may use besides the node names. Subdomains match
+   * too.
+   */
   readonly names: readonly string[];
 }
 
-/** `[cluster]`. All durations in milliseconds. */
+/** The settings in `[cluster]`. All durations are in milliseconds. */
 export interface ClusterConfig {
   readonly name: string;
   readonly keyFile: string;
   readonly keepalive: number;
-  /** Default: half of deadtime. */
+  /** A node without a heartbeat for this long is late. The default is half of deadtime. */
   readonly warntime: number;
   readonly deadtime: number;
-  /** Default: 10 × deadtime. */
+  /**
+   * How long a starting agent waits for nodes that it has not heard from. The default is 10 ×
+   * deadtime.
+   */
   readonly initdead: number;
   /** An unreachable member of the in-sync set is dropped after this time. Default: 10 × deadtime. */
   readonly shrinkAfter: number;
   readonly quorum: QuorumMode;
-  /** How often every ping target is asked, milliseconds. Default 1 s. */
+  /** The interval between pings to each target. The default is 1 s. */
   readonly pingInterval: number;
-  /** A node must reach more targets than the owner for so long before a group moves; milliseconds. */
+  /**
+   * How long a node must reach more ping targets than the active node before a group moves to it.
+   */
   readonly pingSettle: number;
-  /** `fencing`: how long a node that owns nothing lets the other fence first. Default 5 s. */
+  /**
+   * In fencing mode, how long a node without groups waits so that its peer can fence first. The
+   * default is 5 s.
+   */
   readonly fenceDelay: number;
-  /** `survivor`: a node that boots alone serves after initdead, however old its data. Default false. */
+  /**
+   * In survivor mode, whether a node that boots alone serves after initdead, even with outdated
+   * data. The default is false.
+   */
   readonly bootAlone: boolean;
-  /** Whether agents ask the kernel to be scheduled in real time. Default true. */
+  /** Whether agents request real-time scheduling. The default is true. */
   readonly realtime: boolean;
-  /** Told of what a person should know. Absent, not undefined, where there is none: see the file's hash. */
+  /**
+   * The command that notifies administrators. The key is omitted if unset, to preserve the
+   * configuration hash.
+   */
   readonly alert?: BoundedCommand;
-  /** Absent: none. */
+  /** Absent if no watchdog is configured. */
   readonly watchdog?: WatchdogConfig;
 }
 
-/** What resets a machine whose agent has died or does nothing any more. */
+/** The watchdog, which resets a machine whose agent has died or hangs. */
 export interface WatchdogConfig {
-  /** `/dev/watchdogN`, or a named pipe that a program reads which does the same. */
+  /** `/dev/watchdogN`, or a named pipe to a program that acts as a watchdog. */
   readonly device: string;
-  /** Milliseconds, whole seconds, from the agent's last sign of life to the reset. */
+  /**
+   * The milliseconds from the agent's last keepalive to the reset. It is a whole number of seconds.
+   */
   readonly timeout: number;
-  /** A node that cannot arm it runs no group. Default false. */
+  /** If true, a node that cannot arm the watchdog runs no group. The default is false. */
   readonly required: boolean;
 }
 
-/** `[paths]`. `--state-dir` and `--runtime-dir` override. */
+/** The directories in `[paths]`. `--state-dir` and `--runtime-dir` override them. */
 export interface PathsConfig {
-  /** Default `/var/lib/bascule`. */
+  /** The directory for persistent state, by default `/var/lib/bascule`. */
   readonly state: string;
-  /** Default `/run/bascule`. */
+  /** The directory for sockets, by default `/run/bascule`. */
   readonly runtime: string;
 }
 
 /**
- * One heartbeat link. Link number n of every node is on one network, or is the serial cable of two: that has a
- * `device`. No other key tells them apart: it would change the hash of configurations that are in force.
+ * One heartbeat link. The links at the same position in all nodes' lists share a network, or are
+ * the two ends of a serial cable. Only `device` distinguishes a serial link, because adding a type
+ * field would change the hash of existing configurations.
  */
 export type LinkConfig = UdpLinkConfig | SerialLinkConfig;
 
 /** A link over a network. */
 export interface UdpLinkConfig {
-  /** As written, e.g. `udp://192.0.2.1:6940`. */
+  /** The link as written in the file, such as `udp://192.0.2.1:6940`. */
   readonly address: string;
   readonly host: string;
   readonly port: number;
@@ -133,29 +157,37 @@ export interface UdpLinkConfig {
 
 /** A link over a null modem cable. */
 export interface SerialLinkConfig {
-  /** As written, e.g. `serial:/dev/ttyS0`. */
+  /** The link as written in the file, such as `serial:/dev/ttyS0`. */
   readonly address: string;
   readonly device: string;
-  /** Bits a second. */
+  /** The speed in bits per second. */
   readonly speed: number;
 }
 
-/** `[nodes.NAME]`. */
+/** The settings in `[nodes.NAME]`. */
 export interface NodeConfig {
   readonly name: string;
   /** A witness votes and holds no data. */
   readonly witness: boolean;
   readonly links: readonly LinkConfig[];
-  /** How another node switches this one off or resets it, in this order; none: it cannot. */
+  /**
+   * The methods for fencing this node, in the order in which they are tried. Empty if it cannot be
+   * fenced.
+   */
   readonly fence: readonly FenceMethod[];
-  /** Most bytes per second of all resyncs and verifies that it is the source of; null: no limit. */
+  /**
+   * The combined rate limit of all resyncs and verifications from this node, in bytes per second,
+   * or null for none.
+   */
   readonly resyncMax: number | null;
 }
 
-/** A command of the user's that the agent runs. */
+/** A user-supplied command that the agent runs with a timeout. */
 export interface BoundedCommand {
   readonly command: readonly string[];
-  /** Milliseconds, after which it is killed and has failed. Default 30 s. */
+  /**
+   * The milliseconds after which the command is killed and counts as failed. The default is 30 s.
+   */
   readonly timeout: number;
 }
 
@@ -182,53 +214,74 @@ export function devicesOf(method: FenceMethod): readonly (BoundedCommand | Fence
   return "devices" in method ? method.devices : [method];
 }
 
-/** Milliseconds: a command that got lost on its way to the disk is repeated by then. */
+/**
+ * The default of `disk_timeout` in milliseconds. By then, the kernel has retried a lost disk
+ * command.
+ */
 export const DEFAULT_DISK_TIMEOUT = 30_000;
 
-/** `[volumes.NAME]`. */
+/** The settings in `[volumes.NAME]`. */
 export interface VolumeConfig {
   readonly name: string;
-  /** Bytes, a multiple of 4096. */
+  /** The size in bytes, which is a multiple of 4096. */
   readonly size: number;
   readonly protocol: ReplicationProtocol;
   readonly export: ExportConfig;
   /** Present if groups use the volume through attachments, see `ties/shared.ts`. */
   readonly shared?: { readonly attachTimeout: number };
-  /** `/dev/nbdN` or "auto", any free one: the kernel has it where the volume is Primary; absent: none. */
+  /**
+   * The block device to create on the Primary: `/dev/nbdN`, or "auto" for any free one. If absent,
+   * none is created.
+   */
   readonly device?: string;
-  /** What a replica whose unflushed writes may be lost does: default `wait`. */
+  /**
+   * Whether a replica that may have lost unflushed writes waits for its peer (the default) or
+   * continues.
+   */
   readonly afterPowerLoss: "wait" | "go";
-  /** May a sole up-to-date replica serve after a boot without asking a quorum? Default false. */
+  /**
+   * Whether the only up-to-date replica may serve after a boot without a quorum. The default is
+   * false.
+   */
   readonly soleBoot: boolean;
   /** `direct` bypasses the page cache. Default `buffered`. */
   readonly io: "direct" | "buffered";
   /** The volume never shares its I/O thread with other volumes. */
   readonly ownThread?: boolean;
-  /** A replica that does not answer for so long is treated as lost; milliseconds, default 2 × deadtime. */
+  /**
+   * The milliseconds after which an unresponsive replica is considered lost. The default is 2 ×
+   * deadtime.
+   */
   readonly timeout: number;
   /**
-   * A request that has waited for so long is answered with an error, and so is every one while the volume
-   * has been frozen for so long; milliseconds, default one minute or, if that is longer, 10 × deadtime.
+   * The milliseconds after which a waiting request fails. Once the volume has been frozen for this
+   * long, all requests fail. The default is the longer of one minute and 10 × deadtime.
    */
   readonly freezeLimit: number;
-  /** The replication link is encrypted; absent: it is not. */
+  /** Whether the replication link is encrypted. By default it is not. */
   readonly encrypt?: boolean;
-  /** Each of its frames has a proof; absent: only if the peer wants that. */
+  /**
+   * Whether every replication frame is authenticated. If absent, frames are authenticated only if
+   * the peer requests it.
+   */
   readonly authenticate?: boolean;
   /** What the Primary does when its own disk fails. Default `detach`. */
   readonly onIoError: "detach" | "hand-over";
   /**
-   * A disk that owes answers for so long and gives none has failed, if the other replica holds everything;
-   * milliseconds, Infinity: never. Absent: {@linkcode DEFAULT_DISK_TIMEOUT}.
+   * A disk with pending requests that completes none for this many milliseconds is declared failed,
+   * provided that the other replica is in sync. Infinity disables this. The default is {@linkcode
+   * DEFAULT_DISK_TIMEOUT}.
    */
   readonly diskTimeout?: number;
-  /** Activity-log extents of 4 MiB; `auto` sizes it from the volume. */
+  /**
+   * The number of 4 MiB extents in the activity log. `auto` derives it from the size of the volume.
+   */
   readonly alExtents: number | "auto";
   readonly resync: ResyncSettings;
   readonly verify: VerifySettings;
-  /** Default `disconnect`: a person decides. */
+  /** The default, `disconnect`, leaves the decision to an administrator. */
   readonly afterSplitBrain: SplitBrainPolicy;
-  /** One or two, in file order. */
+  /** One or two replicas, in file order. */
   readonly replicas: readonly ReplicaConfig[];
   /** Present if the replicas have stores. */
   readonly snapshots?: SnapshotSettings;
@@ -236,86 +289,94 @@ export interface VolumeConfig {
   readonly offsite?: OffsiteSettings;
 }
 
-/** What is done when both replicas were written apart, as DRBD names it. */
+/** How a split brain is resolved. The names are those of DRBD. */
 export type SplitBrainPolicy =
   | "disconnect"
   | "discard-zero-changes"
   | "discard-younger-primary"
   | "discard-least-changes";
 
-/** `verify` and `verify_repair`. */
+/** The keys `verify` and `verify_repair` of a volume. */
 export interface VerifySettings {
-  /** Milliseconds between verifies; null, the default: only on demand. */
+  /**
+   * The milliseconds between scheduled verifications. With the default, null, they run only on
+   * demand.
+   */
   readonly every: number | null;
-  /** Whether those that begin by themselves repair what differs. Default false. */
+  /** Whether scheduled verifications repair the differing blocks. The default is false. */
   readonly repair: boolean;
 }
 
 /** `[volumes.NAME.resync]`: how a resync or a verify shares disk and link with clients. */
 export interface ResyncSettings {
-  /** Share of the best rate reached that it gets whatever clients do; 0 to 1. Default 0.1. */
+  /**
+   * The fraction (0 to 1) of its best rate that a resync keeps under any client load. The default
+   * is 0.1.
+   */
   readonly floor: number;
-  /** Most bytes per second; null, the default: no limit. */
+  /** The rate limit in bytes per second. The default, null, means no limit. */
   readonly rateMax: number | null;
-  /** Clients' requests may take so many times what they take without it. Default 2. */
+  /** The factor by which a resync may increase the latency of client requests. The default is 2. */
   readonly latencyFactor: number;
-  /** Without progress for so long it begins anew; milliseconds, default 10 s. */
+  /** The milliseconds without progress after which a resync is restarted. The default is 10 s. */
   readonly stall: number;
 }
 
 /** Where the volume is served on the Primary. */
 export interface ExportConfig {
-  /** As written, e.g. `unix:/run/bascule/data.sock` or `tcp://192.0.2.3:10809`. */
+  /** The address in text form, such as `unix:/run/bascule/data.sock` or `tcp://192.0.2.3:10809`. */
   readonly address: string;
   /** Path of the unix socket; empty for TCP. */
   readonly path: string;
-  /** Who may connect to the unix socket; absent: the agent's user alone. */
+  /** The ownership and mode of the unix socket. If absent, only the agent's user can connect. */
   readonly access?: { readonly owner?: string; readonly group?: string; readonly mode: number };
-  /** Over TCP in place of a unix socket. */
+  /** Present if the export uses TCP instead of a unix socket. */
   readonly tcp?: TcpExportConfig;
-  /** Clients at a time; default {@link DEFAULT_CONNECTIONS}. */
+  /** The maximum number of concurrent clients. The default is {@link DEFAULT_CONNECTIONS}. */
   readonly connections?: number;
 }
 
-/** Clients that an export takes at a time, if nothing else is said. */
+/** The default limit of concurrent clients per export. */
 export const DEFAULT_CONNECTIONS = 64;
 
 /** An export over TCP. */
 export interface TcpExportConfig {
-  /** An address of the nodes or of the group; the unspecified address stands for all. */
+  /** The address to listen on: an address of the nodes or of the group, or a wildcard address. */
   readonly host: string;
   readonly port: number;
-  /** null: in the clear. */
+  /** Null if connections are not encrypted. */
   readonly tls: TlsConfig | null;
-  /** Clients come from one of these networks. Empty: from anywhere. */
+  /** The networks from which clients may connect. An empty list allows all clients. */
   readonly allow: readonly IpNetwork[];
 }
 
 /** A network: the addresses that agree with `bytes` in their first `prefix` bits. */
 export interface IpNetwork {
-  /** 4 or 16, network order. */
+  /** The 4 or 16 bytes of the address, in network order. */
   readonly bytes: readonly number[];
   readonly prefix: number;
 }
 
-/** How an export's server and its clients prove themselves: files. */
+/** The files with which an export and its clients authenticate each other. */
 export type TlsConfig = CertificateFiles | PreSharedKeyFile;
 
-/** In PEM. */
+/** The paths of the TLS files, all in PEM format. */
 export interface CertificateFiles {
-  /** Of this server, with the intermediate ones. */
+  /** The server's certificate, followed by any intermediate certificates. */
   readonly certificate: string;
   readonly key: string;
-  /** Authorities of the clients' certificates. Without it clients show none. */
+  /**
+   * The certificate authorities for client certificates. Without it, clients are not authenticated.
+   */
   readonly ca?: string;
 }
 
-/** Keys that the server has in common with each client. */
+/** The file with the pre-shared key of each client. */
 export interface PreSharedKeyFile {
   readonly psk: string;
 }
 
-/** `[volumes.NAME.snapshots]`. */
+/** The settings in `[volumes.NAME.snapshots]`. */
 export interface SnapshotSettings {
   /** The bytes that are allocated for a store that is a file. */
   readonly size?: number;
@@ -328,19 +389,21 @@ export interface SnapshotSettings {
   readonly after?: BoundedCommand;
 }
 
-/** `[volumes.NAME.replicas]`. */
+/** One entry of `[volumes.NAME.replicas]`. */
 export interface ReplicaConfig {
   readonly node: string;
-  /** File or block device. */
+  /** The path of the backing file or block device. */
   readonly disk: string;
-  /** `internal`: after the data on the same disk; otherwise the path of a file or device. */
+  /**
+   * The file or device for the metadata, or `internal` to store it after the data on the same disk.
+   */
   readonly metaDisk: string;
   /** The file or block device for snapshots. */
   readonly store?: string;
-  /** Replication address, the most wanted one. */
+  /** The preferred replication address. */
   readonly host: string;
   readonly port: number;
-  /** Further ones, in order of preference, where there are any. */
+  /** Additional replication addresses, in order of preference. */
   readonly more?: readonly ReplicationAddress[];
 }
 
@@ -353,39 +416,44 @@ export interface ReplicationAddress {
 /** When a group goes back to a node that it prefers. */
 export type Failback = "never" | "now" | { readonly after: number };
 
-/** `[groups.NAME]`. */
+/** The settings in `[groups.NAME]`. */
 export interface GroupConfig {
   readonly name: string;
-  /** Node names, most wanted first. */
+  /** Node names in order of preference. */
   readonly prefer: readonly string[];
-  /** `after`: milliseconds for which a more wanted node must have been without any trouble. */
+  /** With `after`, a preferred node must have been healthy for that many milliseconds. */
   readonly failback: Failback;
   /**
-   * After so long a node that failed the group may run it again, doubled with each further failure;
-   * milliseconds, Infinity: only after a cleanup.
+   * The milliseconds for which a node is banned after the group has failed on it. The time doubles
+   * with each further failure. With Infinity, the ban lasts until a cleanup.
    */
   readonly failureTimeout: number;
   /**
-   * When something withstood every way to stop it, the watchdog resets this machine before another node takes the
-   * group. Absent: the group may run here again after a cleanup only.
+   * If a resource cannot be stopped, the watchdog resets the node before the group fails over. If
+   * absent, the node is instead banned until a cleanup.
    */
   readonly onStopFailure?: "self-fence";
   /** The reaction to the loss of a client network. Absent: the group moves. */
   readonly onNetworkLoss?: "report" | "ignore";
   /** It fails over only after its last owner has been fenced. Absent, never false. */
   readonly requiresFence?: true;
-  /** Addresses whose answers say how well a node is connected; default: those of `[cluster]`. */
+  /**
+   * The ping targets that measure a node's connectivity. The default is the list in `[cluster]`.
+   */
   readonly ping: readonly string[];
   readonly endpoint?: EndpointConfig;
   /** The checks that decide where it runs. Absent, never empty. */
   readonly checks?: readonly CheckUse[];
-  /** Groups that start before it and stop after it. Like the next two it is absent, never empty. */
+  /**
+   * The groups that start before this one and stop after it. This list and the next two are absent
+   * rather than empty.
+   */
   readonly after?: readonly string[];
-  /** Groups on whose node it runs. */
+  /** The groups with which this one must share a node. */
   readonly togetherWith?: readonly string[];
-  /** Groups to which it leaves their node. */
+  /** The groups with which this one must not share a node. They have priority over it. */
   readonly neverWith?: readonly string[];
-  /** Started in this order, stopped in reverse. */
+  /** The resources start in this order and stop in reverse order. */
   readonly resources: readonly ResourceConfig[];
   /** Nodes that may run the group: data nodes that `nodes` allows and that store all its volumes. */
   readonly candidates: readonly string[];

@@ -13,12 +13,11 @@ const LOG_LINES = 40;
 interface Running {
   readonly child: Deno.ChildProcess;
   readonly logged: Promise<void>;
-  /** Set when it ended without being told to. */
+  /** The exit code, or null while the agent is running. */
   ended: number | null;
   expected: boolean;
 }
 
-/** Starts, kills and stops the agents. */
 export class Agents {
   readonly #stage: Stage;
   readonly #files: Files;
@@ -29,7 +28,7 @@ export class Agents {
     this.#files = files;
   }
 
-  /** Makes the directories of all nodes, and the servers' replicas. */
+  /** Creates the directories of all nodes, and the replicas of the data nodes. */
   async prepare(volume: string): Promise<void> {
     for (const node of NODES) {
       await Deno.mkdir(this.#files.state(node), { recursive: true });
@@ -68,7 +67,7 @@ export class Agents {
     this.#running.set(node, running);
   }
 
-  /** Kills everything on a node and cuts it off. */
+  /** Simulates a power failure: kills all processes of a node and disconnects its links. */
   async powerCut(node: NodeName): Promise<void> {
     const running = this.#running.get(node);
     if (!running) throw new Error(`${node} is not running`);
@@ -78,7 +77,7 @@ export class Agents {
     await running.logged;
   }
 
-  /** Throws if an agent ended that nobody killed. */
+  /** Throws if an agent has exited unexpectedly. */
   check(): void {
     for (const [node, { ended, expected }] of this.#running) {
       if (ended !== null && !expected) {
@@ -101,7 +100,7 @@ export class Agents {
     }
   }
 
-  /** Stops all agents in order: no mount and no device is left. */
+  /** Stops all agents cleanly, so that no mount or device remains. */
   async stop(): Promise<void> {
     await Promise.all([...this.#running.values()].map(async (running) => {
       running.expected = true;
@@ -111,7 +110,7 @@ export class Agents {
     }));
   }
 
-  /** Ends everything on every node. What they leave is in the temporary directory. */
+  /** Kills the processes of all nodes. Only files in the temporary directory remain. */
   async end(): Promise<void> {
     await Promise.all([...this.#running].map(async ([node, running]) => {
       running.expected = true;
@@ -137,7 +136,7 @@ export class Agents {
   }
 }
 
-/** Every line is in the file at once: an agent's last words are shown when the story fails. */
+/** Writes the log without buffering, so that its last lines can be shown if the demo fails. */
 async function keepLog(output: ReadableStream<Uint8Array>, path: string): Promise<void> {
   const log = Deno.openSync(path, { create: true, append: true });
   try {

@@ -5,12 +5,12 @@
  */
 import { type NodeName, NODES, type Stage } from "./stage.ts";
 
-/** Name of the volume and of the group. */
+/** The name of the demo's volume. */
 export const VOLUME = "data";
-/** Name of the group. */
+/** The name of the demo's group. */
 export const GROUP = "web";
 
-/** Files of the demonstration, below one temporary directory. */
+/** The paths of the demo's files, which are all in one temporary directory. */
 export class Files {
   readonly directory: string;
 
@@ -18,7 +18,7 @@ export class Files {
     this.directory = directory;
   }
 
-  /** State directory of a node: the disks of different machines are different directories. */
+  /** Each node has its own state directory, as if it had its own disk. */
   state(node: NodeName): string {
     return `${this.directory}/${node}/state`;
   }
@@ -28,7 +28,7 @@ export class Files {
     return `${this.directory}/${node}/run`;
   }
 
-  /** The one configuration, the same for every node. */
+  /** The configuration file, which all nodes share. */
   get configuration(): string {
     return `${this.directory}/bascule.toml`;
   }
@@ -38,23 +38,24 @@ export class Files {
     return `${this.directory}/${node}.img`;
   }
 
-  /** Where the active server has the file system. */
+  /** The directory on which the active node mounts the volume. */
   get mountPoint(): string {
     return `${this.directory}/srv`;
   }
 
-  /** The cluster's key. */
   get key(): string {
     return `${this.directory}/key`;
   }
 
-  /** Log of a node's agent. */
   log(node: NodeName): string {
     return `${this.directory}/${node}/agent.log`;
   }
 }
 
-/** The TOML text. The service finds its node and its socket in the environment that it is given. */
+/**
+ * Returns the configuration for the failover demo. The service learns its node and its socket from
+ * environment variables.
+ */
 export function configuration(
   stage: Stage,
   files: Files,
@@ -68,7 +69,7 @@ export function configuration(
   ]);
 }
 
-/** The TOML text of a cluster that mounts its volume. Nothing dies there, so deadtime may be long. */
+/** Returns the configuration for the mount demo. No node fails in it, so deadtime can be long. */
 export function mountConfiguration(stage: Stage, files: Files): string {
   const mount = JSON.stringify(`mount:${files.mountPoint}`);
   return cluster(stage, files, { sizeMiB: 32, deadtime: 5000 }, [mount]);

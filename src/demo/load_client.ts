@@ -19,17 +19,20 @@ import {
   writeFull,
 } from "./record_protocol.ts";
 
-/** A request that takes longer is abandoned and tried anew on another connection; milliseconds. */
+/** A request that takes longer is abandoned and retried on a new connection. */
 const PATIENCE = 250;
-/** A SYN to an address that is moving is lost; the kernel would try again after a second. */
+/**
+ * The timeout is short because a SYN to a moving address is lost, and the kernel retransmits it
+ * only after a second.
+ */
 const CONNECT_PATIENCE = 100;
-/** Pause between attempts while nobody answers, milliseconds. */
+/** The delay after a failed attempt, in milliseconds. */
 const RETRY = 10;
 
-/** What the client reports. Times in milliseconds. */
+/** A report from the client process. Times are in milliseconds. */
 export type LoadReport =
   | { readonly type: "progress"; readonly acknowledged: number }
-  /** First acknowledgement after a gap of more than `PATIENCE`. */
+  /** Sent for the first acknowledgement after a gap that exceeds the request timeout. */
   | { readonly type: "answered"; readonly afterMs: number }
   | { readonly type: "paused"; readonly acknowledged: number }
   /** Longest time between two acknowledgements since the last `mark`. */
@@ -128,7 +131,7 @@ class LoadClient {
     emit({ type: "verified", records, bytes: records * RECORD_SIZE, lost });
   }
 
-  /** Tries until it is answered: an acknowledgement is all that counts. */
+  /** Retries a request until it succeeds. */
   async #insist(operation: number, index: number, content?: Uint8Array): Promise<Uint8Array> {
     while (true) {
       try {
@@ -160,7 +163,8 @@ class LoadClient {
 
   async #connect(): Promise<Deno.TcpConn> {
     const signal = AbortSignal.timeout(CONNECT_PATIENCE);
-    // The next address in turn: where there is no virtual one, the client has to look for the service.
+    // Try the addresses in turn, because without a virtual IP address the service can be on either
+    // node.
     const hostname = this.#hosts[this.#attempts++ % this.#hosts.length] ?? "";
     const conn = await Deno.connect({ hostname, port: this.#port, signal });
     conn.setNoDelay(true);
@@ -171,7 +175,7 @@ class LoadClient {
     try {
       this.#conn?.close();
     } catch {
-      // Closed already.
+      // The connection is already closed.
     }
     this.#conn = null;
   }

@@ -26,7 +26,7 @@ export class LoadProcess {
     this.#ended = this.#read();
   }
 
-  /** Starts the client; it waits for orders. */
+  /** Starts the client, which then waits for commands. */
   static start(stage: Stage, records: number): LoadProcess {
     const role = ["demo", "--role", "client", "--records", `${records}`];
     for (const target of stage.clientTargets) role.push("--target", target);
@@ -40,14 +40,14 @@ export class LoadProcess {
     return new LoadProcess(child);
   }
 
-  /** Gives an order; see `load_client.ts`. */
+  /** Sends a command to the client. See `load_client.ts`. */
   send(order: "load" | "pause" | "mark" | "verify"): void {
     this.#input.write(new TextEncoder().encode(`${order}\n`)).catch(() => {
-      // It ended: `next` says so.
+      // The client has exited, which `next` reports.
     });
   }
 
-  /** The next report of this type; others before it are passed over. */
+  /** Waits for the next report of this type, and discards any earlier reports. */
   async next<T extends LoadReport["type"]>(type: T, patience = 30_000): Promise<ReportOf<T>> {
     const deadline = performance.now() + patience;
     while (performance.now() < deadline) {
@@ -62,12 +62,12 @@ export class LoadProcess {
     throw new Error(`the client did not report "${type}" within ${patience / 1000} s`);
   }
 
-  /** Ends the client. */
+  /** Kills the client and waits for it to exit. */
   async end(): Promise<void> {
     try {
       this.#child.kill("SIGKILL");
     } catch {
-      // It ended by itself.
+      // The client has already exited.
     }
     await this.#ended;
     await this.#input.abort().catch(() => {});

@@ -15,12 +15,12 @@ import { Files, GROUP, mountConfiguration, VOLUME } from "./configuration.ts";
 import { loopbackStage, type NodeName, NODES } from "./stage.ts";
 import { Timeline } from "./timeline.ts";
 
-/** Longest wait for an agent, milliseconds. */
+/** How long to wait for an agent to reach an expected state. */
 const PATIENCE = 180_000;
-/** The kernel's own number of its first process namespace: in any other this is a container. */
+/** The fixed id of the kernel's initial PID namespace. Any other id indicates a container. */
 const FIRST_NAMESPACE = "pid:[4026531836]";
 
-/** Why no mount can be shown on this machine; null: it can. */
+/** Returns the reason why this machine cannot run the mount demo, or null if it can. */
 export function whyNoMount(): string | null {
   if (Deno.uid() !== 0) return "it requires root";
   if (whyNoNbdModule() !== null) return "this kernel has no nbd module";

@@ -15,7 +15,7 @@ export interface Host {
   readonly addresses: readonly (string | null)[];
 }
 
-/** Variable that tells a process that it runs inside the private namespaces. */
+/** The environment variable that marks a process as running inside the private namespaces. */
 const INSIDE = "BASCULE_DEMO_INSIDE";
 
 /** True in a process started by {@linkcode enterPrivateNamespaces}. */
@@ -24,8 +24,8 @@ export function insidePrivateNamespaces(): boolean {
 }
 
 /**
- * Runs `command` again in namespaces of its own (as root, or rootless where the kernel allows it) and
- * returns its exit code; or says why that cannot be done here.
+ * Runs `command` in new namespaces, as root or rootless if the kernel allows that. Returns its exit
+ * code, or the reason why namespaces are unavailable.
  */
 export async function enterPrivateNamespaces(
   command: readonly string[],
@@ -40,7 +40,8 @@ export async function enterPrivateNamespaces(
   } catch (error) {
     return { refused: `unshare: ${error instanceof Error ? error.message : error}` };
   }
-  // The private /run is where `ip netns` keeps its names; quoting is left to the shell's "$@".
+  // `ip netns` stores its names in /run, so that is private too. Passing the command as "$@" avoids
+  // quoting.
   const child = new Deno.Command("unshare", {
     args: [...flags, "sh", "-c", `${PREPARE} && exec "$@"`, "sh", ...command],
     env: { [INSIDE]: "1" },
@@ -53,7 +54,7 @@ export async function enterPrivateNamespaces(
 
 const PREPARE = "mount -t tmpfs tmpfs /run && ip link set lo up";
 
-/** Namespaces, bridges and the cables between them. */
+/** Manages the network namespaces, the bridges, and the veth pairs that connect them. */
 export class Namespaces {
   readonly #hosts: readonly Host[];
 
@@ -61,7 +62,7 @@ export class Namespaces {
     this.#hosts = hosts;
   }
 
-  /** Makes the hosts and `networks` bridges, everything up. */
+  /** Creates the hosts and one bridge per network, and brings all links up. */
   static async create(hosts: readonly Host[], networks: number): Promise<Namespaces> {
     for (let network = 0; network < networks; network++) {
       await must(["ip", "link", "add", bridge(network), "type", "bridge"]);
@@ -90,7 +91,7 @@ export class Namespaces {
     return ["ip", "netns", "exec", host, ...command];
   }
 
-  /** Pulls every cable of a host, or plugs them in again. */
+  /** Disconnects or reconnects all links of a host. */
   async plug(host: string, up: boolean): Promise<void> {
     const addresses = this.#hosts.find((each) => each.name === host)?.addresses ?? [];
     for (const [network, address] of addresses.entries()) {
@@ -106,12 +107,12 @@ export class Namespaces {
       try {
         Deno.kill(pid, "SIGKILL");
       } catch {
-        // It ended by itself meanwhile.
+        // The process has already exited.
       }
     }
   }
 
-  /** Ends all processes of all hosts and takes the hosts and bridges away. */
+  /** Kills all processes, and deletes the namespaces and bridges. */
   async remove(): Promise<void> {
     for (const host of this.#hosts) {
       await this.powerCut(host.name);
@@ -128,7 +129,7 @@ function bridge(network: number): string {
   return `bsc-net${network}`;
 }
 
-/** Interface names hold 15 characters. */
+/** Returns the name of a host's bridge port. Interface names are limited to 15 characters. */
 function cable(host: string, network: number): string {
   return `${host.slice(0, 11)}-p${network}`;
 }

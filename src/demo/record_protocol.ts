@@ -9,22 +9,21 @@
  */
 import { createHash } from "node:crypto";
 
-/** Bytes of one record. */
+/** The size of a record in bytes. */
 export const RECORD_SIZE = 64 * 1024;
-/** Bytes of a request before its payload. */
 export const REQUEST_HEADER = 8;
-/** Bytes of an answer before its payload. */
 export const ANSWER_HEADER = 4;
-/** Operations of a request. */
 export const Operation = { write: 1, read: 2 } as const;
 
-/** Contents of record `index` in its `generation`-th writing: different for every pair, never zero. */
+/**
+ * Generates the content of a record. It differs for each index and generation, and is never zero.
+ */
 export function recordContent(index: number, generation: number): Uint8Array {
   const content = new Uint8Array(RECORD_SIZE);
   const words = new Uint32Array(content.buffer);
   let state = (Math.imul(index + 1, 0x9e3779b1) ^ Math.imul(generation + 1, 0x85ebca6b)) | 1;
   for (let at = 0; at < words.length; at++) {
-    // xorshift32 (Marsaglia 2003): cheap, and no two seeds share a stretch of this length.
+    // xorshift32 (Marsaglia 2003) is fast, and different seeds produce different records.
     state ^= state << 13;
     state ^= state >>> 17;
     state ^= state << 5;
@@ -33,12 +32,12 @@ export function recordContent(index: number, generation: number): Uint8Array {
   return content;
 }
 
-/** SHA-256, hex. */
+/** Returns the SHA-256 of a record in hexadecimal. */
 export function recordHash(content: Uint8Array): string {
   return createHash("sha256").update(content).digest("hex");
 }
 
-/** Reads exactly `target.length` bytes; false at a clean end before the first byte. */
+/** Fills `target`. Returns false if the connection is closed before the first byte. */
 export async function readFull(conn: Deno.Conn, target: Uint8Array): Promise<boolean> {
   for (let at = 0; at < target.length;) {
     const count = await conn.read(target.subarray(at));

@@ -20,7 +20,7 @@ export async function serveRecords(socket: string, exportName: string, host: str
   const listener = Deno.listen({ hostname: host, port });
   for await (const conn of listener) {
     serveConnection(volume, conn).catch(() => {
-      // A client that went away takes only its own connection with it.
+      // A client that disconnects must not affect the other connections.
     }).finally(() => conn.close());
   }
 }

@@ -5,33 +5,32 @@
  */
 import { type Host, insidePrivateNamespaces, Namespaces } from "./namespaces.ts";
 
-/** The nodes of the demonstration, by the names of its configuration. */
+/** The names of the demo's nodes. */
 export const NODES = ["node1", "node2", "witness"] as const;
-/** One of them. */
 export type NodeName = typeof NODES[number];
 
 /** Port of the record service. */
 export const SERVICE_PORT = 7000;
 
-/** A place with two nodes, a witness and a client. */
+/** The network in which the two data nodes, the witness and the client run. */
 export interface Stage {
-  /** One line for the reader. */
+  /** A one-line description that the demo prints. */
   readonly description: string;
-  /** Heartbeat addresses of a node, one a link. */
+  /** Returns the heartbeat address of each link of a node. */
   links(node: NodeName): string[];
   /** Where a node's replica listens. */
   replicaAddress(node: NodeName): string;
-  /** The virtual address in CIDR form; null where there can be none. */
+  /** The virtual IP address in CIDR form, or null if this network does not support one. */
   readonly virtualAddress: string | null;
   /** Addresses that the client tries in turn. */
   readonly clientTargets: readonly string[];
   /** Command line that runs `command` on a node or as the client. */
   on(host: NodeName | "client", command: readonly string[]): string[];
-  /** Ends everything on a node with SIGKILL and pulls its cables, as a power cut does. */
+  /** Simulates a power failure: kills all processes of a node and disconnects its links. */
   powerCut(node: NodeName, agent: number): Promise<void>;
-  /** Plugs the cables in again. */
+  /** Reconnects the links of a node. */
   powerOn(node: NodeName): Promise<void>;
-  /** Takes everything away again. */
+  /** Deletes the network. */
   remove(): Promise<void>;
 }
 
@@ -62,15 +61,15 @@ export async function namespaceStage(): Promise<Stage> {
 }
 
 /**
- * Where the service of a node listens: everywhere on a host of its own, and on the node's own address
- * where all nodes share one host.
+ * Returns the address on which a node's service listens: the wildcard address in a namespace, or
+ * the node's own address on loopback.
  */
 export function serviceHost(node: string): string {
   const number = NUMBER[node as NodeName];
   return insidePrivateNamespaces() ? "0.0.0.0" : `127.77.0.${number}`;
 }
 
-/** Loopback: no virtual address and no cable to pull; the rest is the same. */
+/** Uses the loopback interface, which has no virtual IP address and no links to disconnect. */
 export function loopbackStage(): Stage {
   return {
     description: "All nodes share the loopback interface, so there is no virtual IP address.",
@@ -83,13 +82,13 @@ export function loopbackStage(): Stage {
     clientTargets: [`127.77.0.${NUMBER.node1}`, `127.77.0.${NUMBER.node2}`],
     on: (_host, command) => [...command],
     powerCut(_node, agent) {
-      // Children first would let the agent notice; the agent first leaves nobody to restart them.
+      // Kill the agent first, because it would otherwise notice and restart its children.
       const family = [agent, ...descendants(agent)];
       for (const pid of family) {
         try {
           Deno.kill(pid, "SIGKILL");
         } catch {
-          // It ended by itself meanwhile.
+          // The process has already exited.
         }
       }
       return Promise.resolve();
@@ -99,7 +98,7 @@ export function loopbackStage(): Stage {
   };
 }
 
-/** Process ids below `pid`, from /proc. */
+/** Returns the ids of all descendants of a process, from /proc. */
 function descendants(pid: number): number[] {
   const found: number[] = [];
   let threads: Deno.DirEntry[];
@@ -115,7 +114,7 @@ function descendants(pid: number): number[] {
         found.push(child, ...descendants(child));
       }
     } catch {
-      // The thread ended meanwhile.
+      // The thread has already exited.
     }
   }
   return found;

@@ -17,9 +17,8 @@ import { RECORD_SIZE } from "./record_protocol.ts";
 import { loopbackStage, namespaceStage, type NodeName, NODES, type Stage } from "./stage.ts";
 import { entriesAfter, type JournalFollower, Timeline } from "./timeline.ts";
 
-/** Size of the volume, MiB. */
 const SIZE_MIB = 256;
-/** Everything below is waited for at most so long, milliseconds. */
+/** The timeout of each wait for the cluster. */
 const PATIENCE = 60_000;
 /** How long the client writes before and after the crash, milliseconds. */
 const LOAD_TIME = 3000;
@@ -128,7 +127,7 @@ class Story {
     this.#summarize(load.acknowledged, outages, [afterCrash, afterMove]);
   }
 
-  /** Ends every process that the story started. */
+  /** Terminates every process that the demo has started. */
   async end(): Promise<void> {
     await Promise.all(this.#followers.map((follower) => follower.stop()));
     await this.#load?.end();
@@ -175,7 +174,7 @@ class Story {
     }
   }
 
-  /** Waits until a node runs the group, or `wanted` does. */
+  /** Waits until the group runs on any node, or on `wanted` if that is given. */
   async #waitForOwner(wanted?: NodeName): Promise<NodeName> {
     return await this.#until(`group ${GROUP} to start`, async () => {
       for (const node of NODES) {

@@ -22,17 +22,20 @@ export class Timeline {
     return Date.now() - this.#start;
   }
 
-  /** When an agent's entry was made, in milliseconds since the start: all clocks here are one. */
+  /**
+   * Returns the time of an event in milliseconds since the start. All agents share this machine's
+   * clock.
+   */
   at(entry: JournalEntry): number {
     return Date.parse(entry.time) - this.#start;
   }
 
-  /** A heading. */
+  /** Prints a heading. */
   chapter(text: string): void {
     this.#print(`\n${this.#terminal ? `\x1b[1m${text}\x1b[0m` : text}`);
   }
 
-  /** One event, at `at` milliseconds since the start. */
+  /** Prints an event with its time, which is given in milliseconds since the start. */
   event(text: string, at: number = this.now()): void {
     this.#print(`${(at / 1000).toFixed(3).padStart(8)} s  ${text}`);
   }
@@ -44,7 +47,7 @@ export class Timeline {
     });
   }
 
-  /** A plain line. */
+  /** Prints a line without a time. */
   line(text: string): void {
     this.#print(text);
   }
@@ -77,10 +80,10 @@ function write(text: string): void {
   for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
 }
 
-/** One entry of an agent's journal, as far as the demonstration reads it. */
+/** The fields of an event log entry that the demo uses. */
 export interface JournalEntry {
   readonly id: number;
-  /** Wall clock, ISO 8601. */
+  /** The wall-clock time in ISO 8601 format. */
   readonly time: string;
   readonly rule: string;
   readonly text: string;
@@ -100,14 +103,13 @@ export class JournalFollower {
   #stopped = false;
   readonly #done: Promise<void>;
 
-  /** @param seen called for every entry from the first on, in order */
+  /** @param seen called for every entry in order, starting with the first */
   constructor(runtime: string, seen: (entry: JournalEntry) => void) {
     this.#runtime = runtime;
     this.#seen = seen;
     this.#done = this.#follow();
   }
 
-  /** Stops following. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#done;
@@ -121,7 +123,7 @@ export class JournalFollower {
           this.#seen(entry);
         }
       } catch {
-        // Not up yet, or dead: both are part of the story.
+        // The agent has not started yet or has been killed. Both are expected in the demo.
       }
       await new Promise((resolve) => setTimeout(resolve, 25));
     }

@@ -18,7 +18,6 @@ export const FORMATS = [
   "authkeys",
 ] as const;
 
-/** One format. */
 export type Format = typeof FORMATS[number];
 
 /** Patterns for one line without its indentation. The first format with a matching line wins. */

@@ -1,7 +1,7 @@
 /** Event rules about the agent and the machine that it runs on. */
 import { type Explanation, news, now, soon } from "./explanation.ts";
 
-/** The agent itself. */
+/** Events about the agent process itself. */
 export const AGENT_RULES = {
   "agent-started": news("The agent has started."),
   "agent-ended": news("The agent has shut down cleanly."),

@@ -21,7 +21,7 @@ is informational. In commands, replace \`GROUP\`, \`VOLUME\` and \`NODE\` with t
 message.
 `;
 
-/** The whole page. */
+/** Returns the event reference as Markdown. */
 export function messagesPage(): string {
   const chapters = Object.entries(CHAPTERS).map(([title, rules]) => {
     const rows = Object.entries<Explanation>(rules).map(([rule, { urgency, means, remedy }]) => {

@@ -110,7 +110,7 @@ export const REPLICA_RULES = {
   ),
 } satisfies Record<string, Explanation>;
 
-/** The disk under a replica. */
+/** Events about the backing disk of a replica. */
 export const DISK_RULES = {
   "disk-failed": now(
     "The replica's disk failed and is no longer used.",
@@ -174,7 +174,7 @@ export const DISK_RULES = {
   ),
 } satisfies Record<string, Explanation>;
 
-/** Clients of exports, and the kernel's device. */
+/** Events about NBD clients and the kernel's block device. */
 export const CLIENT_RULES = {
   "export-listen": now(
     "The NBD export cannot be served. The message reports why, and the agent keeps retrying.",

@@ -1,28 +1,28 @@
 /** The state of the configuration in the status document. */
 import type { GroupChange } from "../config/changes/diff.ts";
 
-/** Which configuration the node that answers runs, has on its disk, and the cluster was given. */
+/** Compares the reporting node's running configuration with its file and with the pushed one. */
 export interface ConfigStatus {
-  /** Hash of what runs. */
+  /** The hash of the running configuration. */
   readonly running: string;
-  /** Hash of what was pushed last; null: nothing was yet. */
+  /** The hash of the last pushed configuration, or null if there has been no push. */
   readonly pushed: string | null;
-  /** That push came while this node was away: what runs here is older. */
+  /** Set if the node was offline during that push, and still runs an older configuration. */
   readonly missed?: true;
-  /** Hash of what the file holds, where that is another and good one. */
+  /** The hash of the file, if it is valid and differs from the running configuration. */
   readonly file: string | null;
-  /** What is wrong with the file, if something is. */
+  /** The error in the file, if any. */
   readonly problem: string | null;
   /** The differences between the file and the running configuration, grouped by how they are applied. */
   readonly live: readonly string[];
   readonly restart: readonly string[];
   readonly refused: readonly string[];
-  /** What the file does to the resources of groups; absent: nothing. */
+  /** How the file would change the resources of groups. Absent if it changes none. */
   readonly groups?: readonly GroupChange[];
-  /** Voters that the running configuration does not name any more. */
+  /** The voters that are no longer in the running configuration. */
   readonly leaving: readonly string[];
-  /** What the change of voters still waits for; null: nothing. */
+  /** The condition for which a change of the voters is waiting, or null. */
   readonly waitsFor?: string | null;
-  /** How the voters differ from the configured nodes until a push; null: they do not. */
+  /** How the voters differ from the configured nodes until the next push, or null if they match. */
   readonly voters?: string | null;
 }

@@ -1,39 +1,42 @@
 /** The counters of a volume's requests in the status document. */
 
-/** Kinds of requests. */
+/** The kinds of I/O requests that are counted separately. */
 export type IoKind = "read" | "write" | "flush" | "trim" | "zero";
 
-/** One kind of request. */
+/** The counters and latencies of one kind of request. */
 export interface IoStatus {
   readonly requests: number;
-  /** Answered with an error. */
+  /** The number of requests that failed. */
   readonly errors: number;
-  /** Asked for by requests without an error. */
+  /** The total size of the successful requests. */
   readonly bytes: number;
   readonly latency: {
-    /** From the whole request in memory to its answer. */
+    /** The time from receiving the complete request to replying. */
     readonly total: LatencyStatus;
-    /** The part of it before the disk was asked: frozen I/O, overlapping requests, activity log. */
+    /**
+     * The time spent before disk I/O began, waiting for frozen I/O, overlapping requests or the
+     * activity log.
+     */
     readonly queue: LatencyStatus;
-    /** Operations of the local disk, a resync's included. */
+    /** The duration of local disk operations, including those of a resync. */
     readonly disk: LatencyStatus;
-    /** From a frame sent to the replica to its acknowledgement. */
+    /** The time from sending a frame to the other replica until its acknowledgement. */
     readonly replica: LatencyStatus;
   };
 }
 
-/** Times in microseconds. */
+/** A latency distribution in microseconds. */
 export interface LatencyStatus {
   readonly count: number;
-  /** Half took at most so long, to the next power of two; null without any. */
+  /** The median, rounded up to a power of two, or null if there are no samples. */
   readonly p50: number | null;
-  /** 99 in 100 took at most so long, to the next power of two; null without any. */
+  /** The 99th percentile, rounded up to a power of two, or null if there are no samples. */
   readonly p99: number | null;
-  /** Of all together. */
+  /** The sum of all samples. */
   readonly sum: number;
   /**
-   * Counts: the first of what took less than a microsecond, number b of what took from 2^(b-1) up to
-   * 2^b. Empty ones at the end are left out.
+   * Bucket 0 counts the samples below one microsecond, and bucket b those from 2^(b-1) up to 2^b.
+   * Trailing empty buckets are omitted.
    */
   readonly histogram: readonly number[];
 }

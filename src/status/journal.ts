@@ -1,5 +1,5 @@
 /**
- * The event log. Each note of the agent is stored as one line of JSON. The log survives restarts
+ * The event log. Each event of the agent is stored as one line of JSON. The log survives restarts
  * and has a size limit. A line that a crash left incomplete is dropped, and a disk that fails or
  * hangs does not stop the agent.
  */
@@ -8,27 +8,26 @@ import { FILE, type JournalEntry, OLD_FILE, parseJournal, readEntries } from "./
 import { JournalFile } from "./journal_file.ts";
 import { PageReader } from "./journal_pages.ts";
 
-/** How a journal is kept. */
 export interface JournalOptions {
-  /** Name of this node. */
+  /** The name of the local node. */
   readonly node: string;
-  /** Size of a file, in bytes, at which it is rotated; two are kept. Default 4 MiB. */
+  /** The size in bytes at which the file is rotated, by default 4 MiB. Two files are kept. */
   readonly maxBytes?: number;
-  /** Told once when writing begins to fail. */
+  /** Called once when writes start to fail. */
   readonly onFailure?: (text: string) => void;
-  /** What the Worker that reads old pages loads; default the program's main module. */
+  /** The module of the Worker that reads old pages. The default is the main module. */
   readonly moduleUrl?: string;
   /** Removes secrets that an older version logged from the entries that are loaded into memory. */
   readonly filter?: (entry: JournalEntry) => JournalEntry;
 }
 
 const MAX_BYTES = 4 * 1024 * 1024;
-/** Entries kept in memory, for those who follow. */
+/** The number of recent entries that are kept in memory for clients that follow the log. */
 const RECENT = 1_000;
-/** Most entries in one answer. */
+/** The maximum number of entries in one response. */
 export const PAGE = 1_000;
 
-/** An open journal. */
+/** An open event log. */
 export class Journal {
   readonly #reader: PageReader;
   readonly #node: string;
@@ -59,13 +58,13 @@ export class Journal {
     this.#nextId = (entries.at(-1)?.id ?? 0) + 1;
   }
 
-  /** Opens the journal in a state directory, which is created if it is missing. */
+  /** Opens the event log in a state directory, which is created if it is missing. */
   static open(dir: string, options: JournalOptions): Journal {
     Deno.mkdirSync(dir, { recursive: true, mode: 0o700 });
     const path = `${dir}/${FILE}`;
     using file = Deno.openSync(path, { create: true, read: true, append: true, mode: 0o600 });
     const bytes = Deno.readFileSync(path);
-    // What follows the last line feed was torn by a crash.
+    // Any bytes after the last newline are an incomplete line from a crash.
     const size = bytes.lastIndexOf(0x0a) + 1;
     if (size < bytes.length) file.truncateSync(size);
     const entries = [
@@ -75,7 +74,10 @@ export class Journal {
     return new Journal(dir, options, size, entries);
   }
 
-  /** Adds a note. Debug and fleeting ones are only for the log: they are not kept, and give undefined. */
+  /**
+   * Appends an event and returns its entry. Debug and transient events appear only in the agent's
+   * log, so the result for them is undefined.
+   */
   append(note: Note): JournalEntry | undefined {
     if (note.level === "debug" || note.fleeting) return undefined;
     const entry: JournalEntry = {
@@ -111,12 +113,15 @@ export class Journal {
       await this.written();
       const { rotations } = this.#file;
       const page = await this.#reader.read(after, PAGE);
-      // A rotation between the two files would leave a gap.
+      // Retry if the log was rotated between the reads of its two files, which would leave a gap.
       if (rotations === this.#file.rotations) return page;
     }
   }
 
-  /** The newest entries, oldest first, out of memory: at most {@linkcode RECENT}. */
+  /**
+   * Returns the newest entries from memory, the oldest first. Only {@linkcode RECENT} entries are
+   * sure to be available.
+   */
   newest(count: number): readonly JournalEntry[] {
     return this.#recent.slice(-count);
   }
@@ -126,17 +131,17 @@ export class Journal {
     return this.#nextId - 1;
   }
 
-  /** Makes what was added durable before it returns, as far as the disk lets it. */
+  /** Synchronously makes all entries durable, unless the disk fails or hangs. */
   flush(): void {
     this.#file.flush();
   }
 
-  /** Resolves when the files have what was added. */
+  /** Resolves when all appended entries have been written to the files. */
   written(): Promise<void> {
     return this.#file.written();
   }
 
-  /** Makes all of it durable and closes the file. */
+  /** Makes all entries durable, and closes the file. */
   close(): Promise<void> {
     this.#reader.close();
     return this.#file.close();

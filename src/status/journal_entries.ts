@@ -1,35 +1,42 @@
 /** The entries of the event log, and how they are read from its two files. */
 import type { Note } from "../protocol/messages.ts";
 
-/** One entry. Ids grow by one and are never used twice in one state directory. */
+/**
+ * One entry of the event log. Ids increase by one, and are never reused within a state directory.
+ */
 export interface JournalEntry {
   readonly id: number;
-  /** Wall clock, UTC, ISO 8601 with milliseconds. */
+  /** The wall-clock time in UTC, in ISO 8601 format with milliseconds. */
   readonly time: string;
   readonly level: Note["level"];
   readonly rule: string;
   readonly group?: string;
-  /** The node that the note is about; this one unless it says otherwise. */
+  /** The node that the event concerns, by default the node that logged it. */
   readonly node: string;
-  /** Whose journal it is from, where that is another node than {@linkcode node}. */
+  /** The node that logged the event, if it differs from {@linkcode node}. */
   readonly by?: string;
   readonly text: string;
   readonly known: Note["known"];
 }
 
-/** The file that is written to. */
+/** The name of the current file of the event log. */
 export const FILE = "journal.jsonl";
-/** The one that was full last. */
+/** The name of the previous, rotated file. */
 export const OLD_FILE = "journal.1.jsonl";
-/** Bytes that the search for a page passes over at a time. */
+/** The number of bytes that the search for a page skips at a time. */
 const PIECE = 64 * 1024;
 
-/** The journal of a state directory, oldest first, whether an agent writes to it or not. */
+/**
+ * Reads the event log of a state directory, the oldest entry first. An agent may be writing to it.
+ */
 export function readJournal(dir: string): JournalEntry[] {
   return [...readEntries(`${dir}/${OLD_FILE}`), ...readEntries(`${dir}/${FILE}`)];
 }
 
-/** At most `most` entries above `after`. Of what stands before them one line in a piece is parsed. */
+/**
+ * Reads at most `most` entries with ids above `after`. Earlier entries are skipped in chunks, of
+ * which only the last line is parsed.
+ */
 export function readPage(dir: string, after: number, most: number): JournalEntry[] {
   const page: JournalEntry[] = [];
   for (const name of [OLD_FILE, FILE]) {
@@ -47,7 +54,7 @@ export function readPage(dir: string, after: number, most: number): JournalEntry
   return page;
 }
 
-/** Whether the last of these lines is an entry, and none above `id`. */
+/** Whether the last line is a valid entry with an id of at most `id`. */
 function endsBy(lines: Uint8Array, id: number): boolean {
   const [entry] = parseJournal(lines.subarray(lines.lastIndexOf(0x0a, -2) + 1));
   return entry !== undefined && entry.id <= id;
@@ -67,7 +74,9 @@ function readBytes(path: string): Uint8Array {
   }
 }
 
-/** The entries in these lines; lines that are none, and ids that do not grow, are passed over. */
+/**
+ * Parses lines into entries. Invalid lines, and entries whose id does not increase, are skipped.
+ */
 export function parseJournal(bytes: Uint8Array): JournalEntry[] {
   const entries: JournalEntry[] = [];
   for (const line of new TextDecoder().decode(bytes).split("\n")) {

@@ -5,26 +5,25 @@ import { promisify } from "node:util";
 import { errnoText } from "../os/errno.ts";
 import { WriteAside } from "../os/process/write_aside.ts";
 
-/** Bytes that are kept for a disk that stands still. */
+/** The maximum amount of data that is buffered while the disk is stalled. */
 const MOST = 4 * 1024 * 1024;
-/** How often it is asked again, in milliseconds. */
+/** The interval at which a pending write is checked. */
 const RETRY = 5;
-/** How long the last words wait for it, in milliseconds. */
+/** How long `flush` waits for the disk. */
 const LAST_WAIT = 2_000;
 
-/** Where the lines go. */
 export interface JournalPlace {
   readonly path: string;
-  /** What the file is renamed to before it has more than `maxBytes`. */
+  /** The path to which the file is renamed before it would exceed `maxBytes`. */
   readonly oldPath: string;
   readonly maxBytes: number;
-  /** Told once when writing begins to fail. */
+  /** Called once when writes start to fail. */
   readonly onFailure: (why: string) => void;
 }
 
-/** Appends lines in order, and makes them durable soon. */
+/** Appends lines in order, and syncs them in the background. */
 export class JournalFile {
-  /** Grows when a rotation begins, and when it ends. */
+  /** Incremented both at the start and at the end of each rotation. */
   rotations = 0;
   readonly #place: JournalPlace;
   #fd: number;
@@ -34,20 +33,20 @@ export class JournalFile {
   #write: { readonly bytes: Uint8Array; readonly aside: WriteAside } | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #rotating: Promise<void> | null = null;
-  /** The sync under way; lines that came since are covered by the next one. */
+  /** The sync in progress. Lines written after it began are covered by the next one. */
   #syncing: Promise<void> | null = null;
   #dirty = false;
   #failed = false;
   #closed = false;
 
-  /** `size`: of the file, which is there. */
+  /** Opens an existing file whose current length is `size`. */
   constructor(place: JournalPlace, size: number) {
     this.#place = place;
     this.#fd = fs.openSync(place.path, "a");
     this.#size = size;
   }
 
-  /** Takes a line without its line feed. */
+  /** Queues a line, which must not end with a newline. */
   append(line: string): void {
     if (this.#closed) return;
     if (this.#waitingBytes > MOST) return this.#fail("the disk is not responding");
@@ -57,7 +56,7 @@ export class JournalFile {
     this.#advance();
   }
 
-  /** Makes what was added durable before it returns, as far as the disk lets it. */
+  /** Synchronously makes all lines durable, unless the disk fails or hangs. */
   flush(): void {
     this.#advance(performance.now() + LAST_WAIT);
     try {
@@ -67,14 +66,14 @@ export class JournalFile {
     }
   }
 
-  /** Resolves when nothing waits to be written. */
+  /** Resolves when all queued lines have been written. */
   async written(): Promise<void> {
     while (this.#write !== null || this.#rotating !== null) {
       await new Promise((resolve) => setTimeout(resolve, RETRY));
     }
   }
 
-  /** Makes all of it durable and closes the file. */
+  /** Makes all lines durable, and closes the file. */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
@@ -83,7 +82,10 @@ export class JournalFile {
     fs.closeSync(this.#fd);
   }
 
-  /** `end`: until when the disk is waited for. Who waits has no time for a rotation. */
+  /**
+   * Writes the queued lines. With the deadline `end`, it blocks until then if necessary, and skips
+   * rotation.
+   */
   #advance(end?: number): void {
     clearTimeout(this.#timer);
     while (this.#write !== null || this.#begin(end !== undefined)) {
@@ -99,7 +101,7 @@ export class JournalFile {
     }
   }
 
-  /** Gives whether a write has begun. */
+  /** Starts the next write if possible, and returns whether it did. */
   #begin(isLast: boolean): boolean {
     if (this.#waiting.length === 0 || this.#rotating !== null && !isLast) return false;
     let room = isLast ? Infinity : this.#place.maxBytes - this.#size;
@@ -110,7 +112,7 @@ export class JournalFile {
     }
     const lines = this.#waiting.splice(0, beyond < 0 ? Infinity : Math.max(1, beyond));
     for (const { length } of lines) this.#waitingBytes -= length;
-    // After a failed write a torn line may be left: these start on a line of their own.
+    // A failed write may have left an incomplete line, so begin with a newline.
     const bytes = Buffer.concat(this.#failed ? [Buffer.from("\n"), ...lines] : lines);
     this.#write = { bytes, aside: new WriteAside(this.#fd, bytes) };
     return true;

@@ -7,9 +7,11 @@ import { readPage } from "./journal_entries.ts";
 
 /** The Worker's name. */
 export const JOURNAL_PAGES = "journal-pages";
-/** How long the Worker waits for the next question, in milliseconds. */
+/** How long an idle Worker is kept for further requests, in milliseconds. */
 const LINGER = 5_000;
-/** So many have to be free for it: some three times what it takes. */
+/**
+ * The free file descriptors that are required to start the Worker, about three times what it uses.
+ */
 const DESCRIPTORS = 32;
 
 interface Question {
@@ -27,16 +29,16 @@ interface Waiting extends PromiseWithResolvers<string> {
   readonly question: Question;
 }
 
-/** The main thread's side. */
+/** Sends page requests from the main thread to the Worker. */
 export class PageReader {
   readonly #dir: string;
   readonly #moduleUrl: string;
-  /** The first one is with the Worker, or will be when that has loaded. */
+  /** The pending requests. The Worker is handling the first one, or will once it has loaded. */
   readonly #waiting: Waiting[] = [];
   #worker: Worker | null = null;
   #idle: ReturnType<typeof setTimeout> | undefined;
 
-  /** `moduleUrl`: what the Worker loads. */
+  /** @param moduleUrl the module that the Worker loads */
   constructor(dir: string, moduleUrl = Deno.mainModule) {
     this.#dir = dir;
     this.#moduleUrl = moduleUrl;
@@ -55,7 +57,7 @@ export class PageReader {
     return waiting.promise;
   }
 
-  /** Ends the Worker; who still waits is told `reason`. */
+  /** Terminates the Worker, and rejects all pending requests with `reason`. */
   close(reason = "the agent is shutting down"): void {
     clearTimeout(this.#idle);
     this.#worker?.terminate();
@@ -67,7 +69,7 @@ export class PageReader {
     const worker = startWorker(this.#moduleUrl, JOURNAL_PAGES);
     worker.onmessage = ({ data }) => this.#heard(data as FromWorker);
     worker.onerror = (event) => {
-      // Whatever is wrong there must not end the agent.
+      // An error in the Worker must not terminate the agent.
       event.preventDefault();
       this.close(event.message);
     };
@@ -92,7 +94,10 @@ export class PageReader {
   }
 }
 
-/** The runtime ends the whole process when a Worker cannot have its own. */
+/**
+ * Whether enough file descriptors are free. Deno aborts the whole process if a new Worker cannot
+ * get any.
+ */
 function hasDescriptors(): boolean {
   const opened: Deno.FsFile[] = [];
   try {
@@ -105,7 +110,7 @@ function hasDescriptors(): boolean {
   }
 }
 
-/** Makes this Worker answer the questions of a {@linkcode PageReader}. */
+/** Serves the requests of a {@linkcode PageReader}. It runs in the Worker. */
 export function serveJournalPages(): void {
   const scope = globalThis as unknown as Pick<Worker, "postMessage" | "onmessage">;
   const tell = (message: FromWorker) => scope.postMessage(message);

@@ -1,9 +1,9 @@
 /** Reads the log of a resource while an agent may be writing and rotating it. */
 import { logFilesOf } from "./resource_logs.ts";
 
-/** One line of it. */
+/** One line of a resource's log. */
 export interface LogLine {
-  /** UTC, ISO 8601 with milliseconds. */
+  /** The time in UTC, in ISO 8601 format with milliseconds. */
   readonly time: string;
   readonly group: string;
   readonly resource: string;
@@ -12,19 +12,19 @@ export interface LogLine {
 
 const LINE = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z) (.*)$/s;
 
-/** It stays open, so that no later file gets the number of its inode. */
+/** A log file that is kept open, so that a later file cannot reuse its inode number. */
 interface Opened {
   readonly file: Deno.FsFile;
   readonly inode: number | null;
-  /** Behind the last whole line that was read. */
+  /** The offset after the last complete line that was read. */
   position: number;
 }
 
-/** Gives each line once. */
+/** Follows the log of one resource across rotations, and returns each line once. */
 export class LogReader {
   readonly #files: ReturnType<typeof logFilesOf>;
   readonly #about: Pick<LogLine, "group" | "resource">;
-  /** The oldest first. */
+  /** The open files, the oldest first. */
   #opened: Opened[] = [];
 
   constructor(state: string, group: string, resource: string) {
@@ -32,9 +32,10 @@ export class LogReader {
     this.#about = { group, resource };
   }
 
-  /** The lines that have come since the last call. Throws when a file is there and cannot be read. */
+  /** Returns the lines added since the last call. Throws if a file exists but cannot be read. */
   read(): LogLine[] {
-    // In this order a rotation in between shows one file twice, and hides none.
+    // Open the current file first. A concurrent rotation then yields one file twice instead of
+    // hiding one.
     const there = [this.#files.now, this.#files.before].flatMap(open).reverse();
     for (const found of there) {
       if (this.#opened.some(({ inode }) => inode === found.inode)) found.file.close();
@@ -48,7 +49,6 @@ export class LogReader {
     });
   }
 
-  /** Lets go of the files. */
   close(): void {
     for (const { file } of this.#opened.splice(0)) file.close();
   }
@@ -67,7 +67,7 @@ function open(path: string): Opened[] {
 function newLines(opened: Opened): string[] {
   const { file } = opened;
   const { size } = file.statSync();
-  // Somebody has emptied it.
+  // The file has been truncated.
   if (size < opened.position) opened.position = 0;
   const bytes = new Uint8Array(size - opened.position);
   file.seekSync(opened.position, Deno.SeekMode.Start);

@@ -1,19 +1,18 @@
-/** The agent's log: one line per note on standard error, for a terminal or for journald. */
+/** The agent's log: one line per event on standard error, for a terminal or for journald. */
 import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/logtape";
 import type { Note } from "../protocol/messages.ts";
 import { hasLostReader, LogOutput } from "../os/process/log_output.ts";
 import { eventText } from "./event_text.ts";
 
-/** Levels, the least first. */
+/** The severity of a log line. */
 export type LogLevel = Note["level"];
 
-/** How the log is set up. */
 export interface LoggingOptions {
-  /** Least level that is shown. Default `info`. */
+  /** The lowest level that is logged. The default is `info`. */
   readonly level?: LogLevel;
-  /** Name of this node: shown for notes that are about none. */
+  /** The name of the local node, which is shown for events that name no node. */
   readonly node: string;
-  /** Takes a line with its line feed. Default: standard error. */
+  /** Receives each line, including its newline. By default, lines go to standard error. */
   readonly write?: (line: string) => void;
 }
 
@@ -22,7 +21,7 @@ const RULE_WIDTH = 16;
 const STDOUT = 1;
 const STDERR = 2;
 
-/** Where the log goes, if that is standard error. */
+/** The writer for standard error, unless the log has a custom `write`. */
 let output: LogOutput | undefined;
 
 /** Sets up the log of this process. A later call replaces an earlier one. */
@@ -41,31 +40,34 @@ export function setUpLogging(options: LoggingOptions): void {
   });
 }
 
-/** Undoes {@linkcode setUpLogging}; then nothing is shown. */
+/** Undoes {@linkcode setUpLogging}. Later events are discarded. */
 export function endLogging(): void {
   resetSync();
   output?.close();
   output = undefined;
 }
 
-/** Whether somebody may still read the standard output: who follows a log ends with its reader. */
+/**
+ * Whether standard output may still have a reader. A command that follows a log exits once it has
+ * none.
+ */
 export function isOutputRead(): boolean {
   return !hasLostReader(STDOUT);
 }
 
-/** One line for a note. */
+/** Writes an event to the agent's log. */
 export function logNote(note: Note): void {
   const { level, rule, node } = note;
   const shown = eventText(note);
   getLogger(CATEGORY)[level]("{text}", { text: shown, rule, ...(node !== undefined && { node }) });
 }
 
-/** One line of plain text, such as what a script said. */
+/** Logs a line of plain text, such as the output of a script. */
 export function logText(level: LogLevel, text: string): void {
   getLogger(CATEGORY)[level]("{text}", { text, rule: "output" });
 }
 
-/** `2026-11-24 00:04:13.123 warning a  lease-lost       web: …`, in local time. */
+/** Formats a record as `2026-11-24 00:04:13.123 warning a lease-lost web: …`, in local time. */
 function formatRecord(record: LogRecord, self: string): string {
   const { text, rule, node } = record.properties as Partial<Record<string, string>>;
   const about = {
@@ -77,7 +79,7 @@ function formatRecord(record: LogRecord, self: string): string {
   return formatLine(about, text ?? record.message.map(String).join(""));
 }
 
-/** What stands before the text of a line. */
+/** The columns that precede the text of a log line. */
 export interface LineHead {
   readonly time: Date;
   readonly level: string;
@@ -85,7 +87,7 @@ export interface LineHead {
   readonly rule: string;
 }
 
-/** A line of the log. */
+/** Formats a log line with aligned columns. */
 export function formatLine({ time, level, node, rule }: LineHead, text: string): string {
   return [
     formatTime(time),
@@ -96,13 +98,16 @@ export function formatLine({ time, level, node, rule }: LineHead, text: string):
   ].join(" ");
 }
 
-/** A text that stays one line, and steers no terminal. */
+/**
+ * Replaces control characters with spaces, so that the text stays on one line and cannot control a
+ * terminal.
+ */
 export function harmless(text: string): string {
   // deno-lint-ignore no-control-regex
   return text.replace(/[\x00-\x1f\x7f-\x9f]+/g, " ");
 }
 
-/** `2026-11-24 00:04:13.123`, in local time. */
+/** Formats a time as `2026-11-24 00:04:13.123`, in the local time zone. */
 export function formatTime(time: Date): string {
   const two = (value: number) => String(value).padStart(2, "0");
   const day = `${time.getFullYear()}-${two(time.getMonth() + 1)}-${two(time.getDate())}`;

@@ -48,7 +48,7 @@ function foundBy({ name, peers, verified }: VolumeStatus): string {
       "be compared (a copy was requested from the other node)";
 }
 
-/** `[###---] 50 %, 1.0 GiB of 2.0 GiB, 100 MiB/s, 11 s left`. */
+/** Formats progress as `[###---] 50 %, 1.0 GiB of 2.0 GiB, 100 MiB/s, 11 s left`. */
 export function formatProgress(progress: WalkProgress): string {
   const { doneBytes, totalBytes, bytesPerSecond, unreadableBytes } = progress;
   const share = totalBytes === 0 ? 1 : Math.min(1, doneBytes / totalBytes);

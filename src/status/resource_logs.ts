@@ -10,16 +10,25 @@ import { fileNameOf } from "../resource/process/output/file_name.ts";
 import { leaveOutlets } from "../resource/process/output/outlet.ts";
 import { pause } from "../resource/process/process_group.ts";
 
-/** Size of a file, in bytes. */
+/** The size at which a log file is rotated. */
 const MAX_BYTES = 4 * 1024 * 1024;
-/** Lines are gathered for so many milliseconds. A quarter of a file may wait: votes need that disk, too. */
+/**
+ * Lines are batched for this long. A batch is limited to a quarter of a file, because votes are
+ * stored on the same disk.
+ */
 const GATHER = 200;
-/** How long the last lines are waited for, in milliseconds. */
+/** How long `flush` waits for the disk. */
 const LAST_WAIT = 500;
-/** So many lines in so many milliseconds are in the agent's log, too: journald drops all of a unit that floods it. */
+/**
+ * The rate limit for copying a resource's output to the agent's log (`within` is in milliseconds).
+ * journald drops all messages of a unit that floods it.
+ */
 const SHOWN = { lines: 100, within: 60_000 } as const;
 
-/** The files of a resource. A line is the time in UTC by ISO 8601, a space and the text. */
+/**
+ * Returns the paths of a resource's current and previous log files. Each line has the UTC time in
+ * ISO 8601 format, a space, and the text.
+ */
 export function logFilesOf(
   state: string,
   group: string,
@@ -49,7 +58,7 @@ export class ResourceLogs {
   #hurry = new AbortController();
   #writing: Promise<void> | null = null;
 
-  /** @param tell takes a line for the agent's log */
+  /** @param tell writes a line to the agent's log */
   constructor(
     state: string,
     tell: (level: Note["level"], text: string) => void,
@@ -60,7 +69,10 @@ export class ResourceLogs {
     this.#maxBytes = maxBytes;
   }
 
-  /** Keeps a note if it names its `resource`. Gives whether it is to go elsewhere, too. */
+  /**
+   * Stores an event if it concerns a resource. Returns whether it should also go to the agent's own
+   * logs.
+   */
   handle({ level, rule, group, text, known: { resource: id } }: Note): boolean {
     if (level === "debug" || group === undefined || typeof id !== "string") return true;
     const log = this.#logOf(group, id);
@@ -83,9 +95,13 @@ export class ResourceLogs {
     return log.shown <= SHOWN.lines;
   }
 
-  /** For the end of a run. Resolves when all is written, or the disk has had so many milliseconds for it. */
+  /**
+   * Writes the remaining lines before the agent exits. Resolves when they are written or the
+   * timeout expires.
+   */
   async flush(patience = LAST_WAIT): Promise<void> {
-    // What was read after the last write would be lost.
+    // Stop reading the output of resources, because anything read after the last write would be
+    // lost.
     leaveOutlets();
     const over = new AbortController();
     this.#hurry.abort();
@@ -109,7 +125,10 @@ export class ResourceLogs {
     return log;
   }
 
-  /** One after the other: a disk that hangs holds one thread, not one for each resource. */
+  /**
+   * Writes the logs sequentially, so that a hung disk blocks one thread instead of one per
+   * resource.
+   */
   async #writeAll(): Promise<void> {
     while (this.#due.size > 0) {
       await pause(GATHER, this.#hurry.signal);
@@ -125,7 +144,7 @@ export class ResourceLogs {
     const gap = lost === 0 ? "" : lineOf(
       `(${lost} lines were dropped because they arrived too fast or could not be written)`,
     );
-    // After a failed write a torn line may be left.
+    // A failed write may have left an incomplete line, so begin with a newline.
     const bytes = new TextEncoder().encode((failed ? "\n" : "") + waiting.join("") + gap);
     try {
       const info = await Deno.stat(now).catch(() => null);

@@ -7,18 +7,17 @@
  */
 import type { Note } from "../protocol/messages.ts";
 
-/** Rules of notes that anybody can cause who reaches a port. */
+/** The events that any client can cause by connecting to a port. */
 const RULES = ["export-accept", "export-refused", "tls-credentials", "tls-handshake"];
-/** So many of one rule are kept in each span of time. */
+/** The maximum number of events per rule that are stored in each time window. */
 const MOST = 10;
-/** Milliseconds. */
 const SPAN = 60_000;
 
-/** Lets few of the notes about strangers into the journal. */
+/** Limits how many events about unauthenticated clients reach the event log. */
 export class Strangers {
   readonly #kept = new Map<string, { since: number; count: number }>();
 
-  /** The note as it is, or, when there were too many of its rule lately, only for the log. */
+  /** Returns the event, demoted to the debug level if its rule has exceeded the limit. */
   judge(note: Note, now: number): Note {
     if (!RULES.includes(note.rule)) return note;
     let kept = this.#kept.get(note.rule);

@@ -32,7 +32,6 @@ import { formatMicroseconds, roleOf } from "../inspect/status_table.ts";
 import { attachmentLines } from "./attachment_lines.ts";
 import { upToDateNames } from "../../status/health/survey.ts";
 
-/** The command `volume create`. */
 export const volumeCreateCommand = defineCommand(
   "create",
   message`Create the replica of a volume on this node: create its file or check its device, and write its metadata.`,
@@ -59,7 +58,6 @@ export const volumeCreateCommand = defineCommand(
   runVolumeCreate,
 );
 
-/** The command `volume status`. */
 export const volumeStatusCommand = defineCommand(
   "status",
   message`Show the state of the volumes. If the agent is not running, read it from the disks of this node.`,
@@ -72,7 +70,6 @@ export const volumeStatusCommand = defineCommand(
   runVolumeStatus,
 );
 
-/** Exit code 0 when the replica was made; otherwise throws a {@link CommandError}. */
 export async function runVolumeCreate(
   options: GlobalOptions & {
     readonly volume: string;
@@ -109,7 +106,7 @@ export async function runVolumeCreate(
   }
   for (const text of await exposureOf(volume, node)) printError(`warning: ${text}`);
   makeStateDirectory(config.paths.state, volume, node);
-  // A running agent opens both as soon as the replica exists.
+  // Create the store first, because a running agent opens both as soon as the replica exists.
   if (store !== undefined) makeStore(volume, store, false);
   const created = attempt(volume, () =>
     createReplica(volume, node, {
@@ -127,31 +124,34 @@ function makeStore(volume: VolumeConfig, path: string, force: boolean): void {
   printLine(`volume ${volume.name}: the snapshot store ${path} ${result}`);
 }
 
-/** Before its first start no agent has made it, and imported configurations have their metadata there. */
+/**
+ * Creates the state directory if one of the replica's files is in it, as with imported
+ * configurations. The directory does not exist before the agent's first start.
+ */
 function makeStateDirectory(state: string, { replicas }: VolumeConfig, node: string): void {
   const own = replicas.find((replica) => replica.node === node);
   if (![own?.disk, own?.metaDisk, own?.store].some((path) => path?.startsWith(`${state}/`))) return;
   try {
     Deno.mkdirSync(state, { recursive: true, mode: 0o700 });
   } catch {
-    // What is to be made in it says why it cannot be.
+    // Creating the replica's files in the directory fails next, and reports the reason.
   }
 }
 
-/** Whether the other replica lacks what this one holds, as far as this disk knows. */
+/** Whether the local metadata records this replica as the only one that is up to date. */
 function isOnlyGoodCopy(volume: VolumeConfig, node: string): boolean {
   if (volume.replicas.length < 2) return false;
   try {
     const { replicaId, upToDate } = readReplica(volume, node);
     return upToDate.length === 1 && upToDate[0] === replicaId;
   } catch (error) {
-    // Nothing that could be lost is found.
+    // There is no readable replica whose data could be lost.
     if (error instanceof DiskError) return false;
     throw error;
   }
 }
 
-/** Exit code 0 when something could be shown of every volume asked for. */
+/** Returns exit code 0 if the state of every requested volume could be shown. */
 export async function runVolumeStatus(
   options: GlobalOptions & {
     readonly volume: string | undefined;
@@ -184,7 +184,7 @@ export async function runVolumeStatus(
   }
 }
 
-/** A volume of the configuration by its name, or what is wrong with the name. */
+/** Finds a volume by name. Throws a usage error that lists the valid names if there is none. */
 export function findVolume(config: Config, name: string): VolumeConfig {
   const volume = config.volumes.find((candidate) => candidate.name === name);
   if (volume !== undefined) return volume;
@@ -236,7 +236,7 @@ function printVolumes(
   for (const line of volumeLines(volumes, status)) printLine(line);
 }
 
-/** What `volume status` shows of the volumes, as the agent that reported `status` knows them. */
+/** Formats the output of `volume status` from an agent's status document. */
 export function volumeLines(volumes: readonly VolumeStatus[], status: StatusDocument): string[] {
   const { node } = status;
   const problems = reportedHealth(status).problems.filter(({ subject }) =>
@@ -274,8 +274,8 @@ export function volumeLines(volumes: readonly VolumeStatus[], status: StatusDocu
 }
 
 /**
- * How large it is, what that takes in memory, and which facility of the kernel carries its I/O; nothing
- * where there is no replica.
+ * Describes the volume's size, memory use and I/O engine. A node without a replica has no such
+ * lines.
  */
 export function sizeLines({ name, size, memory, engine }: VolumeStatus): string[] {
   if (size === undefined || memory === undefined) return [];
@@ -292,7 +292,7 @@ export function sizeLines({ name, size, memory, engine }: VolumeStatus): string[
   ];
 }
 
-/** What clients have asked for, and how long it took; nothing before the first request. */
+/** Formats the request counts and latencies. The result is empty before the first request. */
 function ioLines({ name, clients, io }: VolumeStatus): string[] {
   const used = Object.entries(io ?? {}).filter(([, { requests }]) => requests > 0);
   if (used.length === 0) return [];

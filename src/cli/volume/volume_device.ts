@@ -20,20 +20,22 @@ import { findVolume } from "./volume.ts";
 import { withUsersStopped } from "./volume_users.ts";
 import { upToDateNames } from "../../status/health/survey.ts";
 
-/** How often the agent is asked, how long in silence, and how long at all; milliseconds. */
+/** The polling interval, the delay before a wait is reported, and the timeout, in milliseconds. */
 const INTERVAL = 250;
 const QUIET = 3_000;
 const PATIENCE = 300_000;
-/** From afar a group looks the same while it starts, and fails, as while it runs: for so long at most. */
+/**
+ * On other nodes, a start that is about to fail looks like a running group for at most this long.
+ */
 const FAILS_WITHIN = 15_000;
-/** A failure here that outlasts so many cleanups is not the mount's. */
+/** If the group still fails after this many cleanups, the cause is not its mount. */
 const CLEANUPS = 2;
 
-/** Where a volume is now. */
+/** Where a volume is currently served, as the local agent sees it. */
 export interface Place {
   readonly node: string;
   readonly group: GroupStatus;
-  /** On this node. */
+  /** The volume's block device on the local node, if it has one. */
   readonly device: string | undefined;
   /** Nodes whose replicas have the newest data. */
   readonly upToDate: readonly string[];
@@ -65,10 +67,11 @@ export async function placeOf(config: Config, name: string): Promise<Place> {
 }
 
 /**
- * Lets `work` have the device of a volume, which is not mounted meanwhile; then its group goes on. After a
- * question `work` calls `stillOurs`: the device may be another volume's by then.
+ * Runs `work` on the device of a volume while its mount is held back, and then lets the group
+ * continue to start. After prompting the user, `work` must call `stillOurs`, because the device may
+ * have been assigned to another volume in the meantime.
  *
- * @throws {CommandError} if it is mounted, or cannot be had on this node
+ * @throws {CommandError} if the volume is mounted, or is not available on this node
  */
 export async function withUnmountedDevice(
   config: Config,
@@ -180,14 +183,20 @@ async function awaitDevice(
   }
 }
 
-/** A script or an OCF agent that mounts the device is not held back as a `mount` is. */
+/**
+ * Suggests stopping the group. Unlike a `mount` resource, a script or OCF resource agent that
+ * mounts the device cannot be held back.
+ */
 function whyFailed({ name }: GroupStatus, failure: string): string {
   return `group ${name} fails before its device can be used: ${failure}. To access only its ` +
     `volumes, run "bascule stop ${name}", repeat this command, and then run "bascule start ` +
     `${name}"`;
 }
 
-/** Why a volume of a running group cannot be had. Only its owner knows whether it is mounted. */
+/**
+ * Explains why the volume of a running group is unavailable. Only the active node knows whether it
+ * is mounted.
+ */
 export function whyTaken(
   volume: string,
   { node, group }: Pick<Place, "node" | "group">,

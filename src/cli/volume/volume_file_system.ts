@@ -34,9 +34,12 @@ import { printLine } from "../base/output.ts";
 import { findVolume } from "./volume.ts";
 import { placeOf, withUnmountedDevice } from "./volume_device.ts";
 
-/** How long the kernel may take to learn a volume's new size, milliseconds. */
+/** How long to wait for the kernel's device to report the volume's new size. */
 const GROWTH_PATIENCE = 60_000;
-/** Every file system has more than its superblock within so many bytes. */
+/**
+ * The number of initial bytes that are checked for data. Every file system stores more than its
+ * superblock in them.
+ */
 const BEGINNING = 32 << 20;
 /** OCFS2 gets journals for this many more nodes than its group has. */
 const SPARE_SLOTS = 2;
@@ -45,7 +48,6 @@ const volumeArgument = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,
 });
 
-/** The command `volume format`. */
 export const volumeFormatCommand = defineCommand(
   "format",
   message`Create a file system on a new volume. Run this once, on one node, while the agents are running.`,
@@ -64,7 +66,6 @@ export const volumeFormatCommand = defineCommand(
   runVolumeFormat,
 );
 
-/** The command `volume fsck`. */
 export const volumeFsckCommand = defineCommand(
   "fsck",
   message`Check and repair the file system of a volume, for example when damage prevents its group from starting.`,
@@ -149,7 +150,7 @@ async function runVolumeFsck(
     if (program !== undefined) {
       return await runTool([...options.program, device], "it", soundCodeOf(program));
     }
-    // Its first superblock may be what is damaged.
+    // Fall back to the configured type, because the first superblock may be damaged.
     const type = await typeOn(device) || mountOf(config.groups, name)?.type;
     const tools = toolsOf(type);
     if (tools === undefined) {
@@ -166,9 +167,10 @@ async function runVolumeFsck(
 }
 
 /**
- * Gives what enlarges the file system of a volume once that has its new size.
+ * Returns a function that grows the file system once the volume has its new size.
  *
- * @throws {CommandError} if that could not be done on this node: nothing is to grow then
+ * @throws {CommandError} if this node cannot grow the file system, so that the volume is not
+ * resized either
  */
 export async function planGrowth(config: Config, name: string): Promise<() => Promise<void>> {
   const { device, group, node } = await placeOf(config, name);
@@ -225,7 +227,7 @@ function sizeOf(device: string): number {
   return Number(readAttribute(device.replace("/dev/", "/sys/block/"), "size") ?? 0) * 512;
 }
 
-/** Empty: blkid(8) knows nothing of what is there. */
+/** Returns the file system type that blkid(8) detects, or "" if it detects none. */
 async function typeOn(device: string): Promise<string> {
   const { stdout } = await spawn(probeCommand(device), "util-linux", "piped").output();
   return new TextDecoder().decode(stdout).trim();

@@ -24,7 +24,6 @@ const volume = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,
 });
 
-/** The command `volume connect`. */
 export const volumeConnectCommand = defineCommand(
   "connect",
   message`Reconnect the replica on this node to the other replica immediately.`,
@@ -36,7 +35,6 @@ export const volumeConnectCommand = defineCommand(
   },
 );
 
-/** The command `volume disconnect`. */
 export const volumeDisconnectCommand = defineCommand(
   "disconnect",
   message`Stop replication on this node until you run "bascule volume connect" or restart the agent.`,
@@ -51,7 +49,6 @@ export const volumeDisconnectCommand = defineCommand(
   },
 );
 
-/** The command `volume discard`. */
 export const volumeDiscardCommand = defineCommand(
   "discard",
   message`Resolve a split brain: discard the changes on this node and overwrite its replica with the data of the other node. Run this on the node whose changes you want to lose.`,
@@ -62,7 +59,6 @@ export const volumeDiscardCommand = defineCommand(
   runDiscard,
 );
 
-/** The command `volume accept`. */
 export const volumeAcceptCommand = defineCommand(
   "accept",
   message`Use this node's replica although its disk was changed outside bascule.`,
@@ -73,7 +69,6 @@ export const volumeAcceptCommand = defineCommand(
   runAccept,
 );
 
-/** The command `volume verify`. */
 export const volumeVerifyCommand = defineCommand(
   "verify",
   message`Compare all blocks of both replicas while the volume stays in use. Run this on the active node.`,
@@ -90,7 +85,6 @@ export const volumeVerifyCommand = defineCommand(
   runVerify,
 );
 
-/** Exit code 0 when the data are given up; otherwise throws a {@link CommandError}. */
 export async function runDiscard(
   options: GlobalOptions & { readonly volume: string; readonly yes: boolean | undefined },
 ): Promise<number> {
@@ -116,7 +110,6 @@ export async function runDiscard(
   return EXIT.done;
 }
 
-/** Exit code 0 when the disk is accepted; otherwise throws a {@link CommandError}. */
 export async function runAccept(
   options: GlobalOptions & { readonly volume: string; readonly yes: boolean | undefined },
 ): Promise<number> {
@@ -136,7 +129,7 @@ export async function runAccept(
   return EXIT.done;
 }
 
-/** Exit code 0 when it has begun or ended; otherwise throws a {@link CommandError}. */
+/** Starts or cancels a verification. It does not wait for the result. */
 export async function runVerify(
   options: GlobalOptions & {
     readonly volume: string;

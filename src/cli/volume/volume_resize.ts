@@ -20,13 +20,15 @@ import { printLine } from "../base/output.ts";
 import { findVolume } from "./volume.ts";
 import { planGrowth } from "./volume_file_system.ts";
 
-/** How often the agent is asked, and for how long, milliseconds. */
+/** The polling interval and the timeout, in milliseconds. */
 const INTERVAL = 100;
 const PATIENCE = 60_000;
-/** What stands against it for so long is told, milliseconds: other nodes may still take the file over. */
+/**
+ * An obstacle is reported only after this long, because other nodes may still be applying the
+ * configuration.
+ */
 const PERSISTS = 3000;
 
-/** The command `volume resize`. */
 export const volumeResizeCommand = defineCommand(
   "resize",
   message`Grow a volume on all its nodes to the size in the configuration file, while it stays in use. Copy the configuration file to every node first; this command applies it as "bascule config push" does. NBD clients see the new size when they reconnect.`,
@@ -42,7 +44,10 @@ export const volumeResizeCommand = defineCommand(
   runVolumeResize,
 );
 
-/** Exit code 0 when the replica here has the size; otherwise throws a {@link CommandError}. */
+/**
+ * Returns exit code 0 once the local replica has the new size, and otherwise throws a {@link
+ * CommandError}.
+ */
 export async function runVolumeResize(
   options: GlobalOptions & { readonly volume: string; readonly filesystem?: boolean | undefined },
 ): Promise<number> {

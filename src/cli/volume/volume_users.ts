@@ -9,7 +9,7 @@ import { askAgent } from "../base/ask_agent.ts";
 import { CommandError } from "../base/exit.ts";
 import { printError } from "../base/output.ts";
 
-/** How often the agent is asked, and for how long, in milliseconds. */
+/** The polling interval and the timeout, in milliseconds. */
 const INTERVAL = 500;
 const PATIENCE = 300_000;
 /** On other nodes, a start that is about to fail looks like a running group for at most this long. */

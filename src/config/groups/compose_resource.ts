@@ -11,7 +11,7 @@ import { argv } from "../values/program.ts";
 import { engine } from "./container_resource.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
 
-/** `{ kind = "compose", name = "NAME", … }`. */
+/** Reads the table form, `{ kind = "compose", name = "NAME", … }`. */
 export function readCompose(
   reader: TableReader,
   times: () => Times,
@@ -31,7 +31,7 @@ export function readCompose(
   };
 }
 
-/** The Compose project of this name. */
+/** Validates the name of a Compose project, and creates its resource. */
 export function composeResource(
   { value: name, at }: Field<string>,
   base: Times,

@@ -14,7 +14,7 @@ import {
 } from "../syntax/schema.ts";
 import type { ContainerResource } from "../types.ts";
 
-/** `{ kind = "container", name = "NAME", … }`. */
+/** Reads the table form, `{ kind = "container", name = "NAME", … }`. */
 export function readContainer(
   reader: TableReader,
   times: () => Times,
@@ -27,7 +27,7 @@ export function readContainer(
   return resource && { ...resource, ...(given && { engine: given.value }) };
 }
 
-/** The container of this name. */
+/** Validates the name of a container, and creates its resource. */
 export function containerResource(
   { value: name, at }: Field<string>,
   base: Times,

@@ -14,13 +14,13 @@ const KEYS = [
   ["neverWith", "never_with"],
 ] as const;
 
-/** One name in one of the three lists of a group. */
+/** One entry in a group's `after`, `together_with` or `never_with` list. */
 export interface WrittenTie extends Field<string> {
   readonly group: string;
   readonly key: typeof KEYS[number][0];
 }
 
-/** The ties that the table of a group names. */
+/** Reads the constraints from the table of a group. */
 export function readTies(group: string, reader: TableReader): WrittenTie[] {
   return KEYS.flatMap(([key, written]) => {
     const names = reader.optional(written, array(placed(text), 0, "group names"))?.value ?? [];
@@ -29,10 +29,11 @@ export function readTies(group: string, reader: TableReader): WrittenTie[] {
 }
 
 /**
- * The groups with their ties. These are added one by one, so the one that makes a contradiction is blamed. A group
- * without any keeps its keys, and the configuration its hash.
+ * Returns the groups with their constraints. These are added one at a time, so that an error points
+ * to the constraint that causes a contradiction. A group without constraints gets no new keys,
+ * which preserves the configuration hash.
  *
- * @param declared names of all groups, also of those with mistakes
+ * @param declared the names of all groups, including those with errors
  */
 export function tieGroups(
   groups: GroupConfig[],

@@ -35,16 +35,16 @@ import { checkComposeFiles } from "./compose_resource.ts";
 import { endpoint } from "./endpoint.ts";
 import { withZonedIds } from "./link_local.ts";
 
-/** What groups are checked against. */
+/** The other parts of the configuration, against which groups are validated. */
 export interface GroupContext {
   readonly nodes: NodeSet;
   readonly volumes: VolumeSet;
   readonly checks: CheckSet;
   readonly claims: Claims;
   readonly problems: Problems;
-  /** Targets of groups that name none. */
+  /** The default ping targets, for groups that specify none. */
   readonly ping: readonly string[];
-  /** `[cluster]` names a watchdog, or wants to. */
+  /** Whether `[cluster]` has a `watchdog` key, even an invalid one. */
   readonly hasWatchdog: boolean;
   /** Undefined: `[cluster]` has errors. */
   readonly quorum: QuorumMode | undefined;
@@ -188,7 +188,7 @@ function checkFences(
   }
 }
 
-/** Data nodes with a replica of every volume of the group, in file order. */
+/** Returns the data nodes that have a replica of every volume of the group, in file order. */
 function findCandidates(resources: readonly ResourceConfig[], context: GroupContext): string[] {
   const { nodes, volumes } = context;
   const replicas = resources
@@ -199,7 +199,10 @@ function findCandidates(resources: readonly ResourceConfig[], context: GroupCont
     .map(([name]) => name);
 }
 
-/** Silent where the cause, a volume without replicas or no data node at all, is an error itself. */
+/**
+ * Reports that no node can run the group, unless the cause has its own error: a volume without
+ * replicas, or a cluster without data nodes.
+ */
 function noCandidate(resources: Field<readonly ResourceConfig[]>, context: GroupContext): void {
   const names = resources.value.flatMap((item) => item.kind === "volume" ? [item.volume] : []);
   const replicas = names.map((name) => context.volumes.declared.get(name)?.replicaNodes ?? []);

@@ -5,12 +5,12 @@ import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
 import type { IpResource, ResourceConfig } from "../types.ts";
 import { perNode } from "./per_node.ts";
 
-/** `"eth0"`, or `{ node1 = "ens3", node2 = "eth0" }`. */
+/** Reads either `"eth0"` or `{ node1 = "ens3", node2 = "eth0" }`. */
 export function interfaces(nodes: NodeSet): Reader<NonNullable<IpResource["interface"]>> {
   return perNode(interfaceName, nodes);
 }
 
-/** Where interfaces are named by node, each of the `candidates` needs its own. */
+/** Reports each candidate node that is missing from a resource's per-node table of interfaces. */
 export function checkInterfaces(
   resources: Field<readonly ResourceConfig[]>,
   candidates: readonly string[],
@@ -28,7 +28,10 @@ export function checkInterfaces(
   }
 }
 
-/** IFNAMSIZ is 16 with its NUL; the kernel's dev_valid_name() excludes these characters. */
+/**
+ * Applies the kernel's rules: IFNAMSIZ is 16 including the NUL, and dev_valid_name() rejects these
+ * characters.
+ */
 const interfaceName: Reader<string> = (value, problems) => {
   const name = text(value, problems);
   if (name === undefined) return undefined;

@@ -31,14 +31,17 @@ import type { VolumeDeclaration } from "../sections/volumes.ts";
 type Times = Omit<ResourceBase, "id">;
 type Source = Pick<MountResource, "device" | "volume">;
 
-/** What mounts are checked against. */
+/** The other parts of the configuration, against which mounts are validated. */
 export interface MountContext {
   readonly volumes: ReadonlyMap<string, VolumeDeclaration>;
   readonly claims: Claims;
   readonly problems: Problems;
-  /** Names of the volumes that came before in the same group; reading one adds it. */
+  /**
+   * The names of the volumes listed earlier in the same group. Each volume that is read is
+   * appended.
+   */
   readonly before: string[];
-  /** Mount points of the mounts that came before in the same group; reading one adds it. */
+  /** The mount points listed earlier in the same group. Each mount that is read is appended. */
   readonly mounted: string[];
 }
 
@@ -50,7 +53,7 @@ interface MountSettings {
   readonly options?: string | undefined;
 }
 
-/** `{ kind = "mount", … }`. */
+/** Reads the table form, `{ kind = "mount", … }`. */
 export function readMount(
   reader: TableReader,
   readTimes: () => Times,
@@ -86,7 +89,7 @@ export function readMount(
   }, context);
 }
 
-/** A mount on this path. */
+/** Validates a mount point and its source, and creates the resource. */
 export function mountResource(
   written: Field<string>,
   base: Times,
@@ -131,7 +134,10 @@ function mountPoint({ value, at }: Field<string>, problems: Problems): string | 
   return undefined;
 }
 
-/** A mount hides what was mounted below it before: programs would then write into the wrong file system. */
+/**
+ * Requires nested mounts to be in one group, the outer one first. Otherwise the outer mount could
+ * hide the inner one, and programs would write to the wrong file system.
+ */
 function checkNesting({ value: path, at }: Field<string>, context: MountContext): void {
   const { claims, problems, mounted } = context;
   const names = path.split("/");
@@ -153,7 +159,7 @@ function checkNesting({ value: path, at }: Field<string>, context: MountContext)
   mounted.push(path);
 }
 
-/** A volume that is mounted needs a device, whether the file says so or not. */
+/** Gives each mounted volume `device = "auto"` unless it specifies a device. */
 export function withDevices(
   volumes: readonly VolumeConfig[],
   groups: readonly GroupConfig[],
@@ -163,7 +169,7 @@ export function withDevices(
   );
 }
 
-/** A warning for each file of the agent that it could not find again under a mount. */
+/** Returns a warning for each directory or disk of the agent that a mount would hide. */
 export function hiddenFiles(
   groups: readonly GroupConfig[],
   volumes: readonly VolumeConfig[],
@@ -181,7 +187,7 @@ function mountsOf(groups: readonly GroupConfig[]): MountResource[] {
   return groups.flatMap(({ resources }) => resources.filter((each) => each.kind === "mount"));
 }
 
-/** The mount of the file system on a volume. */
+/** Finds the resource that mounts a volume. */
 export function mountOf(groups: readonly GroupConfig[], volume: string): MountResource | undefined {
   return mountsOf(groups).find((mount) => mount.volume === volume);
 }
@@ -217,11 +223,14 @@ function sourceOf(
     problems.error(volume.at, why);
     return undefined;
   }
-  // A resource that names no volume of the file was an error of its own.
+  // An unknown volume has already been reported for its `volume:` resource.
   return declared && { volume: name, device: declared.device };
 }
 
-/** A volume's device is there only after the volume was started. */
+/**
+ * Validates an explicit `device`. If it belongs to a volume, that volume must start before the
+ * mount.
+ */
 function givenDevice({ value, at }: Field<string>, context: MountContext): Source | undefined {
   const owner = [...context.volumes].find(([, volume]) => volume.device === value)?.[0];
   if (owner === undefined) {

@@ -22,7 +22,10 @@ import { warnOfContainerAgent } from "./unguarded_containers.ts";
 const MOST_THOROUGH = 20;
 const ACTIONS = ["start", "stop", "monitor"] as const;
 
-/** `"ocf:PROVIDER:AGENT"`, without parameters; the agent's name is also the resource's. */
+/**
+ * Reads the short form, `"ocf:PROVIDER:AGENT"`. It has no parameters, and is named after the
+ * resource agent.
+ */
 export function lineToOcf(
   words: string,
   at: Place,
@@ -33,7 +36,7 @@ export function lineToOcf(
   return ocfResource({ value: words, at }, options, times, context);
 }
 
-/** `{ kind = "ocf", agent = "PROVIDER:AGENT", … }`. */
+/** Reads the table form, `{ kind = "ocf", agent = "PROVIDER:AGENT", … }`. */
 export function readOcf(
   reader: TableReader,
   times: () => Times,
@@ -105,7 +108,7 @@ export function warnOfAddress(agent: string, at: Place, { problems }: ResourceCo
   );
 }
 
-/** Names as in the agent's meta-data; numbers and truth values may go without quotes. */
+/** Reads the parameters of a resource agent. Numbers and booleans may be written without quotes. */
 const parameters: Reader<Readonly<Record<string, string>>> = (value, problems) => {
   const result: [string, string][] = [];
   for (const [name, entry] of table(value, problems)?.entries ?? []) {

@@ -15,7 +15,7 @@ const DEFAULTS = {
   restartWindow: 300_000,
 } as const;
 
-/** What resources are checked against: one for each group. */
+/** The context in which resources are validated. Each group has its own. */
 export interface ResourceContext extends MountContext {
   readonly volumes: ReadonlyMap<string, VolumeDeclaration>;
   readonly nodes: NodeSet;
@@ -23,10 +23,12 @@ export interface ResourceContext extends MountContext {
   readonly problems: Problems;
 }
 
-/** What all kinds have but their id. */
+/** The timeouts and restart limits that all resource kinds share. */
 export type Times = Omit<ResourceBase, "id">;
 
-/** The defaults. `monitored`: there is something to run at an interval. */
+/**
+ * Returns the default timeouts. `monitored` is true if the resource has a periodic health check.
+ */
 export function times(monitored: boolean): Times {
   return { ...DEFAULTS, monitorInterval: monitored ? DEFAULTS.monitorInterval : 0 };
 }

@@ -46,10 +46,10 @@ const KINDS: readonly Kind[] = [
   "compose",
 ];
 
-/** An unmount writes what memory holds of the files, which are gigabytes at times. */
+/** The default stop timeout of a mount. Unmounting may have to write gigabytes of cached data. */
 const UNMOUNT_TIMEOUT = 300_000;
 
-/** A check before a mount reads all that a file system knows of its files. */
+/** The default start timeout of a mount. A preceding fsck reads all metadata of the file system. */
 const MOUNT_TIMEOUT = 3_600_000;
 
 const MAX_RESTARTS = 1000;
@@ -144,14 +144,16 @@ const READERS: Readonly<
   command: readCommand,
 };
 
-/** What stands for a line that was copied from Heartbeat's haresources, as a fix. */
+/**
+ * Suggests the correct syntax for an entry that appears to be copied from Heartbeat's haresources.
+ */
 function haresource(line: string): string {
   if (/^[\d.]+\/\d+$/.test(line)) return `; write "ip:${line}"`;
   if (line.includes("::")) return `; write "heartbeat:${line}"`;
   return /^[\w.@-]+$/.test(line) ? `; write "systemd:${line}" for a service` : "";
 }
 
-/** `fix`: what to write if no kind is like the word. */
+/** Validates a resource kind. `fix` is the suggestion to use if no kind has a similar spelling. */
 function checkKind(
   word: string,
   at: Place,
@@ -236,7 +238,10 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
   };
 }
 
-/** What is not written is absent, so that the hash is the one of programs that lack these keys. */
+/**
+ * Reads `environment`, `directory` and `user`. Omitted keys stay absent, so that older versions
+ * compute the same configuration hash.
+ */
 function readSurroundings(reader: TableReader) {
   const environment = reader.optional("environment", variables);
   const directory = reader.optional("directory", absolutePath);
@@ -256,7 +261,10 @@ function readId(kind: Kind, reader: TableReader, context: ResourceContext): stri
   return `${kind}:${name.value}`;
 }
 
-/** Units and agents have limits of their own, which these leave room for. */
+/**
+ * Returns the default timeouts of a service. They are long enough for the timeouts that systemd
+ * units and resource agents define themselves.
+ */
 function serviceTimes(kind: ServiceKind): Times {
   if (kind === "vm") return { ...times(true), startTimeout: 120_000, stopTimeout: 120_000 };
   if (kind !== "systemd" && kind !== "ocf" && kind !== "compose") return times(true);
@@ -269,8 +277,9 @@ function mountTimes(): Times {
 }
 
 /**
- * Reads timeouts and restart limits. `probe` names the key whose command the monitor runs: without
- * it an interval has nothing to do. Kinds that the agent watches by itself have no monitor keys.
+ * Reads timeouts and restart limits. `probe` is the key that holds the health check command,
+ * without which the monitor keys are errors. Kinds that the agent watches internally accept no
+ * monitor keys.
  */
 function readTimes(
   reader: TableReader,

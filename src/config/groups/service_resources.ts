@@ -23,9 +23,9 @@ import {
 } from "../syntax/schema.ts";
 import type { HeartbeatResource, LsbResource, ResourceConfig, SystemdResource } from "../types.ts";
 
-/** How one kind is read in its two forms. */
+/** The readers for the short form and the table form of one resource kind. */
 interface Forms {
-  /** `words` is what follows the kind and its colon. */
+  /** Reads the short form. `words` is the text after `KIND:`. */
   line(
     words: string,
     at: Place,
@@ -41,7 +41,7 @@ interface Forms {
 
 const INIT_SCRIPTS = "/etc/init.d/";
 
-/** The kinds that are read here. */
+/** The readers of each service kind. */
 export const SERVICES = {
   systemd: {
     line: (words, at, times, context) => systemdResource({ value: words, at }, times, context),
@@ -67,7 +67,7 @@ export const SERVICES = {
   heartbeat: {
     line(words, at, times, context) {
       const [script = "", ...args] = (isAddress(words) ? `IPaddr::${words}` : words).split("::");
-      // Heartbeat leaves them to a shell, which drops what is empty.
+      // Drop empty arguments, as Heartbeat does by passing them through a shell.
       const given = args.filter((each) => each !== "");
       return heartbeatResource({ value: script, at }, given, undefined, times, context);
     },
@@ -95,19 +95,17 @@ export const SERVICES = {
   },
 } as const satisfies Readonly<Record<string, Forms>>;
 
-/** A kind that is read here. */
 export type ServiceKind = keyof typeof SERVICES;
 
-/** Whether a kind is read here. */
 export function isServiceKind(kind: string): kind is ServiceKind {
   return Object.hasOwn(SERVICES, kind);
 }
 
-/** Types of units that run something; the others only describe. */
+/** The systemd unit types that can be started as a resource. */
 const UNIT_TYPES = ["service", "socket", "target", "mount", "automount", "swap", "path", "timer"];
 const OTHER_UNIT_TYPES = ["device", "slice", "scope"];
 
-/** The full name of a unit, as systemctl completes it: what has no type is a service. */
+/** Appends `.service` to a unit name without a type suffix, as systemctl does. */
 function unitName(written: string): string {
   const type = written.slice(written.lastIndexOf(".") + 1);
   const hasType = written.includes(".") && [...UNIT_TYPES, ...OTHER_UNIT_TYPES].includes(type);
@@ -149,7 +147,10 @@ function systemdResource(
   return { kind: "systemd", id: `systemd:${unitName(stem) === unit ? stem : unit}`, ...base, unit };
 }
 
-/** An init script and a unit of the same name are one service, as systemd makes one of the other. */
+/**
+ * An init script conflicts with a unit of the same name, because systemd generates a unit from each
+ * script.
+ */
 function lsbResource(
   script: string,
   at: Place,
@@ -161,7 +162,10 @@ function lsbResource(
   return { kind: "lsb", id: `lsb:${name}`, ...base, script };
 }
 
-/** Heartbeat's own test for an address in place of a script, which stands for IPaddr. */
+/**
+ * Whether an entry is a bare IP address, which is short for `IPaddr::ADDRESS`. Heartbeat uses the
+ * same test.
+ */
 function isAddress(resource: string): boolean {
   return /^[0-9].*\.[0-9].*\.[0-9].*\.[0-9]/.test(resource);
 }

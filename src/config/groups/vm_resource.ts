@@ -39,7 +39,7 @@ const OPTIONS = {
   ],
 };
 
-/** `{ kind = "vm", name = "NAME", … }`. */
+/** Reads the table form, `{ kind = "vm", name = "NAME", … }`. */
 export function readVm(
   reader: TableReader,
   times: () => Times,
@@ -109,7 +109,7 @@ export function defaultXml(name: string): string {
   return `/etc/bascule/${name}.xml`;
 }
 
-/** The libvirt domain of this name. */
+/** Validates the name of a libvirt domain, and creates its resource. */
 export function vmResource(
   { value: name, at }: Field<string>,
   base: Times,

@@ -14,28 +14,31 @@ import { syncFolderOf } from "./folder_sync.ts";
 
 /** The keys of a cluster, by key id. */
 export interface ClusterKeys {
-  /** Id of the key that seals. */
+  /** The id of the key that is preferred for outgoing messages. */
   readonly active: number;
-  /** All keys, the active one included; 32 bytes or more each. */
+  /** All keys, including the active one. Each has at least 32 bytes. */
   readonly keys: ReadonlyMap<number, Uint8Array>;
 }
 
-/** What a look at the key file on this machine found. */
+/** The result of checking the local key file. */
 export type KeyFileCheck =
   | { readonly state: "good"; readonly keys: ClusterKeys }
-  /** There is no such file here. */
+  /** The file does not exist. */
   | { readonly state: "absent" }
-  /** This user may not look, so nothing is known. */
+  /** The file could not be checked, because this user may not read it. */
   | { readonly state: "unchecked"; readonly why: string }
   | { readonly state: "bad"; readonly problems: readonly Problem[] };
 
-/** The least length of a key, in bytes: that of the digest it keys (RFC 2104, section 3). */
+/**
+ * The minimum length of a key in bytes. It equals the length of the HMAC digest (RFC 2104, section
+ * 3).
+ */
 export const KEY_BYTES = 32;
-/** Key ids travel in 32 bits. */
+/** Key ids are transmitted as 32-bit integers. */
 export const MAX_KEY_ID = 0xffff_ffff;
 
 const MAX_BYTES = 1 << 16;
-/** A file may have been saved anywhere. */
+/** Accepts the line endings of any operating system. */
 const LINE_END = /\r\n?|\n/;
 const NOT_REGULAR = 'is not a regular file; create a key file with "bascule config key"';
 
@@ -85,11 +88,11 @@ export function parseKeys(
     : { keys: { active, keys }, problems: list };
 }
 
-/** Looks at a key file: its type, owner and mode, then its content. */
+/** Checks the type, owner and mode of a key file, and then its content. */
 export function checkKeyFile(path: string): KeyFileCheck {
   let file: Deno.FsFile;
   try {
-    // Before the open, which would wait for the other end of a named pipe.
+    // Check the type first, because opening a named pipe would block.
     if (!Deno.statSync(path).isFile) return bad(NOT_REGULAR);
     file = Deno.openSync(path, { read: true });
   } catch (error) {
@@ -110,9 +113,9 @@ export function checkKeyFile(path: string): KeyFileCheck {
 }
 
 /**
- * The keys, for who cannot go on without.
+ * Loads the keys, for callers that require a valid key file.
  *
- * @throws {Error} whose message has every problem, one a line, each with the path of the file
+ * @throws {Error} with one line per problem, each including the path of the file
  */
 export function loadKeys(path: string): ClusterKeys {
   const check = checkKeyFile(path);
@@ -131,7 +134,7 @@ export function loadKeys(path: string): ClusterKeys {
   }
 }
 
-/** Makes a key file with one random key, mode 0600. Throws if the file exists already. */
+/** Creates a key file with mode 0600 and one random key. Throws if the file already exists. */
 export function createKeyFile(path: string): void {
   const file = Deno.openSync(path, { write: true, createNew: true, mode: 0o600 });
   try {
@@ -149,10 +152,7 @@ export function createKeyFile(path: string): void {
   }
 }
 
-/**
- * Puts a new random key above those of a key file, which must be good, and gives its id. The file is never
- * there in part.
- */
+/** Atomically adds a random key at the top of a valid key file, and returns its id. */
 export function addKey(path: string): number {
   const { id, beside } = keyFileTexts(path);
   const place = Deno.realPathSync(path);
@@ -175,9 +175,10 @@ export function addKey(path: string): number {
 }
 
 /**
- * A key file, which must be good, with a new random key: above the former ones, and without them.
+ * Generates a key for a valid key file, and returns two new versions of the file: `beside` has the
+ * new key above the old ones, and `alone` has only the new key.
  *
- * @param taken ids that stand for other keys elsewhere
+ * @param taken key ids that other nodes already use
  */
 export function keyFileTexts(
   path: string,

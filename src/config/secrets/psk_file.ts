@@ -8,14 +8,14 @@
 
 import { type Problem, Problems, WHOLE_FILE } from "../syntax/problem.ts";
 
-/** 128 bits: less can be guessed from one recorded handshake. */
+/** A key shorter than 128 bits could be brute-forced from one recorded handshake. */
 const LEAST_BYTES = 16;
-/** What every implementation of TLS takes: RFC 4279, section 5.3, asks for 64 bytes at least. */
+/** The longest key that every TLS implementation must support (RFC 4279, section 5.3). */
 const MOST_BYTES = 64;
-/** The longest name of a key that RFC 4279, section 5.3, asks implementations to take. */
+/** The longest key name that every TLS implementation must support (RFC 4279, section 5.3). */
 const MOST_NAME_BYTES = 128;
 
-/** Reads the text of such a file: keys by their clients' names. Errors never show key material. */
+/** Parses the file into keys by client name. Errors never contain key material. */
 export function parsePreSharedKeys(
   text: string,
 ): { readonly keys?: ReadonlyMap<string, Uint8Array>; readonly problems: Problem[] } {

@@ -10,16 +10,19 @@ import { formatProblem } from "../syntax/problem.ts";
 import { parsePreSharedKeys } from "./psk_file.ts";
 import type { CertificateFiles, TlsConfig } from "../types.ts";
 
-/** What was found, in one line: what, where, the fix. */
+/** A one-line message that names a file, its problem and the fix. */
 export interface TlsFinding {
   readonly severity: "error" | "warning";
   readonly text: string;
 }
 
-/** An expiry that is nearer than this is told, in milliseconds. */
+/** A certificate that expires within this time causes a warning. */
 const SOON = 14 * 24 * 3600 * 1000;
 
-/** Everything that is wrong with the files, or could not be looked at. `now`: of the wall clock. */
+/**
+ * Returns all problems with the files, including files that could not be checked. `now` is the
+ * wall-clock time.
+ */
 export function checkTlsFiles(tls: TlsConfig, now: Date): TlsFinding[] {
   const findings: TlsFinding[] = [];
   const find = (severity: TlsFinding["severity"], text: string): undefined => {
@@ -127,12 +130,15 @@ function parse<T>(how: () => T): T | undefined {
   try {
     return how();
   } catch {
-    // Whatever the library has to say of it, it is not what it should be.
+    // The caller reports the content as invalid, so the library's reason is not needed.
     return undefined;
   }
 }
 
-/** The first block of a kind: certificate and key may stand in one file, in either order. */
+/**
+ * Returns the first PEM block of a kind. One file may contain the certificate and the key in either
+ * order.
+ */
 function blockOf(text: string, kind: string): string {
   const block = new RegExp(`-----BEGIN ([A-Z0-9 ]*${kind})-----[^]*?-----END \\1-----`);
   return block.exec(text)?.[0] ?? text;

@@ -6,14 +6,17 @@
 
 /** An unsafe owner or mode of a file or directory, with the fix, in one line. */
 export interface Distrust {
-  /** `error`: everybody may change it. */
+  /** It is an error if every local user can modify the path. */
   readonly severity: "error" | "warning";
   readonly text: string;
 }
 
 const STICKY = 0o1000;
 
-/** Looks at those of `paths` that exist; `name` says what each is. */
+/**
+ * Checks the owner and mode of each path that exists. The keys of `paths` describe them in
+ * messages.
+ */
 export function distrusted(
   paths: Readonly<Record<string, string>>,
   user = Deno.uid() ?? 0,
@@ -29,14 +32,15 @@ function distrustOf(name: string, path: string, user: number): Distrust | undefi
   try {
     info = Deno.statSync(path);
   } catch {
-    // What is missing or closed is told by whoever needs it.
+    // A missing or inaccessible path is reported by the code that needs it.
     return undefined;
   }
   const mode = info.mode ?? 0;
-  // A device or pipe is somebody's way to hand a text over.
+  // Skip devices and pipes, through which a user may pass the text deliberately.
   if (!info.isFile && !info.isDirectory) return undefined;
   if ((mode & 0o002) !== 0) {
-    // As /tmp, or a tmpfs that was mounted without a mode: what is there is safe, what is not yet is not.
+    // In a sticky directory, such as /tmp or a tmpfs without a mode, existing files are safe, but
+    // other users can create files first.
     const isSticky = info.isDirectory && (mode & STICKY) !== 0;
     const may = isSticky ? "add files to" : "change";
     const text = `${path}: any local user can ${may} ${name}; ` +

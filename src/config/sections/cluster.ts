@@ -26,40 +26,42 @@ import { formatDuration } from "../syntax/units.ts";
 import { LEAST_VOTERS } from "./nodes.ts";
 import { fitWatchdog, watchdog } from "./watchdog.ts";
 
-/** What survivor mode risks, in one sentence for `check` and the start of an agent. */
+/** The warning about survivor mode that `check` and a starting agent print. */
 export const SURVIVOR_RISK =
   'with quorum = "survivor", a network partition causes split brain: both nodes become active ' +
   "with the same virtual IP addresses, their data diverges, and the writes of one node are " +
   'eventually lost; to prevent this, use "fencing", or "majority" with a witness';
-/** What `boot_alone` risks on top of it. */
+/** The additional warning about `boot_alone`. */
 export const BOOT_ALONE_RISK =
   "with boot_alone = true, a node that boots while the other node is down serves its own copy " +
   "of the data, which may be missing everything that the other node wrote in the meantime";
 
-/** More heartbeats a second would load a machine without telling more. */
+/** More frequent heartbeats would add load without improving failure detection. */
 const SHORTEST_KEEPALIVE = 10;
 
 /** The default times in milliseconds. They are part of the configuration hash and cannot change. */
 const DEADTIME = 1000;
 const KEEPALIVE = 200;
 
-/** Longer than it takes to switch a machine off over its management board. */
+/**
+ * The default of `fence_delay` in milliseconds. It exceeds the time needed to power a machine off
+ * through its BMC.
+ */
 const FENCE_DELAY = 5000;
 
-/** Milliseconds that a command which tells people may take. */
+/** The default timeout of the alert command, in milliseconds. */
 const ALERT_TIMEOUT = 30_000;
 const ALERT_EXAMPLE = `["/usr/bin/mail", "-s", "bascule", "admin@example.org"]`;
 
-/** A target is asked at most this often, in milliseconds. */
 const SHORTEST_PING = 200;
 
-/** `[cluster]` and what groups have of it. */
+/** The settings in `[cluster]`, including the defaults that groups inherit. */
 export interface ReadCluster extends ClusterConfig {
-  /** Ping targets of every group that names none of its own. */
+  /** The default ping targets, for groups that specify none. */
   readonly ping: readonly string[];
 }
 
-/** Reads `[cluster]`; nothing if a required key is missing or wrong. */
+/** Reads `[cluster]`. Returns undefined if a required key is missing or invalid. */
 export function readCluster(
   table: TomlTable,
   voters: number,
@@ -159,7 +161,7 @@ function readQuorum(
   return undefined;
 }
 
-/** Times that count from the last heartbeat, as they are written. */
+/** The configured durations that are measured from the last heartbeat. */
 type Times = Readonly<
   Record<
     "keepalive" | "deadtime" | "warntime" | "initdead" | "shrinkAfter",
@@ -167,7 +169,10 @@ type Times = Readonly<
   >
 >;
 
-/** Each time has to leave room for the ones that come before it. */
+/**
+ * Checks that the durations are ordered: keepalive, warntime, deadtime, and then initdead and
+ * shrink_after.
+ */
 function checkTimes(
   { keepalive, deadtime, warntime, initdead, shrinkAfter }: Times,
   problems: Problems,
@@ -198,7 +203,7 @@ function checkTimes(
   }
 }
 
-/** What a mode risks is said whenever the file is checked, and keys of another mode are pointed out. */
+/** Warns about the risks of the quorum mode, and about keys that apply only to another mode. */
 function checkMode(
   quorum: Field<QuorumMode>,
   { fenceDelay, bootAlone }: {
@@ -225,7 +230,7 @@ function checkMode(
   }
 }
 
-/** Reads `[paths]`; what the command line says goes before what the file says. */
+/** Reads `[paths]`. Directories from the command line override those in the file. */
 export function readPaths(
   table: TomlTable | undefined,
   overrides: Partial<PathsConfig>,

@@ -24,28 +24,28 @@ import { readAccess } from "../values/socket_access.ts";
 import type { TomlTable, TomlValue } from "../syntax/toml.ts";
 import type { ExportConfig, IpNetwork, TcpExportConfig, TlsConfig } from "../types.ts";
 
-/** `sockaddr_un.sun_path` holds 108 bytes, one of them NUL: unix(7). */
+/** `sockaddr_un.sun_path` holds 108 bytes, including the terminating NUL. See unix(7). */
 const MAX_SOCKET_PATH = 107;
-/** Each costs some 100 KiB of memory once it is used. */
+/** Each connection that is in use needs about 100 KiB of memory. */
 const MAX_CONNECTIONS = 1024;
 
-/** What exports are checked against. */
+/** The other parts of the configuration, against which exports are validated. */
 export interface ExportContext {
   readonly claims: Claims;
   readonly problems: Problems;
-  /** Where exports go by default. */
+  /** The runtime directory, which holds the default export sockets. */
   readonly runtime: string;
-  /** Sockets that a volume has named already. */
+  /** The sockets that earlier volumes use. */
   readonly sockets: Map<string, SharedSocket>;
 }
 
-/** A socket, how it is served, and who said so first. */
+/** The settings of a socket, and the position of its first use in the file. */
 export interface SharedSocket {
   readonly config: ExportConfig;
   readonly at: Place;
 }
 
-/** What an address says by itself. */
+/** The parsed address of an export, without its other settings. */
 interface Address {
   readonly address: string;
   readonly path: string;
@@ -53,8 +53,8 @@ interface Address {
 }
 
 /**
- * Reads the key `export`, or makes the default for a volume of this name at this place; undefined, and
- * an error recorded, if neither can be had.
+ * Reads the key `export`, or returns the volume's default socket if the key is absent. Returns
+ * undefined after an error.
  */
 export function readExport(
   reader: TableReader,
@@ -107,7 +107,7 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
         );
       }
     }
-    // What could not be read is said already; no word about its absence is due.
+    // An invalid key has already been reported, and must not also be reported as missing.
     if (value.entries.has("tls") && tls === undefined) return undefined;
     if (value.entries.has("allow") && allow === undefined) return undefined;
     const config = assemble(
@@ -211,7 +211,7 @@ const certificates = (table: TomlTable, problems: Problems): TlsConfig | undefin
       "client certificates are verified against a certificate authority; specify its file with ca",
     );
     if (certificate === undefined || key === undefined) return undefined;
-    // An authority that could not be read must not become none.
+    // An invalid `ca` must not be treated as absent, which would disable client authentication.
     if (table.entries.has("ca") && ca === undefined) return undefined;
     const files = { certificate: certificate.value, key: key.value };
     return ca === undefined ? files : { ...files, ca: ca.value };
@@ -230,7 +230,7 @@ const preSharedKeys = (table: TomlTable, problems: Problems): TlsConfig | undefi
     return psk === undefined ? undefined : { psk: psk.value };
   });
 
-/** A network, as in `allow`. */
+/** Reads an IP network, such as an entry of `allow`. */
 export const network: Reader<IpNetwork> = (value, problems) => {
   const written = text(value, problems);
   if (written === undefined) return undefined;
@@ -246,7 +246,9 @@ function defaultSocket(name: string, at: Place, context: ExportContext): ExportC
   return undefined;
 }
 
-/** Volumes may share a socket, whose other settings are then the same; others may not have it. */
+/**
+ * Reserves an export's socket. Only other volumes may share it, and only with identical settings.
+ */
 function claimSocket(config: ExportConfig, at: Place, context: ExportContext): void {
   const { claims, problems, sockets } = context;
   const { tcp, path } = config;

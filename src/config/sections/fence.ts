@@ -95,7 +95,7 @@ const method: Reader<FenceMethod> = (value, problems) => {
   });
 };
 
-/** One method as a table, or several in the order in which they are tried. */
+/** Reads one fence method, or an array of methods in the order in which they are tried. */
 export const fenceMethods: Reader<readonly FenceMethod[]> = (value, problems) => {
   if (value.kind === "array") return array(method, 1, "methods")(value, problems);
   const only = method(value, problems);

@@ -65,16 +65,23 @@ export function heartbeatBytes({ nodes, volumes, groups }: Listed): number {
   const longest = Math.max(0, ...nodeNames.map(({ length }) => length));
   return sum(nodeNames, 70, 1) + sum(targetsOf(groups), 10, 1) + sum(withEndpoint(groups), 300, 1) +
     sum(volumes.map(({ name }) => name), 200, 1) +
-    // A group stands in what is known, asked, granted, starting and failed.
+    // A group's name can occur in five lists: known records, lease requests, grants, starting
+    // groups and failures.
     sum(groups.map(({ name }) => name), 400 + 2 * longest, 5);
 }
 
-/** Bits that a serial line spends on a byte of a heartbeat: ten, and it is compressed to less than two thirds. */
+/**
+ * Serial bits per uncompressed heartbeat byte. A byte takes ten bits, and compression saves more
+ * than a third.
+ */
 const BITS = 6;
-/** A lease takes a heartbeat and its answer, each of which may wait for another, within deadtime. */
+/**
+ * This many heartbeats must fit into deadtime. A lease needs a heartbeat and its reply, and each
+ * may be queued behind another.
+ */
 const HEARTBEATS = 8;
 
-/** Says so if a serial line is too slow for a lease to rest on it alone; null: none is. */
+/** Returns a warning if a serial link alone is too slow to renew leases, and otherwise null. */
 export function slowLine(
   nodes: readonly NodeConfig[],
   bytes: number,

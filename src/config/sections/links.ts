@@ -11,12 +11,12 @@ import type { Place, Problems } from "../syntax/problem.ts";
 import { fail, type Field, type Reader, text } from "../syntax/schema.ts";
 import type { LinkConfig, SerialLinkConfig, UdpLinkConfig } from "../types.ts";
 
-/** Bits a second that serial lines have; slower ones would carry no heartbeats. */
+/** The supported serial speeds in bits per second. Lower speeds are too slow for heartbeats. */
 const SPEEDS = [9600, 19200, 38400, 57600, 115_200, 230_400, 460_800, 921_600];
 const DEFAULT_SPEED = 115_200;
 const FORMS = "udp://HOST:PORT or serial:/dev/ttyS0";
 
-/** One link, in its text form. */
+/** Reads a link of the form `udp://HOST:PORT` or `serial:DEVICE`. */
 export const link: Reader<LinkConfig> = (value, problems) => {
   const address = text(value, problems);
   if (address === undefined) return undefined;
@@ -33,7 +33,10 @@ export const link: Reader<LinkConfig> = (value, problems) => {
   return { address, host: ip.text, port };
 };
 
-/** `serial:DEVICE`, or `serial:DEVICE,SPEED` as the kernel writes its consoles; text: what is wrong. */
+/**
+ * Parses `serial:DEVICE` or `serial:DEVICE,SPEED`, the notation of kernel consoles. A string result
+ * is an error message.
+ */
 function serial(address: string): SerialLinkConfig | string {
   const [device = "", speed, ...rest] = address.slice("serial:".length).split(",");
   if (!device.startsWith("/dev/") || rest.length > 0) {
@@ -47,11 +50,11 @@ function serial(address: string): SerialLinkConfig | string {
   return { address, device, speed: known };
 }
 
-/** What the links of one number have in common. */
+/** The network or cable that connects the links at the same position in each node's list. */
 interface Path {
   readonly first: LinkConfig;
   readonly at: Place;
-  /** Nodes that have it. */
+  /** The number of nodes that have a link at this position. */
   count: number;
 }
 
@@ -59,7 +62,7 @@ interface Path {
 export class LinkPlan {
   readonly #claims: Claims;
   readonly #problems: Problems;
-  /** By link number. */
+  /** The paths, by their position in `links`. */
   readonly #paths = new Map<number, Path>();
 
   constructor(claims: Claims, problems: Problems) {
@@ -67,7 +70,7 @@ export class LinkPlan {
     this.#problems = problems;
   }
 
-  /** Takes the links of one more node. */
+  /** Adds the links of a node, and checks them against those of the earlier nodes. */
   add(links: readonly Field<LinkConfig>[]): void {
     const places = new Map<string, Place>();
     for (const [index, { value, at }] of links.entries()) {
@@ -84,7 +87,7 @@ export class LinkPlan {
     }
   }
 
-  /** When all nodes are there: has each cable two ends? */
+  /** Reports serial cables with only one end. Call it after all nodes have been added. */
   checkCables(): void {
     for (const { first, at, count } of this.#paths.values()) {
       if (!("device" in first) || count > 1) continue;
@@ -123,7 +126,10 @@ export class LinkPlan {
   }
 }
 
-/** Why a link cannot be the other end of the first one of its number; null: it can. */
+/**
+ * Returns the reason why a link cannot connect to the first link at the same position, or null if
+ * it can.
+ */
 function mismatch(link: LinkConfig, { first, at, count }: Path): string | null {
   if ("device" in link && "device" in first) {
     if (count > 2) {

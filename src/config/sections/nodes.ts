@@ -15,12 +15,12 @@ import { array, boolean, fail, placed, readTable } from "../syntax/schema.ts";
 import type { TomlTable, TomlValue } from "../syntax/toml.ts";
 import { type GroupConfig, MAX_NODES, type NodeConfig, type QuorumMode } from "../types.ts";
 
-/** A majority of fewer voters cannot lose one. */
+/** With fewer voters, a majority cannot survive the loss of one voter. */
 export const LEAST_VOTERS = 3;
 
-/** What later sections may refer to, kept even where a node has errors of its own. */
+/** The nodes that later sections may refer to, including those with errors. */
 export interface NodeSet {
-  /** Every name in the file, in file order. */
+  /** All declared nodes by name, in file order. */
   readonly declared: ReadonlyMap<string, { readonly witness: boolean }>;
   /** Where each node's `fence` is written, even if it has errors. */
   readonly fences: ReadonlyMap<string, Place>;
@@ -83,12 +83,16 @@ export function readNodes(
     });
   }
   linked.checkCables();
-  // Without a quorum mode, which is named already, nobody knows how many there must be.
+  // The required number of nodes depends on the quorum mode. An invalid mode has already been
+  // reported.
   if (quorum !== undefined) checkCount(declared, table.at, problems, quorum);
   return { declared, fences, nodes };
 }
 
-/** The whole name, where its dots have made tables within each other: `[nodes.db01.example.net]`. */
+/**
+ * Reconstructs an unquoted name such as `[nodes.db01.example.net]`, which TOML parses as nested
+ * tables.
+ */
 function dottedName(name: string, value: TomlValue): string | undefined {
   if (value.kind !== "table" || value.entries.has("links")) return undefined;
   for (const [key, { value: inner }] of value.entries) {
@@ -127,7 +131,10 @@ function requireFence(name: string, at: Place, problems: Problems): void {
   );
 }
 
-/** Fencing and survivor mode are rules between two machines. */
+/**
+ * Checks that there are exactly two data nodes and no witness, as the modes fencing and survivor
+ * require.
+ */
 function checkPair(
   declared: ReadonlyMap<string, { readonly witness: boolean }>,
   at: Place,

@@ -10,10 +10,12 @@ import type { TomlTable } from "../syntax/toml.ts";
 import type { ResyncSettings, SplitBrainPolicy, VerifySettings } from "../types.ts";
 import { formatSize } from "../syntax/units.ts";
 
-/** Below this a resync of a large disk takes days. Bytes per second. */
+/**
+ * The lowest allowed rate limit in bytes per second. Below it, a resync of a large disk takes days.
+ */
 const LEAST_RATE = 1024 * 1024;
 
-/** What holds where the file says nothing. */
+/** The resync settings of a volume that specifies none. */
 export const DEFAULT_RESYNC: ResyncSettings = {
   floor: 0.1,
   rateMax: null,
@@ -21,10 +23,10 @@ export const DEFAULT_RESYNC: ResyncSettings = {
   stall: 10_000,
 };
 
-/** The verify settings of a volume that names none: it is never verified by itself. */
+/** By default, a volume is never verified automatically. */
 export const DEFAULT_VERIFY: VerifySettings = { every: null, repair: false };
 
-/** Words of `after_split_brain`. */
+/** The valid values of `after_split_brain`. */
 export const SPLIT_BRAIN_POLICIES: readonly SplitBrainPolicy[] = [
   "disconnect",
   "discard-zero-changes",
@@ -35,13 +37,13 @@ export const SPLIT_BRAIN_POLICIES: readonly SplitBrainPolicy[] = [
 const DAY = 24 * 60 * 60 * 1000;
 const INTERVALS = { never: null, daily: DAY, weekly: 7 * DAY, monthly: 30 * DAY } as const;
 
-/** `verify`: milliseconds between verifies. */
+/** Reads the key `verify` as an interval in milliseconds, or null for "never". */
 export const verifyInterval: Reader<number | null> = (value, problems) => {
   const word = choice(["never", "daily", "weekly", "monthly"])(value, problems);
   return word === undefined ? undefined : INTERVALS[word];
 };
 
-/** The settings of a volume; the defaults where the file has none. */
+/** Reads the `resync` table of a volume, and applies the defaults. */
 export function readResync(section: TomlTable | undefined, problems: Problems): ResyncSettings {
   if (section === undefined) return DEFAULT_RESYNC;
   return readTable(section, problems, (reader) => {
@@ -58,7 +60,7 @@ export function readResync(section: TomlTable | undefined, problems: Problems): 
   });
 }
 
-/** Bytes per second, written as a size: `"100MiB"`. */
+/** Reads a rate in bytes per second, which is written as a size such as `"100MiB"`. */
 export const bytesPerSecond: Reader<number> = (value, problems) => {
   const bytes = size(value, problems);
   if (bytes === undefined || bytes >= LEAST_RATE) return bytes;

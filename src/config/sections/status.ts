@@ -12,7 +12,7 @@ import { array, fail, type Reader, readTable, text } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
 import type { StatusConfig, VolumeConfig } from "../types.ts";
 
-/** Reads the table; nothing if it is wrong. */
+/** Reads `[status]`. Returns undefined if `listen` is missing or invalid. */
 export function readStatus(
   table: TomlTable,
   volumes: readonly VolumeConfig[],
@@ -42,7 +42,7 @@ export function readStatus(
   });
 }
 
-/** The file is the same on every node, so an address of one node would be wrong on the others. */
+/** Accepts only wildcard and loopback addresses, because all nodes use the same file. */
 const endpoint: Reader<Endpoint> = (value, problems) => {
   const written = text(value, problems);
   if (written === undefined) return undefined;
@@ -70,7 +70,10 @@ const hostName: Reader<string> = (value, problems) => {
   );
 };
 
-/** Whoever came second would not get the port: a volume then had no replica. */
+/**
+ * Rejects a port that a volume uses. Only one listener could bind it, which might leave the volume
+ * without replication.
+ */
 function checkPort(
   port: number,
   at: Place,

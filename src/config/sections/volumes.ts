@@ -39,47 +39,55 @@ import {
   type SharingContext,
 } from "./sharing.ts";
 
-/** Bytes of one bit in the dirty bitmap, hence the unit of a volume's size. */
+/**
+ * The bytes that one bit of the dirty bitmap covers. A volume's size must be a multiple of this.
+ */
 const BLOCK = 4096;
-/** Block numbers of the replica's metadata have 32 bits. */
+/** The size is limited because the replica's metadata uses 32-bit block numbers. */
 const MAX_SIZE = 16 * 2 ** 40;
 const MAX_REPLICAS = 2;
-/** What DRBD allows, too: fewer extents thrash, more do not fit the ring. */
+/**
+ * The range of `al_extents`, as in DRBD. Fewer extents cause thrashing, and more do not fit in the
+ * log's ring buffer.
+ */
 const AL_EXTENTS = { least: 67, most: 65534 };
 
-/** What later sections may refer to, kept even where a volume has errors of its own. */
+/** The volumes that later sections may refer to, including those with errors. */
 export interface VolumeSet {
-  /** Every name in the file, with the nodes that are named as replicas. */
+  /** All declared volumes by name. */
   readonly declared: ReadonlyMap<string, VolumeDeclaration>;
   /** The volumes without errors. */
   readonly volumes: readonly VolumeConfig[];
 }
 
-/** A volume as groups see it. */
+/** The information about a volume that is needed to validate groups. */
 export interface VolumeDeclaration {
   readonly at: Place;
   readonly replicaNodes: readonly string[];
-  /** The file leaves the export to the default, which lies below the runtime directory. */
+  /** Whether the volume uses the default export socket in the runtime directory. */
   readonly defaultExport: boolean;
-  /** Where a mount finds it: the kernel's device if the file names one, else the link to it. */
+  /**
+   * The path that a mount uses: the configured NBD device, or otherwise the symbolic link to the
+   * assigned one.
+   */
   readonly device: string;
-  /** The file says `device = "auto"`. */
+  /** Whether the volume has `device = "auto"`. */
   readonly anyDevice?: boolean;
   /** Present if the volume is shared. */
   readonly shared?: PrimaryPlacement | undefined;
 }
 
-/** What volumes are checked against. */
+/** The other parts of the configuration, against which volumes are validated. */
 export interface VolumeContext extends ExportContext, SharingContext {
   readonly nodes: NodeSet;
-  /** Milliseconds; nothing if the file has no usable deadtime. */
+  /** The cluster's deadtime in milliseconds, or undefined if it is invalid. */
   readonly deadtime: number | undefined;
 }
 
-/** Default of `freeze_limit`, in milliseconds, unless deadtime is long. */
+/** The default of `freeze_limit` in milliseconds, unless ten times deadtime is longer. */
 const FREEZE_LIMIT = 60_000;
 
-/** What leads to the kernel's device of a volume, whichever it is at the time. */
+/** Returns the path of the symbolic link that points to the volume's current NBD device. */
 export function deviceLink(runtime: string, volume: string): string {
   return `${runtime}/${volume}.dev`;
 }
@@ -154,7 +162,7 @@ function readVolume(
       freezeLimit: freezeLimit?.value ?? Math.max(FREEZE_LIMIT, 10 * (context.deadtime ?? 0)),
       ...protection,
       onIoError: onIoError?.value ?? "detach",
-      // Left out, so that nodes with an older program have the same configuration.
+      // The default is omitted so that older versions compute the same configuration hash.
       ...(timeoutOfDisk === DEFAULT_DISK_TIMEOUT ? {} : { diskTimeout: timeoutOfDisk }),
       alExtents: alExtents?.value ?? "auto",
       resync,
@@ -184,7 +192,10 @@ function readVerify(reader: TableReader): VolumeConfig["verify"] {
   return { every, repair: reader.optional("verify_repair", boolean)?.value ?? false };
 }
 
-/** Clients are to be answered by the other replica before the limit ends their patience. */
+/**
+ * Warns if `freeze_limit` would fail requests before a hung disk times out and the other replica
+ * can serve them.
+ */
 function checkFreezeLimit(limit: Field<number>, timeoutOfDisk: number, problems: Problems): void {
   if (limit.value > timeoutOfDisk || timeoutOfDisk === Infinity) return;
   const text = "freeze_limit is not longer than disk_timeout, so if a disk hangs, clients get " +
@@ -321,7 +332,7 @@ const endpoint: Reader<Endpoint> = (value, problems) => {
   return "error" in read ? fail(value, read.error, problems) : read.value;
 };
 
-/** Checks that a name is a node's and that this node has data. Returns whether both are so. */
+/** Returns whether a name belongs to a data node, and records an error if it does not. */
 export function checkDataNode(
   name: string,
   at: Place,

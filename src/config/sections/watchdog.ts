@@ -18,24 +18,24 @@ import {
 import type { ClusterConfig, WatchdogConfig } from "../types.ts";
 import { formatDuration } from "../syntax/units.ts";
 
-/** Devices count whole seconds. */
+/** Watchdog timeouts are whole seconds. */
 const SECOND = 1000;
 /**
- * Shortest default, milliseconds. An agent that crashed is back within it (RestartSec= of its unit and the
- * start itself), and a disk that is slow to sync its state does not reset the machine.
+ * The default timeout is at least this long. That lets a crashed agent restart (RestartSec= plus
+ * its startup), and keeps a slow sync of the state from resetting the machine.
  */
 const PATIENT = 5 * SECOND;
-/** Whoever waits longer has no use for a watchdog: milliseconds. */
+/** A watchdog with a longer timeout would be useless. */
 const LONGEST = 10 * 60 * SECOND;
 
-/** What the file says. */
+/** The `watchdog` key as it is written, before the default timeout is applied. */
 export interface WrittenWatchdog {
   readonly device: string;
   readonly timeout: Field<number> | undefined;
   readonly required: boolean;
 }
 
-/** A path, or a table with `device`. */
+/** Reads either a device path or a table with `device`. */
 export const watchdog: Reader<WrittenWatchdog> = (value, problems) => {
   if (value.kind === "string") {
     const device = absolutePath(value, problems);
@@ -53,17 +53,20 @@ export const watchdog: Reader<WrittenWatchdog> = (value, problems) => {
   });
 };
 
-/** Checks it against the times of the cluster, and warns if the reset may come after a takeover. */
+/**
+ * Validates the timeout or chooses its default, and warns if the reset may come after a failover.
+ */
 export function fitWatchdog(
   { value: { device, timeout, required }, at }: Field<WrittenWatchdog>,
   { keepalive, deadtime, quorum }: Pick<ClusterConfig, "keepalive" | "deadtime" | "quorum">,
   problems: Problems,
 ): WatchdogConfig {
-  // Others count from the last heartbeat, the device from the agent's death.
+  // Peers measure deadtime from the last heartbeat. The watchdog's countdown can begin one
+  // keepalive later, when the agent dies.
   const inTime = Math.floor((deadtime - keepalive) / SECOND) * SECOND;
   if (timeout !== undefined) checkTimeout(timeout, keepalive, problems);
   const milliseconds = timeout?.value ?? Math.max(PATIENT, inTime);
-  // With fencing nobody takes over before the machine is off.
+  // With fencing, no node takes over until the failed machine is powered off.
   if (milliseconds > inTime && quorum !== "fencing") {
     warnOfOverlap(timeout?.at ?? at, milliseconds, keepalive, deadtime, problems);
   }

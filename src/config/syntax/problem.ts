@@ -5,11 +5,11 @@
  * @module
  */
 
-/** A spot in a file, with the path of the key it belongs to. */
+/** A position in a file, with the path of the key at that position. */
 export interface Place {
-  /** 1-based; 0 means the file as a whole. */
+  /** The line number, starting at 1. 0 refers to the whole file. */
   readonly line: number;
-  /** 1-based; 0 means the file as a whole. */
+  /** The column number, starting at 1. 0 refers to the whole file. */
   readonly column: number;
   /** As in `nodes.node1.links[0]`; empty where no key is concerned. */
   readonly key: string;
@@ -18,7 +18,7 @@ export interface Place {
 /** An error makes the file unusable, a warning does not. */
 export type Severity = "error" | "warning";
 
-/** One thing to fix. The message says what is wrong and what to write instead. */
+/** An error or a warning. Its message states what is wrong and how to fix it. */
 export interface Problem extends Place {
   readonly severity: Severity;
   readonly message: string;
@@ -31,12 +31,10 @@ export const WHOLE_FILE: Place = { line: 0, column: 0, key: "" };
 export class Problems {
   readonly #list: Problem[] = [];
 
-  /** Records an error at a place. */
   error(at: Place, message: string): void {
     this.#add("error", at, message);
   }
 
-  /** Records a warning at a place. */
   warning(at: Place, message: string): void {
     this.#add("warning", at, message);
   }
@@ -46,7 +44,7 @@ export class Problems {
     return this.#list.some((problem) => problem.severity === "error");
   }
 
-  /** Everything recorded, in the order of the file. */
+  /** Returns all recorded problems in file order. */
   list(): Problem[] {
     return this.#list.toSorted((a, b) => a.line - b.line || a.column - b.column);
   }
@@ -57,8 +55,8 @@ export class Problems {
 }
 
 /**
- * One line for the user: `FILE:LINE:COLUMN: KEY: MESSAGE`, with `warning: ` before the message of
- * a warning, and without the parts that a problem does not have.
+ * Formats a problem as `FILE:LINE:COLUMN: KEY: MESSAGE`, omitting the parts that it does not have.
+ * The message of a warning is prefixed with `warning: `.
  */
 export function formatProblem(file: string, problem: Problem): string {
   const where = problem.line === 0 ? file : `${file}:${problem.line}:${problem.column}`;

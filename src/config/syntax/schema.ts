@@ -11,16 +11,16 @@ import { didYouMean } from "./suggest.ts";
 import type { TomlTable, TomlValue } from "./toml.ts";
 import { formatDuration, type Parsed, parseDuration, parseSize } from "./units.ts";
 
-/** Turns a TOML value into a `T`, or records an error and returns nothing. */
+/** Converts a TOML value to a `T`, or records an error and returns undefined. */
 export type Reader<T> = (value: TomlValue, problems: Problems) => T | undefined;
 
-/** A value that was read, with its place for later checks against other values. */
+/** A parsed value with its position, so that later checks can report errors about it. */
 export interface Field<T> {
   readonly value: T;
   readonly at: Place;
 }
 
-/** Reads the keys of one table; made by {@link readTable}. */
+/** Reads the keys of one table. Instances are created by {@link readTable}. */
 export class TableReader {
   readonly #table: TomlTable;
   readonly #problems: Problems;
@@ -31,7 +31,7 @@ export class TableReader {
     this.#problems = problems;
   }
 
-  /** A key that must be there. `example` completes the fix: `add KEY = EXAMPLE`. */
+  /** Reads a required key. If it is missing, the error suggests `add KEY = EXAMPLE`. */
   required<T>(key: string, reader: Reader<T>, example: string): Field<T> | undefined {
     if (!this.#table.entries.has(key)) {
       const at = { ...this.#table.at, key: pathTo(this.#table, key) };
@@ -40,7 +40,7 @@ export class TableReader {
     return this.optional(key, reader);
   }
 
-  /** A key that may be left out. */
+  /** Reads an optional key. Returns undefined if it is absent or invalid. */
   optional<T>(key: string, reader: Reader<T>): Field<T> | undefined {
     this.#known.add(key);
     const entry = this.#table.entries.get(key);
@@ -49,12 +49,12 @@ export class TableReader {
     return value === undefined ? undefined : { value, at: entry.value.at };
   }
 
-  /** Whether a key is written. */
+  /** Whether the table contains a key. */
   has(key: string): boolean {
     return this.#table.entries.has(key);
   }
 
-  /** A table that must be there. */
+  /** Reads a required subtable. */
   section(key: string): TomlTable | undefined {
     if (!this.#table.entries.has(key)) {
       const at = { ...this.#table.at, key: pathTo(this.#table, key) };
@@ -63,7 +63,7 @@ export class TableReader {
     return this.optional(key, table)?.value;
   }
 
-  /** A key that people may well write, and that is an error for a reason better than "unknown". */
+  /** Rejects a key that users are likely to try, with a more helpful message than "unknown key". */
   refused(key: string, why: string): void {
     const entry = this.#table.entries.get(key);
     if (entry === undefined) return;
@@ -71,7 +71,7 @@ export class TableReader {
     this.#problems.error(entry.at, why);
   }
 
-  /** Reports the keys that nobody asked for. */
+  /** Reports all keys that have not been read as unknown. */
   finish(): void {
     for (const [key, entry] of this.#table.entries) {
       if (this.#known.has(key)) continue;
@@ -82,7 +82,7 @@ export class TableReader {
   }
 }
 
-/** Reads a table whose keys are fixed; keys that `body` does not ask for are errors. */
+/** Reads a table with a fixed set of keys. Any key that `body` does not read is an error. */
 export function readTable<T>(
   table: TomlTable,
   problems: Problems,
@@ -94,22 +94,20 @@ export function readTable<T>(
   return result;
 }
 
-/** A text without NUL, which neither paths nor arguments of a process can hold. */
+/** Reads a string. NUL is rejected, because paths and process arguments cannot contain it. */
 export const text: Reader<string> = (value, problems) => {
   if (value.kind !== "string") return wrongType(value, "a string in quotes", problems);
   if (!value.value.includes("\0")) return value.value;
   return fail(value, "the string contains a NUL character; remove it", problems);
 };
 
-/** `true` or `false`. */
 export const boolean: Reader<boolean> = (value, problems) =>
   value.kind === "boolean" ? value.value : wrongType(value, "true or false", problems);
 
-/** A table. */
 export const table: Reader<TomlTable> = (value, problems) =>
   value.kind === "table" ? value : wrongType(value, "a table", problems);
 
-/** A whole number within bounds, both included. */
+/** Reads an integer between `minimum` and `maximum`, inclusive. */
 export function integer(minimum: number, maximum: number): Reader<number> {
   return (value, problems) => {
     if (value.kind !== "integer") return wrongType(value, "a whole number", problems);
@@ -119,7 +117,10 @@ export function integer(minimum: number, maximum: number): Reader<number> {
   };
 }
 
-/** One of a few words. `later` explains words that are known but cannot be chosen. */
+/**
+ * Reads one of `words`. `later` has specific error messages for values that are recognized but not
+ * supported.
+ */
 export function choice<const T extends string>(
   words: readonly T[],
   later: Readonly<Record<string, string>> = {},
@@ -136,7 +137,7 @@ export function choice<const T extends string>(
   };
 }
 
-/** A duration in milliseconds, not shorter than `minimum`. */
+/** Reads a duration of at least `minimum`, and returns it in milliseconds. */
 export function duration(minimum = 1): Reader<number> {
   return (value, problems) => {
     const milliseconds = withUnit(value, parseDuration, `"200ms"`, problems);
@@ -150,7 +151,7 @@ export function duration(minimum = 1): Reader<number> {
   };
 }
 
-/** A size in bytes. */
+/** Reads a size such as `"20GiB"`, and returns it in bytes. */
 export const size: Reader<number> = (value, problems) =>
   withUnit(value, parseSize, `"20GiB"`, problems);
 
@@ -162,7 +163,7 @@ export const absolutePath: Reader<string> = (value, problems) => {
   return why === undefined ? normalPath(path) : fail(value, why, problems);
 };
 
-/** What is wrong with a path that should be absolute and plain, or nothing. */
+/** Returns an error message if a path is relative, or contains `..` or a control character. */
 export function whyNotAbsolute(path: string): string | undefined {
   if (!path.startsWith("/")) {
     return `${JSON.stringify(path)} is not an absolute path; start it with /`;
@@ -180,7 +181,9 @@ export function normalPath(path: string): string {
   return "/" + path.split("/").filter((part) => part !== "" && part !== ".").join("/");
 }
 
-/** An array of at least `minimum` items, each read by `item`. Wrong items are left out. */
+/**
+ * Reads an array of at least `minimum` items with `item`. Invalid items are reported and omitted.
+ */
 export function array<T>(item: Reader<T>, minimum: number, what: string): Reader<readonly T[]> {
   return (value, problems) => {
     if (value.kind !== "array") return wrongType(value, `an array of ${what}`, problems);
@@ -193,7 +196,7 @@ export function array<T>(item: Reader<T>, minimum: number, what: string): Reader
   };
 }
 
-/** An item of an array together with its place. */
+/** Wraps a reader so that it also returns the position of the value. */
 export function placed<T>(reader: Reader<T>): Reader<Field<T>> {
   return (value, problems) => {
     const result = reader(value, problems);

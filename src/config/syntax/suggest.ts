@@ -4,7 +4,7 @@
  * @module
  */
 
-/** The candidate nearest to `word`, if one is near enough to be a slip of the keyboard. */
+/** Returns the candidate that is most similar to `word`, if the difference could be a typo. */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined;
   let bestDistance = (word.length < 3 ? 0 : Math.max(1, Math.floor(word.length / 3))) + 1;
@@ -16,13 +16,18 @@ export function nearest(word: string, candidates: Iterable<string>): string | un
   return best;
 }
 
-/** `; did you mean "X"?`, or nothing. Meant to end a message about a name not found. */
+/**
+ * Returns `; did you mean "X"?` for the end of an error message, or "" if no candidate is similar.
+ */
 export function didYouMean(word: string, candidates: Iterable<string>): string {
   const guess = nearest(word, candidates);
   return guess === undefined ? "" : `; did you mean ${JSON.stringify(guess)}?`;
 }
 
-/** Insertions, deletions, substitutions and swaps of neighbours (optimal string alignment). */
+/**
+ * Counts insertions, deletions, substitutions and adjacent swaps (the optimal string alignment
+ * distance).
+ */
 function editDistance(a: string, b: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, j) => j);

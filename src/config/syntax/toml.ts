@@ -11,7 +11,7 @@ import type { Place, Problems } from "./problem.ts";
 import { tooDeepAt } from "./toml_brackets.ts";
 import { placed, syntaxFault } from "./toml_syntax.ts";
 
-/** A value with its place. */
+/** A TOML value with its position in the file. */
 export type TomlValue = TomlScalar | TomlArray | TomlTable;
 
 /** A string, number, boolean or date. */
@@ -31,15 +31,15 @@ export interface TomlArray {
   readonly items: TomlValue[];
 }
 
-/** A table, however it was written. */
+/** A table that was written with a header, inline, or with dotted keys. */
 export interface TomlTable {
   readonly kind: "table";
   readonly at: Place;
-  /** In file order. */
+  /** The entries in file order. */
   readonly entries: Map<string, TomlEntry>;
 }
 
-/** A key of a table: where the key stands, and its value. */
+/** One entry of a table. `at` is the position of its key. */
 export interface TomlEntry {
   readonly at: Place;
   readonly value: TomlValue;
@@ -54,11 +54,11 @@ const PARSER_DEPTH = 256;
 const TOO_DEEP = `nested too deeply; at most ${MAX_DEPTH} levels are supported`;
 
 /**
- * Reads TOML 1.1, in which an inline table may go over several lines. Returns nothing if the text is not TOML;
- * the problem then tells why.
+ * Parses TOML 1.1, in which an inline table may span several lines. After a syntax error, it
+ * records a problem and returns undefined.
  */
 export function readToml(written: string, problems: Problems): TomlTable | undefined {
-  // Some editors still end lines as old machines did.
+  // Some editors end lines with a bare carriage return.
   const text = written.includes("\n") ? written : written.replaceAll("\r", "\n");
   // The parser is recursive, so it must not see nesting that would overflow the stack.
   const deep = tooDeepAt(text, PARSER_DEPTH);
@@ -167,7 +167,10 @@ function newTable(at: Place): TomlTable {
   return { kind: "table", at, entries: new Map() };
 }
 
-/** The table under a key, made if missing; of an array of tables the newest one. */
+/**
+ * Returns the table under a key, and creates it if necessary. For an array of tables, it returns
+ * the last one.
+ */
 function childTable(parent: TomlTable, key: KeyNode): TomlTable {
   const existing = parent.entries.get(nameOf(key))?.value;
   const table = existing?.kind === "array" ? existing.items.at(-1) : existing;

@@ -3,7 +3,7 @@
  * which is often several lines below the actual error.
  */
 
-/** Where in the text, and what. */
+/** An error message with its offset in the text. */
 export interface Lack {
   readonly index: number;
   readonly message: string;
@@ -12,7 +12,7 @@ export interface Lack {
 const TEXTS_AND_COMMENTS = /"""[^]*?"""|'''[^]*?'''|"(?:\\.|[^"\\\n])*"|'[^'\n]*'|#.*/g;
 const CLOSING: Readonly<Record<string, string>> = { "[": "]", "{": "}" };
 
-/** An array or inline table that begins before `index` and never ends. */
+/** Finds an array or inline table that begins before `index` and is never closed. */
 export function unclosedBefore(text: string, index: number): Lack | undefined {
   const code = codeOf(text);
   const count = (sign: string) => code.split(sign).length;
@@ -24,7 +24,7 @@ export function unclosedBefore(text: string, index: number): Lack | undefined {
     else break;
   }
   const at = open.findLast((at) => at < index && lacking.includes(code[at]!));
-  // Else it begins the header of a table.
+  // An outermost bracket that does not follow "=" begins a table header, not a value.
   if (at === undefined || at === open[0] && !code.slice(0, at).trimEnd().endsWith("=")) return;
   const what = code[at] === "[" ? "array" : "inline table";
   return { index: at, message: `this ${what} has no closing ${CLOSING[code[at]!]}` };
@@ -40,7 +40,7 @@ export function tooDeepAt(text: string, limit: number): number | undefined {
   return undefined;
 }
 
-/** The comma that belongs behind the last value before `index`. */
+/** Reports a missing comma after the last value before `index`. */
 export function commaBefore(text: string, index: number): Lack {
   return {
     index: codeOf(text).slice(0, index).trimEnd().length,
@@ -48,7 +48,7 @@ export function commaBefore(text: string, index: number): Lack {
   };
 }
 
-/** Of the same length, without comments and without what stands within quotes. */
+/** Blanks out comments and strings, while preserving all offsets. */
 function codeOf(text: string): string {
   return text.replace(
     TEXTS_AND_COMMENTS,

@@ -6,13 +6,13 @@ import type { ParseError } from "toml-eslint-parser";
 import type { Place } from "./problem.ts";
 import { commaBefore, type Lack, unclosedBefore } from "./toml_brackets.ts";
 
-/** What is wrong, and where. */
+/** The description and position of a syntax error. */
 export interface SyntaxFault {
   readonly at: Place;
   readonly message: string;
 }
 
-/** The parser's messages that are better said in other words. */
+/** Clearer replacements for some of the parser's messages. */
 const PLAIN_WORDS: Readonly<Record<string, string>> = {
   "Unspecified values are invalid": "the value after the equals sign is missing",
   "Expected equal (=) token": "a key must be followed by = and a value",
@@ -28,7 +28,7 @@ const PLAIN_WORDS: Readonly<Record<string, string>> = {
   "Must be a newline": "only one key is allowed per line; start a new line at this position",
 };
 
-/** What the parser says when it has read past the end of a header without `]`. */
+/** The parser's messages after a table header that lacks its `]`. */
 const OPEN_HEADER = [
   "Unterminated table-key",
   "The key, equals sign, and value must be on the same line",
@@ -36,12 +36,12 @@ const OPEN_HEADER = [
 
 const NO_COMMA = "Expected comma (,) token";
 
-/** Quotes as word processors and web pages set them. */
+/** Typographic quotation marks, which come from word processors and web pages. */
 const SET_QUOTE = /[\u00ab\u00bb\u2018-\u201f\u2039\u203a]/;
-/** Looks like a space, or like nothing. */
+/** Unicode characters that look like a space or are invisible. */
 const SET_SPACE = /[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]/;
 const KEY = /^\s*([\w.-]+)\s*/;
-/** Words of other formats for what is true or not. */
+/** The boolean words of other file formats, with their TOML equivalents. */
 const TRUTH: Readonly<Record<string, string>> = {
   yes: "true",
   on: "true",
@@ -50,8 +50,8 @@ const TRUTH: Readonly<Record<string, string>> = {
 };
 
 /**
- * The cause of a syntax error. A missing value and a header without its end, which the parser notices at the
- * start of the next line only, are named where they are.
+ * Determines the cause of a syntax error. The parser notices a missing value or an unclosed header
+ * only on the next line, so these errors are moved back to their own line.
  */
 export function syntaxFault(text: string, error: ParseError): SyntaxFault {
   const lines = text.split(/\r?\n/);
@@ -70,7 +70,7 @@ export function syntaxFault(text: string, error: ParseError): SyntaxFault {
       return { at: endOfPrevious, message: "this table header has no closing ]" };
     }
   }
-  // Without its closing quote a string seems to have brackets of its own.
+  // Do not match brackets after an unterminated string, because those inside it would be counted.
   const unclosed = /string/.test(error.message) ? undefined : unclosedBefore(text, error.index);
   if (unclosed !== undefined) return placed(text, unclosed);
   if (error.message === NO_COMMA) return placed(text, commaBefore(text, error.index));
@@ -85,7 +85,10 @@ export function placed(text: string, { index, message }: Lack): SyntaxFault {
   return { at: { line: lines.length, column: lines.at(-1)!.length + 1, key: "" }, message };
 }
 
-/** What people type in place of TOML, if this line has such a thing. */
+/**
+ * Recognizes common mistakes in a line, such as pasted Markdown, typographic quotes and unquoted
+ * strings.
+ */
 function typedFault(
   line: string,
 ): { readonly column: number; readonly message: string } | undefined {
@@ -95,7 +98,7 @@ function typedFault(
       message: "``` is Markdown, not TOML; remove this line",
     };
   }
-  // Within plain quotes and comments everything may stand.
+  // Ignore strings and comments, which may contain any character.
   const code = line.replace(/"(?:\\.|[^"\\])*"|'[^']*'|#.*$/g, (part) => " ".repeat(part.length));
   const quote = code.search(SET_QUOTE);
   if (quote >= 0) {
@@ -128,7 +131,7 @@ function typedFault(
   return { column, message: `${what}; write ${key} = ${word}` };
 }
 
-/** What stands for a value that was typed without quotes. */
+/** Suggests the TOML spelling of a value that was written without quotes. */
 function valueOf(rest: string): string {
   const word = rest.toLowerCase();
   if (word === "true" || word === "false") return word;

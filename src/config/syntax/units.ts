@@ -4,7 +4,7 @@
  * @module
  */
 
-/** A number, or what is wrong with the text. */
+/** A parsed number or an error message. */
 export type Parsed = { readonly value: number } | { readonly error: string };
 
 const MILLISECONDS: Readonly<Record<string, number>> = {
@@ -29,7 +29,10 @@ const BYTES: Readonly<Record<string, number>> = {
 /** Longest duration a timer can wait for, in milliseconds: almost 25 days. */
 export const MAX_DURATION = 2 ** 31 - 1;
 
-/** Milliseconds from `"200ms"`, `"1s"`, `"2m"`, `"1h"`; whole, at most {@link MAX_DURATION}. */
+/**
+ * Parses a duration such as `"200ms"` or `"1h"` into whole milliseconds, up to {@link
+ * MAX_DURATION}.
+ */
 export function parseDuration(text: string): Parsed {
   const parts = split(text);
   if (parts === undefined) {
@@ -53,7 +56,7 @@ export function parseDuration(text: string): Parsed {
   return { value };
 }
 
-/** Bytes from `"20GiB"`, `"512MiB"`, `"1TB"`; always whole and a safe integer. */
+/** Parses a size such as `"20GiB"` or `"1TB"` into bytes. The result is always a safe integer. */
 export function parseSize(text: string): Parsed {
   const parts = split(text);
   if (parts === undefined) {
@@ -61,7 +64,7 @@ export function parseSize(text: string): Parsed {
   }
   const { number, digits, unit } = parts;
   if (unit === "") {
-    // Whoever writes many digits means bytes.
+    // A large number without a unit is probably meant as bytes.
     const bytes = Number(text);
     const fix = bytes >= 2 ** 20 && Number.isSafeInteger(bytes)
       ? `for ${number} bytes, write "${formatSize(bytes)}"`
@@ -112,7 +115,10 @@ function split(text: string) {
   return { number, digits: { whole, fraction }, unit };
 }
 
-/** Exact: decimal fractions do not pass through floating point. Undefined if not whole. */
+/**
+ * Multiplies a decimal number exactly, without floating point. Returns undefined unless the product
+ * is an integer.
+ */
 function multiply(
   digits: { readonly whole: string; readonly fraction: string },
   factor: number,

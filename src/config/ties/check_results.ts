@@ -8,7 +8,7 @@ import type { Config, GroupConfig } from "../types.ts";
 /** By ping target or {@link resultKey}: whether it passes. A missing entry has no result yet. */
 export type Results = Readonly<Record<string, boolean>>;
 
-/** No IP address begins like this. */
+/** This prefix cannot collide with a ping target, because no IP address begins with it. */
 const PREFIX = "check:";
 
 /** The key of a check in the results. */

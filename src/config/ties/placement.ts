@@ -8,37 +8,46 @@
  * @module
  */
 
-/** Most groups that are placed together: the search may try every order of them. */
+/**
+ * The maximum number of groups that colocation constraints may link. It bounds the search, which
+ * may try every permutation.
+ */
 export const MOST_PLACED = 8;
 
-/** A group that wants a node. */
+/** The requirements and the current location of one group that is to be placed. */
 export interface Claim {
   readonly name: string;
   readonly partners: readonly string[];
   readonly rivals: readonly string[];
-  /** Those that can run it, the most wanted first. */
+  /** The nodes that can run the group, in order of preference. */
   readonly nodes: readonly string[];
-  /** Where it is, unless that is nowhere. */
+  /** The group's current node, if it has one. */
   readonly at?: string | undefined;
-  /** It goes away from there in any case. */
+  /** Whether the group must leave its current node regardless of the placement. */
   readonly leaves?: boolean;
-  /** Where an operator moved it, while it is not there yet. */
+  /** The target of a manual move that has not finished yet. */
   readonly wanted?: string | undefined;
 }
 
-/** Nodes by group; a group that is absent has no room. */
+/** Maps each group to its node. A group that cannot be placed has no entry. */
 export type Places = ReadonlyMap<string, string>;
 
-/** Partners, which go to one node. */
+/** Colocated groups, which are placed on one node as a unit. */
 interface Bundle {
   readonly names: readonly string[];
   readonly rivals: readonly string[];
   readonly nodes: readonly string[];
-  /** Who chooses first: what an operator moves, then what runs, then the rest. */
+  /**
+   * The order in which bundles choose a node: manually moved ones, then running ones, then the
+   * rest.
+   */
   readonly turn: number;
 }
 
-/** Gives each group a place for which there is room beside those before it, wherever these have to go for that. */
+/**
+ * Places the groups in order of priority. Earlier groups may be moved to make room for a later one,
+ * but are never left without a node.
+ */
 export function place(claims: readonly Claim[]): Places {
   const admitted: Claim[] = [];
   let places: Places = new Map();
@@ -64,7 +73,7 @@ function bundlesOf(claims: readonly Claim[]): Bundle[] {
     return [{
       names: all.map(({ name }) => name),
       rivals,
-      // Its rivals cannot fill more than so many.
+      // Each `never_with` group blocks at most one node, so further choices are never needed.
       nodes: [...new Set([wanted, stays, ...common].filter(fits))].slice(0, rivals.length + 1),
       turn: wanted !== undefined ? 0 : stays !== undefined ? 1 : 2,
     }];

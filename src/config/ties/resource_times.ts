@@ -4,7 +4,10 @@
  */
 import type { ResourceConfig, VolumeConfig } from "../types.ts";
 
-/** A replica that connects and answers nothing gets up to three sessions; then the record has to leave it out. */
+/**
+ * A replica that connects but does not respond can use up the timeouts of three sessions. One more
+ * timeout allows for removing it from the in-sync set.
+ */
 const TIMEOUTS = 4;
 
 /** The default `start_timeout`, and the most that a container's health check adds to it. */
@@ -12,14 +15,17 @@ const CONTAINER_START = { default: 30_000, healthCheck: 900_000 } as const;
 
 type Volumes = readonly Pick<VolumeConfig, "name" | "timeout">[];
 
-/** Milliseconds for which a write to this volume may wait until a silent replica is given up. */
+/**
+ * Returns the milliseconds for which a write may block before an unresponsive replica is dropped.
+ */
 export function replicaWait(volumes: Volumes, volume: string): number {
   return TIMEOUTS * (volumes.find(({ name }) => name === volume)?.timeout ?? 0);
 }
 
 /**
- * Milliseconds after which the stop of this resource goes on by force. A replica that falls silent in that moment
- * must not cost the node that is left its group.
+ * Returns the milliseconds after which a resource is stopped by force. A volume gets enough time to
+ * drop a replica that fails during the stop, so that the group does not fail on the surviving node
+ * too.
  */
 export function stopTimeOf(resource: ResourceConfig, volumes: Volumes): number {
   const least = resource.kind === "volume" || resource.kind === "attachment"

@@ -5,21 +5,23 @@
 import type { GroupConfig } from "../types.ts";
 import { attachedVolumes, primaryGroupName } from "./shared.ts";
 
-/** Names of groups. */
+/** The constraints of one group, as lists of group names. */
 export interface Ties {
-  /** Those that it stands after, at any distance. */
+  /** The groups that must start before this one, directly or transitively. */
   readonly earlier: readonly string[];
-  /** Those that run on its node if they run at all, at any distance; itself too. */
+  /** The groups that are colocated with this one, directly or transitively, including itself. */
   readonly partners: readonly string[];
-  /** Those that never run on its node, whichever of the two says so. */
+  /** The groups that must not share its node, regardless of which side declares `never_with`. */
   readonly rivals: readonly string[];
-  /** All whose places depend on each other, itself too; the more important first. */
+  /**
+   * All groups that must be placed together with this one, including itself, in order of priority.
+   */
   readonly placed: readonly string[];
-  /** Whether it names another group, or is named. */
+  /** Whether the group takes part in any constraint. */
   readonly isTied: boolean;
 }
 
-/** The ties of one of these groups. */
+/** Computes the constraints of the group `name`. */
 export function tiesOf(groups: readonly GroupConfig[], name: string): Ties {
   type Key = "after" | "togetherWith" | "neverWith";
   const named = (key: Key, by: string) => groups.find((each) => each.name === by)?.[key] ?? [];
@@ -69,7 +71,10 @@ function reach(from: readonly string[], next: Next): string[] {
   return [...found];
 }
 
-/** A group goes before those that name it. Where they name each other, or not at all, the file decides. */
+/**
+ * Sorts groups so that each precedes the groups whose constraints refer to it. If two groups refer
+ * to each other or are unrelated, file order decides.
+ */
 function byImportance(names: readonly string[], named: Next): string[] {
   const above = new Map(names.map((name) => [name, reach([name], named)]));
   const sorted: string[] = [];

@@ -14,7 +14,10 @@ import {
 } from "../syntax/schema.ts";
 import type { BoundedCommand } from "../types.ts";
 
-/** Reads one. `timeout`: milliseconds, where the file does not say it; `example`: of a command, as TOML. */
+/**
+ * Creates the reader. `timeout` is the default in milliseconds, and `example` is a TOML command for
+ * error messages.
+ */
 export function boundedCommand(timeout: number, example: string): Reader<BoundedCommand> {
   return (value, problems) => {
     const body = tableReader(value, problems);

@@ -6,13 +6,13 @@
 
 import type { Place, Problems } from "../syntax/problem.ts";
 
-/** Remembers who uses what, and reports the second user. */
+/** Records where each value is first used, and reports any second use. */
 export class Claims {
   readonly #owners = new Map<string, Place>();
 
   /**
-   * Claims `what`, e.g. `address 192.0.2.1:6940`. Two claims meet if their `what` are equal.
-   * Returns whether the claim is the first.
+   * Claims exclusive use of a value such as `address 192.0.2.1:6940`. If the same string is already
+   * recorded, it reports an error and returns false.
    */
   claim(what: string, at: Place, problems: Problems): boolean {
     const owner = this.#owners.get(what);
@@ -25,12 +25,12 @@ export class Claims {
     return false;
   }
 
-  /** Like {@link claim}, for things that many may share but somebody else may not have. */
+  /** Records a shared use. Other shared uses are allowed, but a later {@link claim} is an error. */
   note(what: string, at: Place): void {
     if (!this.#owners.has(what)) this.#owners.set(what, at);
   }
 
-  /** Who claimed or noted `what` first, if anybody did. */
+  /** Returns the position of the first use of a value, if any. */
   owner(what: string): Place | undefined {
     return this.#owners.get(what);
   }

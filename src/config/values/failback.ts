@@ -22,7 +22,7 @@ export const failureTimeout: Reader<number> = (value, problems) =>
     ? Infinity
     : durationOr(value, problems, '"never"');
 
-/** A duration where certain words would do as well. */
+/** Reads a positive duration. `words` lists the key's other valid values for the error message. */
 function durationOr(
   value: Parameters<Reader<number>>[0],
   problems: Problems,

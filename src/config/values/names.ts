@@ -17,12 +17,15 @@ export function isNodeName(name: string): boolean {
   return isHostName(name.replaceAll("_", "-"));
 }
 
-/** Whether a text can name a cluster, a volume, a group or a process: it also names files. */
+/**
+ * Whether a text is valid as the name of a cluster, volume, group or process. These names are also
+ * used as file names.
+ */
 export function isPlainName(name: string): boolean {
   return /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(name);
 }
 
-/** Checks a name of the kind that also names files. Returns whether it is one. */
+/** Like {@link isPlainName}, but also records an error if the name is invalid. */
 export function checkPlainName(name: string, at: Place, problems: Problems): boolean {
   if (isPlainName(name)) return true;
   problems.error(

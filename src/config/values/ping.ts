@@ -7,10 +7,13 @@
 import { parseIp, whyNoHost } from "./address.ts";
 import { array, fail, placed, type Reader, text } from "../syntax/schema.ts";
 
-/** Each target costs every node a packet an interval, and has to be there on every day of the year. */
+/**
+ * The number is limited because each target costs every node one packet per interval, and must
+ * always be available.
+ */
 const MAX_TARGETS = 8;
 
-/** At most eight different addresses; canonical texts. */
+/** Reads at most eight distinct addresses, and returns them in canonical form. */
 export const pingTargets: Reader<readonly string[]> = (value, problems) => {
   const targets = array(placed(pingTarget), 0, "addresses")(value, problems);
   if (targets === undefined) return undefined;

@@ -6,7 +6,7 @@
 
 import { array, fail, type Reader, table, text } from "../syntax/schema.ts";
 
-/** A program and its arguments; no shell in between. */
+/** Reads a program and its arguments as an array. They are run without a shell. */
 export const argv: Reader<readonly string[]> = (value, problems) => {
   if (value.kind === "string") {
     // The agent logs this message, and arguments or leading variables may be passwords.
@@ -42,7 +42,9 @@ export const variables: Reader<Readonly<Record<string, string>>> = (value, probl
   return Object.fromEntries(result);
 };
 
-/** A user by name or number; whether it exists is known on the node only. */
+/**
+ * Reads a user name or id. Only the node that runs the program can check whether the user exists.
+ */
 export const userName: Reader<string> = (value, problems) => {
   const name = text(value, problems);
   if (name === undefined || /^([A-Za-z_][A-Za-z0-9._-]{0,31}|\d{1,10})$/.test(name)) return name;

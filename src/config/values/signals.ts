@@ -39,10 +39,10 @@ export const SIGNAL = {
   SIGSYS: 31,
 } as const;
 
-/** The real-time signals that programs may use: glibc keeps the two before them for its threads. */
+/** The real-time signals that programs may use. glibc reserves 32 and 33 for its threads. */
 export const REAL_TIME_SIGNALS = { first: 34, last: 64 } as const;
 
-/** `INT` for 2; `signal 37` for one without a name. */
+/** Returns the name of a signal, such as `INT` for 2, or `signal 37` if it has no name. */
 export function signalText(signal: number): string {
   const name = Object.entries(SIGNAL).find(([, number]) => number === signal)?.[0];
   return name === undefined ? `signal ${signal}` : name.slice("SIG".length);

@@ -3,7 +3,10 @@ import { userName } from "./program.ts";
 import { fail, type Reader, type TableReader, text } from "../syntax/schema.ts";
 import type { ExportConfig } from "../types.ts";
 
-/** `owner`, `group` and `mode`. Without them there is no key, so that the hash is that of earlier releases. */
+/**
+ * Reads `owner`, `group` and `mode`. If none is set, `access` is omitted so that older versions
+ * compute the same hash.
+ */
 export function readAccess(reader: TableReader): Pick<ExportConfig, "access"> {
   const owner = reader.optional("owner", userName)?.value;
   const group = reader.optional("group", groupName)?.value;
@@ -23,7 +26,7 @@ const groupName: Reader<string> = (value, problems) => {
   );
 };
 
-/** Text only: the number 660 is not octal. */
+/** Accepts only a string, because the TOML number 660 would be decimal. */
 const fileMode: Reader<number> = (value, problems) => {
   if (value.kind !== "string" || !/^0?[0-7]{3}$/.test(value.value)) {
     return fail(

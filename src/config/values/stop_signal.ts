@@ -11,7 +11,7 @@ const NAMES: ReadonlyMap<string, number> = new Map(
   Object.entries(SIGNAL).map(([name, number]) => [name.slice("SIG".length), number]),
 );
 
-/** `"INT"`, `"SIGINT"` or `2`, as the number. */
+/** Reads `"INT"`, `"SIGINT"` or `2`, and returns the signal number. */
 export const stopSignal: Reader<number> = (value, problems) => {
   const name = value.kind === "string" ? value.value.replace(/^SIG/, "") : "";
   const number = value.kind === "string"

@@ -1,6 +1,6 @@
 /** A time of day such as "02:30" or "02:30 Europe/Paris". The time zone of a node is never used. */
 
-/** Milliseconds. */
+/** The length of a day in milliseconds. */
 export const DAY = 86_400_000;
 
 const FORM = /^((?:[01]\d|2[0-3]):[0-5]\d)(?: ([A-Za-z][\w/+-]*))?$/;

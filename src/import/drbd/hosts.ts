@@ -7,7 +7,7 @@ import { refuseValue, takeInteger } from "../tree/values.ts";
 
 /** One volume as one host has it. */
 export interface Disk {
-  /** Such as `/dev/drbd0`. */
+  /** The DRBD device, such as `/dev/drbd0`. */
   readonly device: string;
   /** The path that the file gives, which can be a link such as `/dev/drbd_data`. */
   readonly path: string;
@@ -23,7 +23,7 @@ export interface Host {
   readonly node: NodeDraft;
   /** `HOST:PORT`, if the section has one. */
   readonly address: string | undefined;
-  /** By volume number. */
+  /** The host's volumes by their number. */
   readonly disks: ReadonlyMap<number, Disk>;
 }
 

@@ -98,7 +98,7 @@ export function addScript(target: Target, script: string, args: readonly string[
     ignoreFrom(1);
     addHeartbeatAddress(target, args[0] ?? "");
   } else if (script === "IPv6addr") {
-    // Two colons are part of the address.
+    // Rejoin the arguments, because "::" is part of the IPv6 address.
     addHeartbeatAddress(target, args.join("::"));
   } else if (isVolume) {
     ignoreFrom(1);
@@ -145,7 +145,7 @@ function delaySettings(args: readonly string[]): Settings {
   ];
 }
 
-/** `ADDRESS[/PREFIX][/INTERFACE][/BROADCAST]`. */
+/** Adds an address of the form `ADDRESS[/PREFIX][/INTERFACE][/BROADCAST]`. */
 function addHeartbeatAddress(target: Target, text: string): void {
   const { source } = target;
   const [ip = "", ...parts] = text.replace(/\/$/, "").split("/");

@@ -37,7 +37,6 @@ export interface ClusterDraft {
   readonly ping: Set<string>;
 }
 
-/** One node. */
 export interface NodeDraft {
   readonly name: string;
   witness: boolean;
@@ -61,11 +60,10 @@ export interface NodeDraft {
   readonly fence: MethodDraft[];
 }
 
-/** One replica of a volume. */
 export interface ReplicaDraft {
   readonly node: NodeDraft;
   readonly disk: string;
-  /** `HOST:PORT`, in order of preference. */
+  /** The replication addresses as `HOST:PORT`, in order of preference. */
   readonly addresses: string[];
 }
 
@@ -74,9 +72,9 @@ export interface VolumeDraft {
   readonly name: string;
   /** The name of the DRBD resource. */
   readonly resource: string;
-  /** Such as `/dev/drbd0`. */
+  /** The DRBD device, such as `/dev/drbd0`. */
   readonly oldDevice: string;
-  /** Such as `/dev/nbd0`. */
+  /** The device that replaces it, such as `/dev/nbd0`. */
   readonly device: string;
   size: number | undefined;
   /** Whether several nodes can use it at once. */
@@ -94,7 +92,6 @@ export interface ResourceDraft {
   readonly migrating?: string;
 }
 
-/** One group. */
 export class GroupDraft {
   prefer: readonly NodeDraft[] = [];
   failback: string | undefined;
@@ -128,7 +125,7 @@ export class GroupDraft {
 /** Far more than a cluster can have. The limit bounds the work for each node. */
 const MAX_NODES = 64;
 
-/** The configuration so far. */
+/** The configuration that the readers have built so far. */
 export class Draft {
   readonly cluster: ClusterDraft = { quorum: "majority", ping: new Set() };
   readonly nodes: NodeDraft[] = [];

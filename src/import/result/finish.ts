@@ -19,7 +19,7 @@ export type Gap =
   }
   | { readonly kind: "size"; readonly volume: string; readonly oldDevice: string };
 
-/** A majority of fewer voters cannot lose one. */
+/** With fewer voters, a majority cannot survive the loss of one voter. */
 const LEAST_VOTERS = 3;
 /** The port for the first replica whose address is not in the old files. */
 const REPLICATION_PORT = 6941;

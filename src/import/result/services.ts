@@ -220,7 +220,7 @@ export function checkStorageAgent({ draft, group, source }: Target, type: string
   }
 }
 
-/** `LABEL=srv`, `-L srv`, `UUID=…` and `-U …` as the links that udev creates. */
+/** Converts `LABEL=srv`, `-L srv`, `UUID=…` and `-U …` to the paths of udev's symbolic links. */
 function devicePath(device: string): string {
   const [, by = "", value = ""] = /^(LABEL=|UUID=|-L|-U) ?"?([^"]+)"?$/.exec(device) ?? [];
   return by === "" ? device : `/dev/disk/by-${/L/.test(by) ? "label" : "uuid"}/${value}`;

@@ -19,7 +19,7 @@ export function writeSummary({ open }: Draft, { lost }: Account): string[] {
   ];
 }
 
-/** The whole file. */
+/** Returns the complete text of the new configuration file. */
 export function writeConfiguration(
   draft: Draft,
   account: Account,

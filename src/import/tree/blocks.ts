@@ -2,7 +2,7 @@
 
 import { Item, MAX_DEPTH, refuse, refuseDepth, rootOf, type SourceFile } from "./item.ts";
 
-/** How the formats differ. */
+/** The lexical rules of one format. */
 export interface Dialect {
   /** The name of the format, for messages. */
   readonly name: string;

@@ -8,7 +8,7 @@
  * @module
  */
 
-/** A file as it was given. */
+/** An input file of the import. */
 export interface SourceFile {
   readonly name: string;
   readonly text: string;

@@ -165,7 +165,7 @@ export class Survey {
   }
 }
 
-/** Whether a group is at rest after `bascule stop`. */
+/** Whether a group has finished stopping after `bascule stop`. */
 export function isStoppedByOperator({ state, why }: GroupStatus): boolean {
   return state === "stopped" && why?.rule === "operator-stop";
 }
@@ -173,7 +173,7 @@ export function isStoppedByOperator({ state, why }: GroupStatus): boolean {
 /** Returns the nodes that have a replica of a volume, given the status as `node` reports it. */
 export function replicaNodes({ role, peers }: VolumeStatus, node: string): string[] {
   const others = peers.map((peer) => peer.node);
-  // A node that does not serve a replica lists all of them.
+  // A node without an open replica lists all replicas as peers.
   return role === "Unknown" || others.includes(node) ? others : [node, ...others];
 }
 
