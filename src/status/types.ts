@@ -1,7 +1,12 @@
 /**
  * The status document, which `GET /v1/status` and `bascule status --json` return. Scripts depend on
  * it, so keys may be added but must not be renamed or removed. Every key is described in
- * docs/reference/api.md.
+ * docs/reference/api.md. The *reporting node* is the node whose agent produced the document.
+ *
+ * - `metrics/`, `health/` and `progress.ts` derive metrics, problems and progress bars from it.
+ * - `web/` serves it to other machines.
+ * - `journal.ts` keeps the event log, and `timeline/` merges the event logs of all nodes.
+ * - `logging.ts` writes the agent's log.
  *
  * @module
  */
@@ -31,13 +36,12 @@ export type { ConfigStatus };
 
 /** The cluster as one node sees it. */
 export interface StatusDocument {
-  /** Name of the cluster. */
   readonly cluster: string;
-  /** The node that answers. */
+  /** The name of the reporting node. */
   readonly node: string;
   /** The version of the reporting agent. */
   readonly version?: string;
-  /** Of this run of the agent that answers. */
+  /** Identifies the reporting agent's process. It changes at every restart. */
   readonly incarnation?: number;
   /** The verdict, the problems and the failover forecast. Older agents do not report it. */
   readonly health?: ClusterHealth;
@@ -49,24 +53,24 @@ export interface StatusDocument {
   readonly nodes: readonly NodeStatus[];
   readonly groups: readonly GroupStatus[];
   readonly volumes: readonly VolumeStatus[];
-  /** How the kernel schedules the agent that answers. */
+  /** The scheduling policy of the reporting agent. */
   readonly scheduling?: "real-time" | "ordinary";
-  /** Of the machine that answers; absent: it has none, or may run no group. */
+  /** Absent if the reporting node has no watchdog or is not a candidate for any group. */
   readonly watchdog?: WatchdogStatus;
   /** The fence devices of the other nodes; absent: there are none, or this node is a witness. */
   readonly fenceDevices?: readonly FenceDeviceStatus[];
-  /** Somebody who names this cluster seals with a key that the answering node does not have. */
+  /** Set if heartbeats for this cluster arrive with a key that the reporting node does not have. */
   readonly otherKey?: true;
   /** With `otherKey`: the offline nodes that those heartbeats name as their sender. */
   readonly otherKeyFrom?: readonly string[];
-  /** By node that was heard: ids of the keys that its agent holds. */
+  /** The ids of the keys that each agent has loaded, for the nodes that have reported them. */
   readonly keys?: Readonly<Record<string, readonly number[]>>;
   /** Nodes that use a key which was removed from the key file of the answering node; absent: none. */
   readonly removedKeys?: readonly RemovedKey[];
   readonly files?: readonly FileStatus[];
-  /** Nodes whose configuration does not name the one that answers, as they tell it; absent: none. */
+  /** The nodes, if any, that report that the reporting node is not in their configuration. */
   readonly unknownTo?: readonly string[];
-  /** What is wrong with the state directory there, and the mend; absent: nothing. */
+  /** The problem with the state directory and its fix, if there is one. */
   readonly stateDirectory?: string;
   /** How often the agent on this node has crashed in the last 24 hours; absent: never. */
   readonly crashes?: number;
@@ -74,13 +78,16 @@ export interface StatusDocument {
   readonly failedChannels?: readonly { name: string; nodes: readonly string[] }[];
   readonly hooks?: readonly HookStatus[];
   /**
-   * Datagrams that came to the heartbeat links since the start and were no frames of this cluster, and
-   * genuine frames that were dropped or came twice; by cause.
+   * The number of datagrams that the heartbeat links have discarded since the start, by cause. It
+   * includes foreign datagrams, and authentic frames that were dropped or duplicated.
    */
   readonly frames?: Readonly<Record<string, number>>;
-  /** Nothing is started, stopped or moved. */
+  /** Whether the cluster is in maintenance mode, in which no group is started, stopped or moved. */
   readonly maintenance?: boolean;
-  /** Version of the cluster protocol in force, and those that the agent which answers speaks. */
+  /**
+   * The cluster protocol version in use, and the range of versions that the reporting agent
+   * supports.
+   */
   readonly protocol?: { readonly inForce: number; readonly least: number; readonly newest: number };
   readonly config?: ConfigStatus;
   /** The failovers and switchovers that this agent has seen since it started. */
@@ -90,37 +97,42 @@ export interface StatusDocument {
 /** A script or certificate that the configuration names. */
 export interface FileStatus {
   readonly path: string;
-  /** By node that needs it and tells: the first digits of its SHA-256, `missing` or `unreadable`. */
+  /**
+   * For each node that needs and reports the file: a prefix of its SHA-256, `missing` or
+   * `unreadable`.
+   */
   readonly hashes: Readonly<Record<string, string>>;
 }
 
-/** The watchdog of the machine that answers. */
+/** The watchdog of the reporting node. */
 export interface WatchdogStatus {
   readonly device: string;
-  /** `off`: nothing of a group runs here, or the cluster is in maintenance. */
+  /** The watchdog is `off` while the node runs no resources, and in maintenance mode. */
   readonly state: "off" | "armed" | "failed" | "resetting";
-  /** Seconds from the agent's last sign of life to the reset. */
+  /** The seconds from the agent's last keepalive to the reset. */
   readonly timeout: number;
-  /** Without it this node runs no group. */
+  /** Whether the node may run groups only with a working watchdog. */
   readonly required: boolean;
   readonly problem: string | null;
 }
 
-/** Whether this node and those it hears can decide. */
+/** Whether the reporting node and the nodes that it can reach have quorum. */
 export interface QuorumStatus {
   readonly have: boolean;
   readonly mode: string;
-  /** Voters heard, this node included. */
+  /** The number of reachable voters, including the reporting node. */
   readonly votes: number;
-  /** Voters of the record. */
+  /** The number of voters in the cluster state. */
   readonly expected: number;
-  /** What keeps the voters that are heard from deciding, and the mend. */
+  /** Why the reachable voters cannot make decisions, and how to fix that. */
   readonly problem?: string;
-  /** The node that decides alone: its peer was switched off, or stopped and left it its vote. */
+  /**
+   * The node that decides alone, because its peer was fenced or handed over its vote at shutdown.
+   */
   readonly solo?: string;
-  /** In a mode for pairs: whether this node may go on without its peer. */
+  /** In a two-node cluster, whether the reporting node may continue without its peer. */
   readonly joint?: boolean;
-  /** A fence that is under way, or did not succeed and is tried again. */
+  /** A fencing operation that is in progress, or has failed and will be retried. */
   readonly fence?: {
     readonly node: string;
     readonly state: "pending" | "failed";
@@ -133,37 +145,40 @@ export interface QuorumStatus {
 export interface NodeStatus {
   readonly name: string;
   readonly state: NodeState;
-  /** `data`, or `witness`. */
+  /** Either `data` or `witness`. */
   readonly role: string;
   readonly links: readonly LinkStatus[];
-  /** Whether the cluster's record lists it as a voter. */
+  /** Whether the cluster state lists the node as a voter. */
   readonly voter?: boolean;
-  /** Milliseconds since its newest frame; null: never heard. */
+  /** The milliseconds since the node's last heartbeat, or null if none has arrived. */
   readonly heardAgo?: number | null;
   /**
-   * How regularly it is heard: between its frames it was silent for `n` to `n + 1` steps of `stepMs`
-   * milliseconds `counts[n]` times since this agent's start; null for the node that answers.
+   * A histogram of the gaps between the node's heartbeats since the reporting agent started.
+   * `counts[n]` counts the gaps of `n` to `n + 1` times `stepMs`. Null for the reporting node.
    */
   readonly silence?: {
     readonly stepMs: number;
     readonly counts: readonly number[];
     readonly longestMs: number;
   } | null;
-  /** Whether it runs the same configuration; null: not said yet. */
+  /** Whether the node runs the same configuration as the reporting node, or null if unknown. */
   readonly sameConfig?: boolean | null;
-  /** Hash of the configuration that it runs; null: not said yet. */
+  /** The hash of the node's running configuration, or null if unknown. */
   readonly config?: string | null;
-  /** By ping target: whether it answers that node. */
+  /** For each ping target, whether the node can reach it. */
   readonly reach?: Readonly<Record<string, boolean>>;
   /** The interfaces of virtual IP addresses that do not work. Absent, never empty. */
   readonly interfaceFaults?: readonly InterfaceFault[];
   /** By named check: whether it passes on that node. Absent: the node has no results. */
   readonly checks?: Readonly<Record<string, boolean>>;
-  /** Versions of the cluster protocol that it speaks; null: not said yet. */
+  /** The range of cluster protocol versions that the node supports, or null if unknown. */
   readonly speaks?: { readonly least: number; readonly newest: number } | null;
-  /** Why it may run no group, as it said last; null: it may. */
+  /** The last reported reason why the node cannot run any group, or null if it can. */
   readonly unfit?: string | null;
-  /** Milliseconds that its votes take to be durable; of other nodes only where that is long. */
+  /**
+   * The milliseconds that the node needs to store a vote durably. Other nodes report this only if
+   * they are slow.
+   */
   readonly voteTime?: number;
   /** How far its clock is ahead of the reporting node's. Absent if that is not being measured. */
   readonly clockOffsetMs?: number;
@@ -181,7 +196,7 @@ export interface NodeStatus {
 export interface LinkStatus {
   readonly address: string;
   readonly up: boolean;
-  /** Only short packets arrive here: something on the way takes no longer ones. */
+  /** Only small packets arrive over this link, which indicates an MTU problem on the path. */
   readonly narrow?: boolean;
   /**
    * The node's heartbeats that arrived on this link since the reporting agent started. This key and
@@ -198,38 +213,38 @@ export interface LinkStatus {
   readonly roundTripMs?: number;
 }
 
-/** One group. */
+/** The state of one group. */
 export interface GroupStatus {
   readonly name: string;
   /** Absent if the group has no `endpoint`. */
   readonly endpoint?: EndpointStatus;
-  /** Node that owns it; null when it is released or unknown. */
+  /** The active node, or null if the group is released or its active node is unknown. */
   readonly owner: string | null;
   readonly state: GroupState;
-  /** As they are on the node that answers. */
+  /** The states of the resources on the reporting node. */
   readonly resources: readonly ResourceStatus[];
-  /** Where an operator moved it: it stays there. Null: it was not moved, or that ended. */
+  /** The node to which an administrator has pinned the group with `bascule move`, or null. */
   readonly movedTo?: string | null;
-  /** The newest decision about it, in one sentence. */
+  /** The latest decision about the group, as one sentence. */
   readonly reason?: string;
   readonly epoch?: number;
   /** It fails over only after its active node has been fenced. */
   readonly requiresFence?: true;
-  /** By node: why it will not run there for now. */
+  /** For each banned node, the failure that caused the ban. */
   readonly failed?: Readonly<Record<string, string>>;
-  /** By node: the same with how often, and in how many milliseconds it may try again by itself. */
+  /** Like `failed`, with the number of failures and the milliseconds until the ban expires. */
   readonly failures?: Readonly<Record<string, GroupFailure>>;
-  /** Nodes that do not take it, since they missed a push that changed it; absent: none. */
+  /** The nodes, if any, that cannot take the group because they missed a push that changed it. */
   readonly oldFile?: readonly string[];
   /** Nodes whose search for stray copies delays starts of the group on this node; absent: none. */
   readonly searching?: readonly string[];
   /** Stray copies on this node that could not be stopped, each with the reason; absent: none. */
   readonly strays?: readonly string[];
-  /** By node: what it lacks to start the group, though it would try; absent: none lacks anything. */
+  /** The missing prerequisites by node, if any. Such a node would still try to start the group. */
   readonly unready?: Readonly<Record<string, string>>;
-  /** The newest decision about it: what is done, which rule applied, what was known. */
+  /** The latest decision about the group, with its action, rule and facts. */
   readonly why?: DecisionStatus;
-  /** Most wanted first. */
+  /** The candidate nodes, in order of preference. */
   readonly candidates?: readonly CandidateStatus[];
   /** For an instance: the name of its group, which has `everywhere = true`. */
   readonly instanceOf?: string;
@@ -243,10 +258,10 @@ export interface GroupStatus {
   };
 }
 
-/** A decision as data. */
+/** A placement decision in structured form. */
 export interface DecisionStatus {
   readonly action: "none" | "take" | "release" | "wait";
-  /** Who is expected to own the group next. */
+  /** The node that is expected to run the group next. */
   readonly to?: string;
   readonly rule: string;
   readonly text: string;
@@ -256,21 +271,26 @@ export interface DecisionStatus {
 /** A node that may run the group. */
 export interface CandidateStatus {
   readonly node: string;
-  /** What speaks against it now, as the end of a sentence about it; null: nothing. */
+  /**
+   * Why the node cannot run the group now, as a phrase that follows its name, or null if it can.
+   */
   readonly against: string | null;
-  /** How many of the group's ping targets it reaches, of how many; null: not known. */
+  /**
+   * The number of the group's ping targets that the node reaches, or null if unknown. `of` is the
+   * total.
+   */
   readonly reaches: number | null;
   readonly of: number;
   /** The sum of the weights of the group's checks that fail on it; absent: 0. */
   readonly penalty?: number;
 }
 
-/** One volume, as its replica on the node that answers sees it. */
+/** The state of one volume, as the reporting node's replica sees it. */
 export interface VolumeStatus {
   readonly name: string;
   readonly role: "Primary" | "Secondary" | "Unknown";
   readonly disk: DiskState;
-  /** The worst of the connections to its peers. */
+  /** The worst state among the connections to the other replicas. */
   readonly connection: ConnectionState;
   readonly peers: readonly PeerStatus[];
   /** Nodes that hold every acknowledged write. */
@@ -278,31 +298,37 @@ export interface VolumeStatus {
   /** While the cluster state is unknown: `upToDate` as the reporting node last stored it. */
   readonly lastUpToDate?: readonly string[];
   readonly generation: string;
-  /** I/O waits: for the lease, for a peer, or for the record. */
+  /**
+   * Whether I/O is suspended while waiting for the lease, the peer or a change of the cluster
+   * state.
+   */
   readonly frozen?: boolean;
-  /** Writes wait for room on the disk here. */
+  /** Set while writes are waiting for free space on the local disk. */
   readonly full?: true;
   /** Requests are waiting for a disk that has completed none for 10 s. */
   readonly unresponsive?: true;
-  /** Bytes that the replica here holds; without one, as in the configuration. */
+  /** The size of the local replica in bytes, or the configured size if there is none. */
   readonly size?: number;
-  /** It is to hold more: what is still to come, and what stands against it. */
+  /** A pending resize, and any problem that delays it. */
   readonly growth?: GrowthReport;
-  /** Memory of the data plane for the dirty bitmap and for the activity log here, bytes. */
+  /** The bytes of memory that the local dirty bitmap and activity log use. */
   readonly memory?: { readonly bitmap: number; readonly log: number };
-  /** Why the replica here is not served, where it is not. */
+  /** Why the local replica is unavailable, if it is. */
   readonly failure?: string;
   /** The backing file that the replica has open was deleted or replaced, as a sentence. */
   readonly fileLost?: string;
   /** By node: why its disk is believed to have been changed outside bascule. */
   readonly changed?: Readonly<Record<string, string>>;
-  /** Why the replicas are not connected, and no connection is tried. */
+  /** Why the replicas are disconnected and are not trying to reconnect. */
   readonly standAlone?: string;
-  /** Both replicas have data of their own; see `bascule volume discard`. */
+  /** Present if the replicas have diverged (split brain). See `bascule volume discard`. */
   readonly split?: Split;
-  /** An operator gave up the data here; the resync that replaces them is to come or runs. */
+  /**
+   * An administrator has discarded the local data, and the resync that replaces it has not
+   * finished.
+   */
   readonly discard?: boolean;
-  /** The last finished verify that was led from here. */
+  /** The result of the last completed verification that this node led. */
   readonly verified?: Verified;
   /** A verification has found a difference that has not been repaired. */
   readonly differs?: boolean;
@@ -313,33 +339,33 @@ export interface VolumeStatus {
   readonly restoreTest?: RestoreTestStatus;
   readonly copyProblems?: readonly CopyProblem[];
   readonly shared?: SharedStatus;
-  /** `/dev/nbdN`, where this node's kernel has the volume. */
+  /** The volume's block device on this node (`/dev/nbdN`), if it has one. */
   readonly device?: string;
-  /** What carries the I/O of the data plane here. */
+  /** The I/O engine of the local data plane. */
   readonly engine?: {
     readonly name: "io_uring" | "epoll";
-    /** With which flags, or why it is not io_uring. */
+    /** The io_uring flags in use, or the reason why io_uring is not used. */
     readonly why: string;
   };
-  /** NBD clients connected here. */
+  /** The number of NBD clients that are connected to this node. */
   readonly clients?: number;
-  /** What clients asked for here since the data plane started, by kind of request. */
+  /** The client requests on this node since the data plane started, by kind. */
   readonly io?: Readonly<Record<IoKind, IoStatus>>;
 }
 
-/** A peer of a volume. */
+/** A replica of the volume on another node. */
 export interface PeerStatus {
   readonly node: string;
   readonly disk: string;
   readonly outOfSyncBytes: number;
   readonly connection?: ConnectionState;
-  /** Why there is no connection now; it is tried again. */
+  /** Why the replica is currently disconnected. The connection is being retried. */
   readonly why?: string;
-  /** What is wrong with the network between. */
+  /** A problem of the network path between the replicas. */
   readonly path?: string;
-  /** While a resync runs. */
+  /** The progress of a running resync. */
   readonly resync?: WalkProgress;
-  /** While a verify runs. */
+  /** The progress of a running verification. */
   readonly verify?: WalkProgress;
 }
 

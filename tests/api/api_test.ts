@@ -10,13 +10,14 @@ const PROVIDER = {
   journal: { page: () => Promise.resolve("[]"), last: 0 },
 };
 
-withApi("status is the document, over a socket for its owner alone", async ({ dir, api }) => {
+withApi("the API serves the status document on a socket with mode 0600", async ({ dir, api }) => {
   assert.deepEqual(await request(dir, "GET", "/v1/status"), DOCUMENT);
   assert.equal(Deno.statSync(api.path).mode! & 0o777, 0o600);
 });
 
-withApi("who asks again and again is answered each time", async ({ dir }) => {
-  // With a client of Deno's for each, every 26th of them hung: status --watch said that no agent runs.
+withApi("200 consecutive status requests all get a response", async ({ dir }) => {
+  // With a new Deno HTTP client for each request, every 26th request hung, and `status --watch`
+  // reported that no agent was running.
   for (let n = 0; n < 200; n++) await request(dir, "GET", "/v1/status");
 });
 
@@ -31,24 +32,27 @@ withApi(
   },
 );
 
-withDirectory("a socket that somebody removed, directory and all, is made anew", async (dir) => {
-  const runtime = `${dir}/run`;
-  const api = serveApi(runtime, PROVIDER, { lookEvery: 10 });
-  try {
-    for (let round = 0; round < 2; round++) {
-      Deno.removeSync(runtime, { recursive: true });
-      for (let left = 500; left > 0; left--) {
-        await new Promise((resolve) => setTimeout(resolve, 10));
-        if (await request(runtime, "GET", "/v1/status").then(() => true, () => false)) break;
+withDirectory(
+  "the API recreates its socket after the runtime directory is deleted",
+  async (dir) => {
+    const runtime = `${dir}/run`;
+    const api = serveApi(runtime, PROVIDER, { lookEvery: 10 });
+    try {
+      for (let round = 0; round < 2; round++) {
+        Deno.removeSync(runtime, { recursive: true });
+        for (let left = 500; left > 0; left--) {
+          await new Promise((resolve) => setTimeout(resolve, 10));
+          if (await request(runtime, "GET", "/v1/status").then(() => true, () => false)) break;
+        }
+        assert.deepEqual(await request(runtime, "GET", "/v1/status"), DOCUMENT);
       }
-      assert.deepEqual(await request(runtime, "GET", "/v1/status"), DOCUMENT);
+    } finally {
+      await api.close();
     }
-  } finally {
-    await api.close();
-  }
-});
+  },
+);
 
-withApi("metrics are text that a collector takes", async ({ api }) => {
+withApi("the API serves metrics in the Prometheus text format", async ({ api }) => {
   const client = Deno.createHttpClient({ proxy: { transport: "unix", path: api.path } });
   try {
     const response = await fetch("http://agent/v1/metrics", { client });
@@ -59,45 +63,51 @@ withApi("metrics are text that a collector takes", async ({ api }) => {
   }
 });
 
-withApi("events come after an id", async ({ dir, journal }) => {
-  for (const text of ["one", "two", "three"]) journal.append(note(text));
-  const answer = await request(dir, "GET", "/v1/events?after=1") as {
-    events: { id: number; text: string; node: string }[];
-    last: number;
-  };
-  assert.deepEqual(answer.events.map(({ id, text }) => `${id} ${text}`), ["2 two", "3 three"]);
-  assert.equal(answer.last, 3);
-  assert.equal(answer.events[0]?.node, "node1");
-  await assert.rejects(request(dir, "GET", "/v1/events?after=-1"), /non-negative integer/);
-});
-
-withApi("a command is checked, carried out and answered", async ({ dir, commands }) => {
-  const command = { type: "move", group: "web", to: "node2" };
-  assert.deepEqual(await request(dir, "POST", "/v1/command", command), {});
-  assert.deepEqual(commands, [command]);
-  for (
-    const bad of [
-      { type: "reboot" },
-      { type: "move" },
-      { type: "move", group: "" },
-      { type: "standby", node: "a", on: "yes" },
-      { type: "standby", node: "a", on: true, force: true },
-      [],
-      "move",
-      { type: "move", group: "x".repeat(70_000) },
-    ]
-  ) {
-    await assert.rejects(request(dir, "POST", "/v1/command", bad), (error) => {
-      assert.ok(error instanceof AgentRefused);
-      assert.ok(error.status === 400 || error.status === 413, `${error.status}`);
-      return true;
-    });
-  }
-  assert.equal(commands.length, 1);
-});
+withApi(
+  "the API returns the events after a given id, and rejects a negative id",
+  async ({ dir, journal }) => {
+    for (const text of ["one", "two", "three"]) journal.append(note(text));
+    const answer = await request(dir, "GET", "/v1/events?after=1") as {
+      events: { id: number; text: string; node: string }[];
+      last: number;
+    };
+    assert.deepEqual(answer.events.map(({ id, text }) => `${id} ${text}`), ["2 two", "3 three"]);
+    assert.equal(answer.last, 3);
+    assert.equal(answer.events[0]?.node, "node1");
+    await assert.rejects(request(dir, "GET", "/v1/events?after=-1"), /non-negative integer/);
+  },
+);
 
 withApi(
-  "a refused command gives the cluster's reason",
+  "the API passes a valid command to the agent, and rejects malformed commands",
+  async ({ dir, commands }) => {
+    const command = { type: "move", group: "web", to: "node2" };
+    assert.deepEqual(await request(dir, "POST", "/v1/command", command), {});
+    assert.deepEqual(commands, [command]);
+    for (
+      const bad of [
+        { type: "reboot" },
+        { type: "move" },
+        { type: "move", group: "" },
+        { type: "standby", node: "a", on: "yes" },
+        { type: "standby", node: "a", on: true, force: true },
+        [],
+        "move",
+        { type: "move", group: "x".repeat(70_000) },
+      ]
+    ) {
+      await assert.rejects(request(dir, "POST", "/v1/command", bad), (error) => {
+        assert.ok(error instanceof AgentRefused);
+        assert.ok(error.status === 400 || error.status === 413, `${error.status}`);
+        return true;
+      });
+    }
+    assert.equal(commands.length, 1);
+  },
+);
+
+withApi(
+  "a refused command returns status 409 with the cluster's reason",
   async ({ dir }) => {
     const command = { type: "cleanup", group: "web" };
     await assert.rejects(request(dir, "POST", "/v1/command", command), (error) => {
@@ -110,7 +120,7 @@ withApi(
 );
 
 withApi(
-  "a command that takes too long is answered all the same",
+  "a command that exceeds the timeout is reported as still in progress",
   async ({ dir }) => {
     await assert.rejects(
       request(dir, "POST", "/v1/command", { type: "cleanup", group: "web" }),
@@ -138,7 +148,7 @@ withDirectory("without an agent the error names the socket and the fix", async (
 });
 
 withDirectory(
-  "a socket that a dead agent left is replaced; a living agent's is not",
+  "the API replaces a dead agent's socket, but not that of a running agent",
   async (dir) => {
     const path = `${dir}/agent.sock`;
     const killed = new Deno.Command(Deno.execPath(), {
@@ -167,7 +177,7 @@ withDirectory(
   },
 );
 
-withDirectory("a path too long for a socket says so", (dir) => {
+withDirectory("a socket path that is too long is rejected with a suggested fix", (dir) => {
   assert.throws(
     () => serveApi(`${dir}/${"x".repeat(100)}`, PROVIDER),
     /Choose a shorter directory/,
@@ -175,9 +185,9 @@ withDirectory("a path too long for a socket says so", (dir) => {
 });
 
 withDirectory(
-  "an agent that is stopped is told from one that is not there, and soon",
+  "a status request to a suspended agent times out quickly with a specific error",
   async (dir) => {
-    // Breaks when somebody who asks for the status waits as long as a command may take.
+    // Breaks when a status request uses the much longer timeout of commands.
     const stopped = Deno.listen({ transport: "unix", path: `${dir}/agent.sock` });
     const asked = performance.now();
     await assert.rejects(
@@ -189,14 +199,17 @@ withDirectory(
   },
 );
 
-withDirectory("all may enter a runtime directory that is made under any umask", async (dir) => {
-  // Breaks when the group that an export names does not get to its socket.
-  const before = Deno.umask(0o027);
-  try {
-    await serveApi(`${dir}/run`, PROVIDER).close();
-    assert.equal(Deno.umask(), 0o027);
-  } finally {
-    Deno.umask(before);
-  }
-  assert.equal(Deno.statSync(`${dir}/run`).mode! & 0o777, 0o755);
-});
+withDirectory(
+  "the runtime directory is created with mode 0755 regardless of the umask",
+  async (dir) => {
+    // Breaks when the group that owns an export cannot reach its socket.
+    const before = Deno.umask(0o027);
+    try {
+      await serveApi(`${dir}/run`, PROVIDER).close();
+      assert.equal(Deno.umask(), 0o027);
+    } finally {
+      Deno.umask(before);
+    }
+    assert.equal(Deno.statSync(`${dir}/run`).mode! & 0o777, 0o755);
+  },
+);

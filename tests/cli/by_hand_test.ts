@@ -1,4 +1,4 @@
-/** What a person is told before a decision that only a person may make. */
+/** Tests the warnings that precede a forced promotion. */
 import assert from "node:assert/strict";
 import { promotionRisk } from "../../src/cli/operate/by_hand.ts";
 import type { GroupConfig } from "../../src/config/types.ts";
@@ -7,7 +7,7 @@ import { DOCUMENT } from "../status/fixtures.ts";
 
 const GROUP = { name: "web", resources: [{ kind: "volume", volume: "data" }] };
 
-/** The lines for a group and an in-sync set. */
+/** Returns the warning for a given group state and in-sync set. */
 function risk(group: Partial<GroupStatus>, upToDate: readonly string[]): string {
   const groups = [{ ...DOCUMENT.groups[0]!, ...group }];
   const volumes = [{ ...DOCUMENT.volumes[0]!, upToDate }];
@@ -15,7 +15,7 @@ function risk(group: Partial<GroupStatus>, upToDate: readonly string[]): string 
   return promotionRisk(document, GROUP as unknown as GroupConfig, "node1").join("\n");
 }
 
-Deno.test("a forced promotion never says that a group is stopped which may be served unheard", () => {
+Deno.test("a forced promotion warns that an unreachable node may still be serving", () => {
   assert.match(
     risk({ owner: null, state: "unknown" }, []),
     /^group web: node1 does not know which node is active\. .* MAY STILL BE SERVING CLIENTS\. Check/,
@@ -30,7 +30,7 @@ Deno.test("a forced promotion never says that a group is stopped which may be se
   );
 });
 
-Deno.test("a forced promotion names who has what it gives up, by its node or its id", () => {
+Deno.test("a forced promotion names the replica whose writes are lost, by node or by id", () => {
   assert.match(
     risk({}, ["node2"]),
     /all acknowledged writes are on node2\n +DATA LOSS .*: any writes that n/,

@@ -1,4 +1,4 @@
-/** What `check` finds out about ports and directories. */
+/** Tests how `check` examines the ports, directories and other prerequisites of a host. */
 import assert from "node:assert/strict";
 import dgram from "node:dgram";
 import { edited, SAMPLE } from "../config/sample.ts";
@@ -35,7 +35,7 @@ withDirectory("check names ports that are in use, unless an agent runs", async (
 });
 
 withDirectory(
-  "check refuses a directory that everybody may write, as the start does",
+  "check rejects a world-writable runtime directory",
   async (dir) => {
     Deno.chmodSync(dir, 0o777);
     const [code, , err] = await check(dir, SAMPLE);

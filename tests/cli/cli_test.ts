@@ -27,7 +27,7 @@ async function basculeIn(env: Record<string, string>, ...args: string[]): Promis
   return { code, out: decode(stdout), err: decode(stderr) };
 }
 
-/** Registers a test with a directory that is gone when the test ends. */
+/** Registers a test that gets a temporary directory. */
 function test(name: string, body: (directory: string) => Promise<void>): void {
   Deno.test(`command line: ${name}`, async () => {
     const directory = await Deno.makeTempDir({ prefix: "bascule-cli-" });
@@ -47,7 +47,7 @@ async function writeSample(directory: string, edit: (text: string) => string = (
   return file;
 }
 
-test("check of a good file with its key says so and exits 0", async (directory) => {
+test("check accepts a valid configuration and key file, and exits 0", async (directory) => {
   const file = await writeSample(directory);
   const made = await bascule("config", "key", `${directory}/key`);
   assert.deepEqual([made.code, made.err], [0, ""]);
@@ -60,7 +60,7 @@ test("check of a good file with its key says so and exits 0", async (directory) 
   );
 });
 
-test("check names the key file that it could not check, and exits 0", async (directory) => {
+test("check warns about a missing key file, and exits 0", async (directory) => {
   const file = await writeSample(directory);
   const { code, err } = await bascule("check", "--config", file);
   assert.equal(code, 0);
@@ -81,7 +81,7 @@ test("check of a key file that others can read exits 2", async (directory) => {
   assert.equal(err, `${directory}/key: has mode 0644, ${why}\n`);
 });
 
-test("check looks at the certificates of exports, once each", async (directory) => {
+test("check validates the TLS files of exports, and reports each file once", async (directory) => {
   const files = `certificate = "${directory}/cert.pem", key = "${directory}/key.pem"`;
   const where = `{ address = "tcp://127.0.0.1:10809", tls = { ${files} } }`;
   const file = await writeSample(
@@ -103,7 +103,7 @@ test("check looks at the certificates of exports, once each", async (directory) 
   assert.match(bad.err, /cert\.pem contains no certificate in PEM format; put the server cert/);
 });
 
-test("without OpenSSL a node that would need it is told by check, and not started", async (directory) => {
+test("check and run fail without OpenSSL on a node that has a TLS export", async (directory) => {
   const where = `{ address = "tcp://127.0.0.1:10809", tls = { psk = "${directory}/psk" } }`;
   const file = await writeSample(
     directory,
@@ -111,7 +111,7 @@ test("without OpenSSL a node that would need it is told by check, and not starte
   );
   await bascule("config", "key", `${directory}/key`);
   await Deno.writeTextFile(`${directory}/psk`, `alice:${"ab".repeat(16)}\n`, { mode: 0o600 });
-  // What the loader finds first is no library.
+  // Make the dynamic loader find an empty file instead of the library.
   await Deno.writeTextFile(`${directory}/libssl.so.3`, "");
   const without = { LD_LIBRARY_PATH: directory };
   const told =
@@ -122,7 +122,7 @@ test("without OpenSSL a node that would need it is told by check, and not starte
   assert.deepEqual([checked.code, checked.err], [2, told]);
   const run = await basculeIn(without, "run", "-c", file, "--node", "a");
   assert.deepEqual([run.code, run.err], [2, `${file}: ${told}`]);
-  // A witness serves nothing, and another machine only looks at the file.
+  // A witness needs no TLS, and a machine outside the cluster gets only a warning.
   assert.doesNotMatch(
     (await basculeIn(without, "check", "-c", file, "--node", "w")).err,
     /OpenSSL/,
@@ -147,7 +147,7 @@ test("check names fence programs that are not on this machine", async (directory
   assert.ok(!err.includes("/bin/true"));
 });
 
-test("a report tells what it can, and keeps what may be secret", async (directory) => {
+test("report prints its sections and redacts the secrets in the configuration", async (directory) => {
   const secrets = [
     '"/usr/sbin/thing", "--password", "hunter2"',
     'environment = { TOKEN = "hunter2" }',
@@ -166,11 +166,11 @@ test("a report tells what it can, and keeps what may be secret", async (director
   }
   assert.match(out, /"\/usr\/sbin\/thing",\n +"…",\n +"…"\n/);
   assert.match(out, /== uname -a\nLinux /);
-  assert.ok(!out.includes("hunter2"), "a secret is told");
+  assert.ok(!out.includes("hunter2"), "the report reveals a secret");
 });
 
-test("a report keeps what mistakes, processes and mounts would tell", async (directory) => {
-  // As systemd lists the processes of a unit.
+test("report redacts secrets in error messages, process lists and mount options", async (directory) => {
+  // This imitates the process list of `systemctl status`.
   const tree =
     "  CGroup: /system.slice/bascule.service\n   ├─ 812 /usr/sbin/thing --password hunter2";
   const systemctl = `${directory}/systemctl`;
@@ -203,7 +203,7 @@ test("check warns of serial lines that this node lacks", async (directory) => {
   assert.ok(!(await bascule("check", "-c", file, "--node", "b")).err.includes("link serial"));
 });
 
-test("check --host takes what this node lacks for an error", async (directory) => {
+test("check --host treats missing prerequisites as errors", async (directory) => {
   const file = await writeSample(directory);
   const keyless = await bascule("check", "-c", file, "--node", "a", "--host");
   assert.equal(keyless.code, 2);
@@ -223,7 +223,7 @@ test("check --host takes what this node lacks for an error", async (directory) =
   assert.deepEqual([whole.code, whole.err], [0, ""]);
 });
 
-test("check warns of services that this node lacks, and of no other node's", async (directory) => {
+test("check warns about missing services only on nodes that can run their group", async (directory) => {
   const file = await writeSample(directory, () =>
     edited(
       ["/etc/bascule/key", `${directory}/key`],
@@ -267,7 +267,7 @@ test("check warns of programs and interfaces that this node lacks", async (direc
   assert.doesNotMatch(err, /of-a-volume/);
 });
 
-test("volume create makes the state directory that the metadata go to", async (directory) => {
+test("volume create creates the state directory if the metadata is stored in it", async (directory) => {
   const file = await writeSample(
     directory,
     (text) =>
@@ -325,7 +325,7 @@ test("check of a file that is absent, too long or not text exits 2", async (dire
   );
 });
 
-test("check --node wants a node of the cluster", async (directory) => {
+test("check --node rejects a name that is not a node of the cluster", async (directory) => {
   const file = await writeSample(directory);
   const known = await bascule("check", "--node", "b", "-c", file);
   assert.equal(known.code, 0);
@@ -337,19 +337,19 @@ test("check --node wants a node of the cluster", async (directory) => {
   );
 });
 
-test("check of the annotated file exits 0", async () => {
+test("check accepts the annotated sample configuration", async () => {
   const { code, err } = await bascule("check", "-c", EXAMPLE);
   assert.equal(code, 0, err);
 });
 
-test("--runtime-dir goes before the file, and is made absolute", async (directory) => {
+test("--runtime-dir overrides the configuration, and is made absolute", async (directory) => {
   const file = await writeSample(directory);
   const { code, err } = await bascule("check", "-c", file, "--runtime-dir", "x".repeat(120));
   assert.equal(code, 2);
   assert.match(err, /volumes\.data: socket path \/.*x{120}\/data\.sock has \d+ bytes/);
 });
 
-test("config key refuses to overwrite and names what to do", async (directory) => {
+test("config key refuses an existing file or a missing directory, and suggests a fix", async (directory) => {
   const key = `${directory}/key`;
   assert.equal((await bascule("config", "key", key)).code, 0);
   const before = await Deno.readTextFile(key);
@@ -363,7 +363,7 @@ test("config key refuses to overwrite and names what to do", async (directory) =
   assert.match(nowhere.err, /because \S+\/no does not exist\. Run "mkdir -p \S+\/no"\n$/);
 });
 
-test("mistakes in usage are one line and exit 2", async () => {
+test("a usage error prints one line and exits 2", async () => {
   const cases: [string[], RegExp][] = [
     [[], /^bascule: No command was given\. See "bascule --help"\.\n$/],
     [["chek"], /^bascule: .*"chek".* Did you mean `check`\? See "bascule --help"\.\n$/],
@@ -398,7 +398,7 @@ test("help, version and completions go to standard output and exit 0", async () 
   assert.match(completions.out, /complete .*bascule/);
 });
 
-test("an agent that cannot start says in one line why, and the mend", async (directory) => {
+test("an agent that cannot start prints the reason and the fix in one line", async (directory) => {
   const file = await writeSample(directory);
   await bascule("config", "key", `${directory}/key`);
   const node = /\[nodes\.([\w-]+)\]/.exec(SAMPLE)![1]!;

@@ -1,4 +1,4 @@
-/** What the Tab key gives in a real shell, from the executable as it is installed. */
+/** Tests tab completion with the built executable in a real shell. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { configNamedIn } from "../../src/cli/base/names.ts";
@@ -7,8 +7,8 @@ import { basculeExecutable } from "../executable.ts";
 import { testWith } from "../needs.ts";
 
 /**
- * Loads the script as the README says, and calls the function that it registered as bash does for Tab at
- * the end of each line. Bash gives the words to complete and takes COMPREPLY.
+ * Loads the completion script as documented. For each input line, it then calls the completion
+ * function as bash would for a Tab at the end of that line, and prints COMPREPLY.
  */
 const TAB = `
 set -u
@@ -67,7 +67,7 @@ testWith("cc")("bash completes commands, options, and names of the configuration
   }
 });
 
-Deno.test("names are completed from the configuration that the line names", () => {
+Deno.test("completion finds the configuration file in an incomplete command line", () => {
   assert.equal(configNamedIn(["move", "-c", "x.toml", "web"]), "x.toml");
   assert.equal(configNamedIn(["--config=y.toml", "move", ""]), "y.toml");
   assert.equal(configNamedIn(["move", "-c", ""]), "/etc/bascule/bascule.toml");

@@ -29,7 +29,10 @@ resources = ["volume:data", "mount:/srv",
   { kind = "process", name = "two", command = ["/bin/sh", "bin/serve"], directory = "${home}" }]
 `;
 
-/** Gives `a` its files. The function copies them, and gives exit code and all that is said. */
+/**
+ * Creates the files on node `a`. The returned function copies them, and returns the exit code and
+ * all output.
+ */
 async function sender(machines: Machines) {
   await machines.sh(
     `cd a; mkdir etc bin; echo ${shellLine(textFor(machines.home))} >etc/bascule.toml
@@ -42,7 +45,7 @@ async function sender(machines: Machines) {
 
 const ALL_FILES = "(find b w; find b w -type f -exec md5sum {} +) | sort";
 
-Deno.test("programs of the system, files on a volume and mere arguments are not copied", () => {
+Deno.test("push --copy skips system programs, files on a volume and plain arguments", () => {
   const named = namedFiles({ ...configOf(textFor("/h")), file: "/h/file" });
   assert.deepEqual(named.map(({ path, nodes }) => `${path} ${nodes}`), [
     "/h/bin/serve a,b",
@@ -53,7 +56,7 @@ Deno.test("programs of the system, files on a volume and mere arguments are not 
 });
 
 // Breaks when a node would look for its votes in another node's directory.
-Deno.test("a node keeps its paths, however they are written", () => {
+Deno.test("a copied configuration keeps the receiver's [paths] in every TOML notation", () => {
   const text = textFor("/h");
   const forms = [
     text,
@@ -70,52 +73,58 @@ Deno.test("a node keeps its paths, however they are written", () => {
   assert.equal(withOwnPaths(text, '[paths\nstate = "/a"'), undefined);
 });
 
-withMachines("each node gets what it needs, and keeps what it had", async (machines) => {
-  const copy = await sender(machines);
-  assert.match(await copy("--dry-run"), /^0,b: would receive .*serve/);
-  assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
-  assert.match(await copy(), /^0,b: received .*\nw: received .*\nThe local agent is not running/);
-  assert.equal(
-    await machines.sh("diff -r a b; stat -c '%a %U' b/bin/serve w/etc/key; ls -A w/*"),
-    "750 nobody\n600 root\nbascule.toml\nkey\n",
-  );
-  await machines.sh(`echo two >a/bin/serve; mv b/bin/serve b/real; ln -s ../real b/bin/serve
+withMachines(
+  "push --copy sends each node the files that it needs, and preserves local state",
+  async (machines) => {
+    const copy = await sender(machines);
+    assert.match(await copy("--dry-run"), /^0,b: would receive .*serve/);
+    assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
+    assert.match(await copy(), /^0,b: received .*\nw: received .*\nThe local agent is not running/);
+    assert.equal(
+      await machines.sh("diff -r a b; stat -c '%a %U' b/bin/serve w/etc/key; ls -A w/*"),
+      "750 nobody\n600 root\nbascule.toml\nkey\n",
+    );
+    await machines.sh(`echo two >a/bin/serve; mv b/bin/serve b/real; ln -s ../real b/bin/serve
     sed -i s/client/other/ b/etc/psk; printf '\n[paths]\nstate = "/own"\n' >>w/etc/bascule.toml`);
-  assert.match(await copy(`--except=${machines.home}/etc/psk`), /^0,b: received .*serve\n/);
-  assert.equal(
-    await machines.sh("cat b/real b/.real.bascule-old; grep -c /own w/etc/*.toml"),
-    "two\none\n1\n",
-  );
-});
+    assert.match(await copy(`--except=${machines.home}/etc/psk`), /^0,b: received .*serve\n/);
+    assert.equal(
+      await machines.sh("cat b/real b/.real.bascule-old; grep -c /own w/etc/*.toml"),
+      "two\none\n1\n",
+    );
+  },
+);
 
-withMachines("one node that cannot take the files keeps them from all", async (machines) => {
-  const copy = await sender(machines);
-  const fails = async (script: string, expected: RegExp) => {
-    const before = await machines.sh(`${script}; ${ALL_FILES}`);
-    assert.match(await copy(), expected);
-    assert.equal(await machines.sh(ALL_FILES), before);
-  };
-  await fails(
-    "echo exit 1 >b.boot; echo 'hostname x; ip address flush lo' >w.boot",
-    /^1,,b: cannot log in with ssh.*--without b.*\nw: ssh connected to x/s,
-  );
-  await fails(
-    "rm *.boot; cp -a a/etc w; sed -i s/ab/ef/ w/etc/key",
-    /^1,,w: .*exists with different keys/,
-  );
-  const lock = lockFolderOf(`${machines.dir}/w/etc/bascule.toml`);
-  await fails("echo wrong >a/etc/psk", /^1,,b: .*etc\/psk:1.*\nw: .*another copy is in progress/)
-    .finally(() => lock.close());
-  // The witness loses the sender when the other has been told to replace.
-  await machines.sh(
-    `mv w/etc/psk a/etc; rm -r w/etc; cp -a a/etc b; echo '# new' >>a/etc/bascule.toml
+withMachines(
+  "push --copy changes no node if one node cannot accept the files",
+  async (machines) => {
+    const copy = await sender(machines);
+    const fails = async (script: string, expected: RegExp) => {
+      const before = await machines.sh(`${script}; ${ALL_FILES}`);
+      assert.match(await copy(), expected);
+      assert.equal(await machines.sh(ALL_FILES), before);
+    };
+    await fails(
+      "echo exit 1 >b.boot; echo 'hostname x; ip address flush lo' >w.boot",
+      /^1,,b: cannot log in with ssh.*--without b.*\nw: ssh connected to x/s,
+    );
+    await fails(
+      "rm *.boot; cp -a a/etc w; sed -i s/ab/ef/ w/etc/key",
+      /^1,,w: .*exists with different keys/,
+    );
+    const lock = lockFolderOf(`${machines.dir}/w/etc/bascule.toml`);
+    await fails("echo wrong >a/etc/psk", /^1,,b: .*etc\/psk:1.*\nw: .*another copy is in progress/)
+      .finally(() => lock.close());
+    // The witness loses its connection just as the other node is told to replace its files.
+    await machines.sh(
+      `mv w/etc/psk a/etc; rm -r w/etc; cp -a a/etc b; echo '# new' >>a/etc/bascule.toml
     mkdir cut; printf '#!/bin/sh\nsed -u 2q | %s "$@"' "$(readlink bin/bascule)" >cut/bascule; chmod +x cut/*`,
-  );
-  await fails(
-    "echo mount --bind cut bin >w.boot",
-    /^1,,w: .*\nThe previous files were restored on every node\n/,
-  );
-});
+    );
+    await fails(
+      "echo mount --bind cut bin >w.boot",
+      /^1,,w: .*\nThe previous files were restored on every node\n/,
+    );
+  },
+);
 
 // Breaks when a reinstalled node with a new key overwrites the key of the existing backups.
 withMachines("credentials are replaced and checked, but a backup key is kept", async (machines) => {
@@ -136,64 +145,70 @@ withMachines("credentials are replaced and checked, but a backup key is kept", a
   assert.equal(await machines.sh("ls w/etc"), "bascule.toml\nkey\n");
 });
 
-withMachines("the copy is pushed; what could not be is not copied", async (machines) => {
-  const copy = await sender(machines);
-  const journal = Journal.open(`${machines.dir}/state`, { node: "a" });
-  const refused = ["cluster.deadtime"];
-  const api = serveApi(machines.dir, {
-    status: () => DOCUMENT,
-    config: () => ({ ...RUNNING, file: configOf(textFor(machines.home)).hash, refused }),
-    command: () => machines.sh("diff -r a b").then(() => null),
-    journal,
-  });
-  try {
-    const agent = `--runtime-dir=${machines.dir}`;
-    assert.match(await copy(agent), /^1,.*nothing was copied/s);
-    assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
-    refused.pop();
-    assert.match(await copy(agent, "--without=w"), /^0,.*w: skipped.*is applied/s);
-  } finally {
-    await api.close();
-    await journal.close();
-  }
-});
+withMachines(
+  "push --copy applies the copied configuration, and copies none that cannot be pushed",
+  async (machines) => {
+    const copy = await sender(machines);
+    const journal = Journal.open(`${machines.dir}/state`, { node: "a" });
+    const refused = ["cluster.deadtime"];
+    const api = serveApi(machines.dir, {
+      status: () => DOCUMENT,
+      config: () => ({ ...RUNNING, file: configOf(textFor(machines.home)).hash, refused }),
+      command: () => machines.sh("diff -r a b").then(() => null),
+      journal,
+    });
+    try {
+      const agent = `--runtime-dir=${machines.dir}`;
+      assert.match(await copy(agent), /^1,.*nothing was copied/s);
+      assert.equal(await machines.sh(ALL_FILES), "b\nw\n");
+      refused.pop();
+      assert.match(await copy(agent, "--without=w"), /^0,.*w: skipped.*is applied/s);
+    } finally {
+      await api.close();
+      await journal.close();
+    }
+  },
+);
 
 // Breaks when a mistyped path that is pushed from the witness or a standby takes the service down.
-withMachines("nothing is pushed that the owner could not start again", async (machines) => {
-  const copy = await sender(machines);
-  const text = textFor(machines.home).replace("/bin/sh", "/usr/local/shell");
-  await Deno.writeTextFile(`${machines.dir}/a/etc/bascule.toml`, text);
-  const change = { group: "web", isNew: false, keeps: [], stops: [], restarts: [], starts: [] };
-  const journal = Journal.open(`${machines.dir}/state`, { node: "a" });
-  let pushes = 0;
-  const api = serveApi(machines.dir, {
-    status: () => ({
-      ...DOCUMENT,
-      groups: [{ name: "web", owner: "b", state: "running", resources: [] }],
-    }),
-    config: () => ({ ...RUNNING, file: configOf(text).hash, groups: [change] }),
-    command: () => Promise.resolve(++pushes === 1 ? "no quorum" : null),
-    journal,
-  });
-  try {
-    const agent = `--runtime-dir=${machines.dir}`;
-    assert.match(
-      await copy(agent),
-      /^1,.*not start again: b: process:two: .*\nThe copied files remain/s,
-    );
-    assert.equal(pushes, 0);
-    await machines.sh(
-      "echo 'mount -t tmpfs local /usr/local; ln -s /bin/sh /usr/local/shell' >b.boot",
-    );
-    assert.match(await copy(agent), /^1,.*no quorum\nThe copied files remain/s);
-  } finally {
-    await api.close();
-    await journal.close();
-  }
-});
+withMachines(
+  "push --copy does not apply a change that the active node could not start",
+  async (machines) => {
+    const copy = await sender(machines);
+    const text = textFor(machines.home).replace("/bin/sh", "/usr/local/shell");
+    await Deno.writeTextFile(`${machines.dir}/a/etc/bascule.toml`, text);
+    const change = { group: "web", isNew: false, keeps: [], stops: [], restarts: [], starts: [] };
+    const journal = Journal.open(`${machines.dir}/state`, { node: "a" });
+    let pushes = 0;
+    const api = serveApi(machines.dir, {
+      status: () => ({
+        ...DOCUMENT,
+        groups: [{ name: "web", owner: "b", state: "running", resources: [] }],
+      }),
+      config: () => ({ ...RUNNING, file: configOf(text).hash, groups: [change] }),
+      command: () => Promise.resolve(++pushes === 1 ? "no quorum" : null),
+      journal,
+    });
+    try {
+      const agent = `--runtime-dir=${machines.dir}`;
+      assert.match(
+        await copy(agent),
+        /^1,.*not start again: b: process:two: .*\nThe copied files remain/s,
+      );
+      assert.equal(pushes, 0);
+      await machines.sh(
+        "echo 'mount -t tmpfs local /usr/local; ln -s /bin/sh /usr/local/shell' >b.boot",
+      );
+      assert.match(await copy(agent), /^1,.*no quorum\nThe copied files remain/s);
+    } finally {
+      await api.close();
+      await journal.close();
+    }
+  },
+);
 
 withMachines(
-  "a talkative shell and sudo without /usr/local/bin change no result",
+  "the boot id is read despite login messages and a sudo without /usr/local/bin",
   async (machines) => {
     // Breaks when a login message is taken for a new boot id, so that the reboot is skipped.
     await machines.sh(`printf '%s\\n' '#!/bin/sh' 'shift; case $1 in' \\

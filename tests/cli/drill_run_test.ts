@@ -1,4 +1,6 @@
-/** A drill beside an agent that other things happen to: a group without volumes, on two nodes. */
+/**
+ * Tests how a drill handles disturbances, with a fake agent and a two-node group without volumes.
+ */
 import assert from "node:assert/strict";
 import { RUNNING, withDirectory } from "../status/fixtures.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
@@ -7,7 +9,7 @@ import { Journal } from "../../src/status/journal.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { bascule, command } from "./program.ts";
 
-/** What runs where, as one agent tells it. */
+/** A fake agent that serves the API and tracks the location of one group. */
 class Agent {
   readonly commands: OperatorCommand[] = [];
   owner = "a";
@@ -16,7 +18,7 @@ class Agent {
 
   constructor(readonly dir: string, readonly journal: Journal) {}
 
-  /** Carries a move out, or says why not. */
+  /** Performs a move. Returns null, or the reason for a refusal. */
   onMove = (to: string): string | null => {
     this.owner = this.movedTo = to;
     return null;
@@ -61,7 +63,7 @@ class Agent {
 
 type Run = (...args: string[]) => Promise<[code: number, out: string, err: string]>;
 
-/** A test with an agent, and a drill that it is asked for. */
+/** Registers a test that gets a fake agent and a function that runs a drill against it. */
 function drills(name: string, body: (agent: Agent, drill: Run) => Promise<void>): void {
   withDirectory(name, async (dir) => {
     const journal = Journal.open(`${dir}/state`, { node: "a" });
@@ -79,7 +81,7 @@ function drills(name: string, body: (agent: Agent, drill: Run) => Promise<void>)
   });
 }
 
-drills("a drill leaves the mark of another operator's move", async (agent, drill) => {
+drills("a drill does not undo another administrator's move", async (agent, drill) => {
   agent.onMove = () => {
     agent.owner = agent.movedTo = "c";
     return "web was moved to c since: that counts";
@@ -91,7 +93,7 @@ drills("a drill leaves the mark of another operator's move", async (agent, drill
 });
 
 drills(
-  "a drill whose agent ends waits for the next, and takes its mark away",
+  "a drill waits for a restarting agent, and then clears its move target",
   async (agent, drill) => {
     let restarted: Promise<void> | undefined;
     agent.onMove = (to) => {
@@ -122,7 +124,7 @@ drills("a probe that is answered while the group moves is reported as wrong", as
   try {
     const run = () => drill("--probe", `tcp://127.0.0.1:${other.addr.port}`);
     let [code, out, err] = await run();
-    // A machine that is busy at that moment answers late.
+    // Retry, because on a loaded machine a late response can look like downtime.
     for (let tries = 1; code === 0 && tries < 40; tries++) [code, out, err] = await run();
     assert.equal(code, 1);
     assert.match(err, /a different service\. Use an address that belongs to the group\n$/);
@@ -133,7 +135,7 @@ drills("a probe that is answered while the group moves is reported as wrong", as
   }
 });
 
-withDirectory("a drill whose terminal is closed takes its mark away", async (dir) => {
+withDirectory("a drill clears its move target when its terminal is closed", async (dir) => {
   const journal = Journal.open(`${dir}/state`, { node: "a" });
   const agent = new Agent(dir, journal);
   agent.start();

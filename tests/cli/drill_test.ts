@@ -28,7 +28,7 @@ const SOUND: StatusDocument = {
   volumes: [VOLUME],
 };
 
-Deno.test("a drill begins only where the cluster can stand it, and names every reason", () => {
+Deno.test("a drill reports each condition that makes it unsafe to start", () => {
   const found = (document: Partial<StatusDocument>, group: Partial<GroupStatus> = {}) =>
     objections({ ...SOUND, ...document }, { ...GROUP, ...group });
   const node = (change: object) => ({ nodes: [{ ...SOUND.nodes[0]!, ...change }] });
@@ -64,7 +64,7 @@ Deno.test("a drill begins only where the cluster can stand it, and names every r
     [{ volumes: [{ ...VOLUME, connection: "SyncSource" }] }, {}, /^volume data is SyncSource$/],
     [{ volumes: [{ ...VOLUME, upToDate: ["a"] }] }, {}, /is degraded \(in sync: a\)/],
     [{ volumes: [{ ...VOLUME, upToDate: ["edf7a1"] }] }, {}, /in sync: an unavailable replica/],
-    // As a witness sees it.
+    // This is the volume status that a witness reports.
     [
       { volumes: [{ ...VOLUME, role: "Unknown", disk: "Diskless", upToDate: [] }] },
       {},
@@ -78,7 +78,7 @@ Deno.test("a drill begins only where the cluster can stand it, and names every r
   }
 });
 
-Deno.test("a drill goes to every other node and back, and each move has to end well", () => {
+Deno.test("a drill visits the other nodes, returns, and checks the group after each move", () => {
   assert.deepEqual(routeOf(GROUP), { home: "a", stops: ["b", "a"] });
   assert.deepEqual(unsettled(SOUND, "web", "a"), []);
   assert.deepEqual(unsettled(SOUND, "web", "b"), ["web is running on a"]);
@@ -87,7 +87,7 @@ Deno.test("a drill goes to every other node and back, and each move has to end w
   assert.deepEqual(unsettled(broken, "web", "a"), ["process:x is failed"]);
 });
 
-Deno.test("the longest silence is told, also when late questions are answered in the end", async () => {
+Deno.test("client downtime is measured even if the delayed probes eventually succeed", async () => {
   let open: () => void = () => {};
   const gate = new Promise<void>((resolve) => open = resolve);
   let asked = 0;
@@ -101,19 +101,19 @@ Deno.test("the longest silence is told, also when late questions are answered in
   open();
   await new Promise((resolve) => setTimeout(resolve, 50));
   const silence = await watch.stop();
-  // It began with the last answer, a moment before.
+  // The downtime began with the last response, shortly before `began`.
   assert.ok(silence > 200 && silence < performance.now() - began + 5000, `${silence}`);
-  assert.ok(asked <= 60, "questions are bounded");
+  assert.ok(asked <= 60, "the number of probes is bounded");
 });
 
-/** What a probe says. On a busy machine an answer may come too late to be one: then it is asked again. */
+/** Whether a probe succeeds. It is retried because it can time out on a loaded machine. */
 async function isAnswered(url: string): Promise<boolean> {
   const probe = probeOf(url);
   for (let tries = 0; tries < 20; tries++) if (await probe()) return true;
   return false;
 }
 
-Deno.test("a probe is a TCP address or a URL of HTTP", async () => {
+Deno.test("--probe accepts a TCP address or an HTTP URL, and rejects other forms", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = listener.addr;
   const accepted = listener.accept().then((connection) => connection.close());
@@ -137,7 +137,7 @@ Deno.test("a probe is a TCP address or a URL of HTTP", async () => {
   }
 });
 
-Deno.test("a move that falls between two looks at the status is not reported as no outage", async () => {
+Deno.test("a move that happens between two status polls still counts as downtime", async () => {
   const status = { groups: [{ ...GROUP, owner: "b" }] } as unknown as StatusDocument;
   const watch = new AgentWatch("web", { from: "a", to: "b" }, () => Promise.resolve(status));
   assert.ok(await watch.stop() > 0);

@@ -3,31 +3,34 @@ import { Journal, PAGE } from "../../src/status/journal.ts";
 import { note, withApi, withDirectory } from "../status/fixtures.ts";
 import { bascule } from "./program.ts";
 
-/** The number in each line, as {@linkcode note}'s text ends with it. */
+/** Extracts N from each event text of the form "no N". */
 function numbers(out: string): number[] {
   return [...out.matchAll(/no (\d+)/g)].map(([, number]) => Number(number));
 }
 
-withApi("events shows the newest, of a level and about a group", async ({ dir, journal }) => {
-  // Breaks when only the newest entries are looked through for those that match.
-  journal.append({ ...note("no 0", "error"), group: "mail" });
-  for (let i = 1; i <= PAGE + 100; i++) {
-    journal.append(note(`no ${i}`, i === 7 ? "warning" : "info"));
-  }
-  const at = ["--runtime-dir", dir];
-  const [code, out, err] = await bascule("events", "--last", "3", ...at);
-  assert.deepEqual([code, numbers(out), err], [0, [PAGE + 98, PAGE + 99, PAGE + 100], ""]);
-  assert.match(out, /^\d{4}-\d\d-\d\d [\d:.]{12} info +node1 take +web: no 1098 \[epoch=4, /);
-  assert.deepEqual(numbers((await bascule("events", "--level", "warning", ...at))[1]), [0, 7]);
-  assert.deepEqual(numbers((await bascule("events", "mail", ...at))[1]), [0]);
-  const [, json] = await bascule("events", "--json", "--last", "1", ...at);
-  assert.equal(JSON.parse(json).id, PAGE + 101);
-  assert.deepEqual(await bascule("events", "mial", ...at), [
-    1,
-    "",
-    "the event log has no entries of level info or above for group mial\n",
-  ]);
-});
+withApi(
+  "events shows the newest entries, and filters them by level and group",
+  async ({ dir, journal }) => {
+    // Breaks when the filter searches only the newest page of entries.
+    journal.append({ ...note("no 0", "error"), group: "mail" });
+    for (let i = 1; i <= PAGE + 100; i++) {
+      journal.append(note(`no ${i}`, i === 7 ? "warning" : "info"));
+    }
+    const at = ["--runtime-dir", dir];
+    const [code, out, err] = await bascule("events", "--last", "3", ...at);
+    assert.deepEqual([code, numbers(out), err], [0, [PAGE + 98, PAGE + 99, PAGE + 100], ""]);
+    assert.match(out, /^\d{4}-\d\d-\d\d [\d:.]{12} info +node1 take +web: no 1098 \[epoch=4, /);
+    assert.deepEqual(numbers((await bascule("events", "--level", "warning", ...at))[1]), [0, 7]);
+    assert.deepEqual(numbers((await bascule("events", "mail", ...at))[1]), [0]);
+    const [, json] = await bascule("events", "--json", "--last", "1", ...at);
+    assert.equal(JSON.parse(json).id, PAGE + 101);
+    assert.deepEqual(await bascule("events", "mial", ...at), [
+      1,
+      "",
+      "the event log has no entries of level info or above for group mial\n",
+    ]);
+  },
+);
 
 withApi("events --all explains why it cannot be used", async ({ dir }) => {
   const at = ["--all", "--runtime-dir", dir];
@@ -36,7 +39,7 @@ withApi("events --all explains why it cannot be used", async ({ dir }) => {
   assert.equal((await bascule("events", "--with", "-", ...at))[0], 2);
 });
 
-withDirectory("without an agent events reads what the last one left", async (dir) => {
+withDirectory("events reads the stored event log if no agent is running", async (dir) => {
   const at = ["--runtime-dir", dir, "--state-dir", `${dir}/state`];
   const [none, , why] = await bascule("events", ...at);
   assert.deepEqual([none, why], [
@@ -51,8 +54,8 @@ withDirectory("without an agent events reads what the last one left", async (dir
   assert.match(err, /^no agent is listening .*\nShowing the event log stored in .*\/state:\n$/);
 });
 
-withApi("events puts the journals of several nodes in order", async ({ dir, journal }) => {
-  // Breaks when nobody can see who knew what first.
+withApi("events --with merges the logs of several nodes by time", async ({ dir, journal }) => {
+  // Breaks when the output does not show which node observed an event first.
   const line = (second: number, rest: object) =>
     JSON.stringify({ id: second, time: `2020-01-01T00:00:0${second}.000Z`, rule: "r", ...rest });
   const file = `${dir}/other.jsonl`;

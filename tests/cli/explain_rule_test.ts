@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { bascule } from "./program.ts";
 
-Deno.test("explain --rule says what a line of the journal means, without an agent", async () => {
+Deno.test("explain --rule describes an event rule without a running agent", async () => {
   assert.deepEqual(await bascule("explain", "--rule", "peer-back"), [
     0,
     "peer-back: The node was silent for `warntime` and is responding again.\n  No action is needed\n",

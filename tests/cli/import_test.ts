@@ -7,7 +7,7 @@ import { bascule } from "./program.ts";
 const MAIN = new URL("../../main.ts", import.meta.url).pathname;
 const SAMPLES = new URL("../import/samples/", import.meta.url).pathname;
 
-Deno.test("import reads what files include, and never overwrites one", async () => {
+Deno.test("import follows includes, and never overwrites its output file", async () => {
   const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
   try {
     const output = `${folder}/bascule.toml`;
@@ -30,7 +30,7 @@ Deno.test("import reads what files include, and never overwrites one", async () 
     const [, , warning] = await bascule("import", `${folder}/drbd.conf`);
     assert.match(warning, /"include none\/\*\.res": no such file exists/);
 
-    // What an editor leaves beside a file that it has open.
+    // This imitates the lock file that an editor creates next to an open file.
     await Deno.mkdir(`${folder}/parts`);
     await Deno.symlink("nobody@nowhere", `${folder}/parts/.#a.conf`);
     await Deno.writeTextFile(
@@ -74,23 +74,27 @@ Deno.test("import takes missing values as options, and protects a password", asy
   }
 });
 
-testUnless(whyNot(["script"]), "import asks a terminal, and again after a mistake", async () => {
-  const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
-  try {
-    const output = `${folder}/bascule.toml`;
-    const files = ["ha.cf", "haresources", "drbd.conf"].map((name) => `${SAMPLES}2005/${name}`);
-    const run = shellLine(Deno.execPath(), "run", "-A", MAIN, "import", ...files, "-o", output);
-    const typed = shellLine("printf", "%s\n", "witness=x", "witness=192.0.2.9", "21474836992");
-    const { code, stdout } = await new Deno.Command("sh", {
-      args: ["-c", `${typed} | ${shellLine("script", "-qec", run, "/dev/null")}`],
-    }).output();
-    const screen = new TextDecoder().decode(stdout);
-    assert.equal(code, 0, screen);
-    assert.match(screen, /Enter a witness.*x is not an IP address.*Enter a witness.*Size of/s);
-    const text = await Deno.readTextFile(output);
-    assert.match(text, /^size = "20GiB"$/m);
-    assert.deepEqual(errorsOf(text), []);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
-});
+testUnless(
+  whyNot(["script"]),
+  "import prompts for missing values, and asks again after an invalid answer",
+  async () => {
+    const folder = await Deno.makeTempDir({ prefix: "bascule-import-" });
+    try {
+      const output = `${folder}/bascule.toml`;
+      const files = ["ha.cf", "haresources", "drbd.conf"].map((name) => `${SAMPLES}2005/${name}`);
+      const run = shellLine(Deno.execPath(), "run", "-A", MAIN, "import", ...files, "-o", output);
+      const typed = shellLine("printf", "%s\n", "witness=x", "witness=192.0.2.9", "21474836992");
+      const { code, stdout } = await new Deno.Command("sh", {
+        args: ["-c", `${typed} | ${shellLine("script", "-qec", run, "/dev/null")}`],
+      }).output();
+      const screen = new TextDecoder().decode(stdout);
+      assert.equal(code, 0, screen);
+      assert.match(screen, /Enter a witness.*x is not an IP address.*Enter a witness.*Size of/s);
+      const text = await Deno.readTextFile(output);
+      assert.match(text, /^size = "20GiB"$/m);
+      assert.deepEqual(errorsOf(text), []);
+    } finally {
+      await Deno.remove(folder, { recursive: true });
+    }
+  },
+);

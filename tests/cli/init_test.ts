@@ -19,7 +19,7 @@ const GOOD: Answers = {
 };
 const configWith = (change: Partial<Answers>) => configOf(configurationOf({ ...GOOD, ...change }));
 
-Deno.test("answers become a configuration, in each quorum mode", () => {
+Deno.test("init generates a valid configuration for each quorum mode", () => {
   const { groups, volumes } = configWith({});
   assert.deepEqual(groups[0]!.resources.map(({ kind }) => kind), [
     "volume",
@@ -68,7 +68,7 @@ Deno.test("a file with the password of a fence device is private", () => {
   }
 });
 
-Deno.test("a mistake names its option", () => {
+Deno.test("init reports each invalid answer with the option that caused it", () => {
   const cases: [Partial<Answers>, RegExp][] = [
     [{ cluster: 'x"\n[y]' }, /is not a valid name.*--cluster$/],
     [{ witnessNode: "w" }, /NAME=ADDRESS.*--witness-node$/],
@@ -87,14 +87,14 @@ Deno.test("a mistake names its option", () => {
   }
 });
 
-Deno.test("what was typed stays text, in the file and in a shell", async () => {
+Deno.test("special characters in an answer are quoted for TOML and for the shell", async () => {
   const odd = `/a "b" 'c' \\n $(d) \`e\` # é * ;`;
   assert.equal(configWith({ disks: [odd] }).volumes[0]!.replicas[0]!.disk, odd);
   assert.equal(await sh("/", shellLine("printf", "%s|", odd, "", "~", "\n")), `${odd}||~|\n|`);
 });
 
 withMachines(
-  "the steps that init prints work, and a second init loses nothing",
+  "the steps that init prints work, and a second init overwrites nothing",
   async (machines) => {
     const volume = [`--disk=${machines.home}/disk`, "--size=8MiB", `--mount=${machines.home}/srv`];
     const init = () => machines.bascule("a", "init", ...NODES, ...volume);
@@ -119,42 +119,50 @@ withMachines(
   },
 );
 
-withMachines("a terminal is asked, and again after a mistake", async (machines) => {
-  const init = shellLine(
-    "script",
-    "-qec",
-    shellLine("bascule", "init", "-c", machines.file),
-    "/dev/null",
-  );
-  const type = (...lines: string[]) =>
-    machines.on("a", "sh", "-c", `${shellLine("printf", "%s\n", ...lines)} | ${init}`);
-  assert.match((await type("web", "\x04")).join(), /^1,.*No files were written/s);
-  const said = await type(
-    "",
-    "a=192.0.2.1",
-    "b=x",
-    "b=192.0.2.2",
-    "",
-    "",
-    "survivor",
-    "",
-    "",
-    "192.0.2.3/24",
-  );
-  assert.match(said.join(), /^0,.*"x" is not an IP address/s);
-  const { cluster, groups } = configOf(await machines.sh("cat a/etc/bascule.toml"));
-  assert.deepEqual([cluster.name, cluster.quorum, groups[0]!.prefer], ["main", "survivor", [
-    "a",
-    "b",
-  ]]);
-});
+withMachines(
+  "init prompts on a terminal, and asks again after an invalid answer",
+  async (machines) => {
+    const init = shellLine(
+      "script",
+      "-qec",
+      shellLine("bascule", "init", "-c", machines.file),
+      "/dev/null",
+    );
+    const type = (...lines: string[]) =>
+      machines.on("a", "sh", "-c", `${shellLine("printf", "%s\n", ...lines)} | ${init}`);
+    assert.match((await type("web", "\x04")).join(), /^1,.*No files were written/s);
+    const said = await type(
+      "",
+      "a=192.0.2.1",
+      "b=x",
+      "b=192.0.2.2",
+      "",
+      "",
+      "survivor",
+      "",
+      "",
+      "192.0.2.3/24",
+    );
+    assert.match(said.join(), /^0,.*"x" is not an IP address/s);
+    const { cluster, groups } = configOf(await machines.sh("cat a/etc/bascule.toml"));
+    assert.deepEqual([cluster.name, cluster.quorum, groups[0]!.prefer], ["main", "survivor", [
+      "a",
+      "b",
+    ]]);
+  },
+);
 
-withMachines("a witness fetches file and key, and no other machine does", async (machines) => {
-  await machines.bascule("a", "init", ...NODES);
-  const fetch = async (name: string) =>
-    (await machines.bascule(name, "init", "--witness", "--from=a", machines.ssh)).join();
-  await machines.sh("echo hostname small | tee b.boot >w.boot; echo ip address flush lo >>b.boot");
-  assert.match(await fetch("b"), /^2,.*in place of w:\n {2}\[nodes.small\]/);
-  assert.match(await fetch("w"), /^0,.*witness of cluster main.*set-hostname w/s);
-  assert.equal(await machines.sh("diff -r a w; ls -A b; stat -c %a w/etc/key"), "600\n");
-});
+withMachines(
+  "init --witness fetches the configuration and the key only on the witness",
+  async (machines) => {
+    await machines.bascule("a", "init", ...NODES);
+    const fetch = async (name: string) =>
+      (await machines.bascule(name, "init", "--witness", "--from=a", machines.ssh)).join();
+    await machines.sh(
+      "echo hostname small | tee b.boot >w.boot; echo ip address flush lo >>b.boot",
+    );
+    assert.match(await fetch("b"), /^2,.*in place of w:\n {2}\[nodes.small\]/);
+    assert.match(await fetch("w"), /^0,.*witness of cluster main.*set-hostname w/s);
+    assert.equal(await machines.sh("diff -r a w; ls -A b; stat -c %a w/etc/key"), "600\n");
+  },
+);

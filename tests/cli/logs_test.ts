@@ -1,4 +1,4 @@
-/** `bascule logs`, on files that no agent has written. */
+/** Tests `bascule logs` with log files that the test writes itself. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { logFilesOf } from "../../src/status/resource_logs.ts";
@@ -11,8 +11,8 @@ nodes.b.links = ["udp://192.0.2.2:6940"]
 groups.web.resources = ["lsb:old"]
 `;
 
-// Breaks when what a push has added says nothing to whoever watches that push.
-Deno.test("logs shows resources that the file has not yet, or not any more", async () => {
+// Breaks when `logs --follow` misses the output of a resource that a push has added.
+Deno.test("logs shows resources that have a log file but are not in the configuration", async () => {
   const dir = await Deno.makeTempDir();
   let time = 0;
   const print = (id: string, text: string) => {
@@ -31,14 +31,15 @@ Deno.test("logs shows resources that the file has not yet, or not any more", asy
     for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
       all += text;
       if (all.includes("last")) break;
-      // Each line that is seen brings the next, so that the end comes whatever is shown.
+      // Each line of output triggers the next write, so the loop ends even if the new resource is
+      // not shown.
       print("mount:/srv", "new");
       print("lsb:old", all.includes("second") ? "last" : "second");
     }
     assert.match(all, /mount:\/srv new/);
     assert.match((await bascule(...logs, "/srv")).join(), /^0,(.* mount:\/srv new\n)+,$/);
     assert.match((await bascule(...logs, "/no")).join(), /^2,,.*no resource \/no\. .* lsb:old/);
-    // Breaks when a typo in the file hides what a service says, while its agent runs on.
+    // Breaks when a typo in the configuration file makes the logs of a running service unreadable.
     Deno.writeTextFileSync(`${dir}/file`, `paths.state = "${dir}"\n${TEXT}[typo`);
     assert.match((await bascule(...logs.slice(0, 3), "old")).join(), /^0,.* lsb:old first\n/);
     assert.match((await bascule("logs", "wbe", logs[2]!)).join(), /^2,,.*file:\d+/);

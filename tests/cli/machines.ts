@@ -1,16 +1,19 @@
 /**
- * Three machines in namespaces, each with its own name, address and `home`, and no network between them.
- * ssh starts their sshd itself, on a pipe: nothing listens, and no other host can be reached.
+ * Emulates three machines in namespaces, each with its own host name, address and `home`. There is
+ * no network: ssh starts each sshd on a pipe, so nothing listens and no other host is reachable.
  */
 import { shellLine } from "../../src/status/shell_line.ts";
 import { basculeExecutable } from "../executable.ts";
 import { ran, sh, testWhere } from "../shell.ts";
 
-/** For `init`. */
+/** The options of `init` that describe the three machines. */
 export const NODES = ["--server=a=192.0.2.1", "--server=b=192.0.2.2", "--witness-node=w=192.0.2.9"];
 
 export class Machines {
-  /** Where each sees what is in the folder of its name. A shell would stumble over it. */
+  /**
+   * The path at which each machine sees its own directory. It contains characters that require
+   * shell quoting.
+   */
   readonly home: string;
   readonly file: string;
   readonly ssh: string;
@@ -21,7 +24,7 @@ export class Machines {
     this.ssh = `--ssh-config=${dir}/ssh_config`;
   }
 
-  /** A command on one of them. */
+  /** Runs a command on one machine. */
   on(name: string, ...command: string[]) {
     return ran(["sh", `${this.dir}/enter`, name, ...command]);
   }
@@ -30,7 +33,10 @@ export class Machines {
     return this.on(name, "bascule", ...args, "-c", this.file);
   }
 
-  /** A script outside them, beside their folders `a`, `b` and `w`. A file `b.boot` is run at each login. */
+  /**
+   * Runs a script outside the machines, in the parent of their directories `a`, `b` and `w`. A file
+   * such as `b.boot` in it is run at each login to that machine.
+   */
   sh(script: string): Promise<string> {
     return sh(this.dir, script);
   }
@@ -51,7 +57,7 @@ export function withMachines(name: string, body: (machines: Machines) => Promise
         SetEnv HOME=${dir} PATH=${path}\nPermitUserRC no`,
       ssh_config: `IdentityFile ${dir}/id\nIdentityAgent none\nUserKnownHostsFile ${dir}/known
         KexAlgorithms ecdh-sha2-nistp256\n` +
-        // The witness's name is not known.
+        // The witness is reachable only by its address, not by its name.
         [["a", "a"], ["b", "b"], ["192.0.2.9", "w"]].map(([host, name]) =>
           `Host ${host}\nProxyCommand sh ${dir}/enter ${name} /usr/sbin/sshd -ieq -f ${dir}/sshd_config\n`
         ).join("") + "Host *\nProxyCommand false",

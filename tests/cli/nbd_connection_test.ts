@@ -15,11 +15,11 @@ interface Harness {
   server: MemoryServer | undefined;
   /** Replies are held back while true. */
   held: boolean;
-  /** Close the last connection under the client. */
+  /** Closes the server's end of the last connection. */
   cut(): void;
 }
 
-/** Serve memory on a unix socket in a directory of its own while `run` runs. */
+/** Serves an in-memory export on a temporary unix socket for the duration of `run`. */
 async function serving(run: (harness: Harness) => Promise<void>): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "nbd-" });
   const path = `${directory}/s`;
@@ -42,7 +42,7 @@ async function serving(run: (harness: Harness) => Promise<void>): Promise<void> 
   try {
     await run(harness);
   } catch (error) {
-    // The client is still there, and its server would wait for it.
+    // The client is still connected, so the cleanup would otherwise wait for it forever.
     harness.cut();
     throw error;
   } finally {
@@ -75,12 +75,12 @@ async function serve(conn: Deno.Conn, harness: Harness): Promise<void> {
     try {
       conn.close();
     } catch {
-      // Closed already.
+      // The connection is already closed.
     }
   }
 }
 
-Deno.test("a connection reads what it wrote, many requests at a time", async () => {
+Deno.test("an NBD connection reads back its writes with many concurrent requests", async () => {
   await serving(async ({ path, memory }) => {
     const connection = await NbdConnection.open(path, "data", { contexts: ["base:allocation"] });
     assert.equal(connection.info.size, DATA.size);
@@ -104,7 +104,7 @@ Deno.test("a connection reads what it wrote, many requests at a time", async () 
   });
 });
 
-Deno.test("errors of the server reject the request and leave the connection usable", async () => {
+Deno.test("a server error rejects the request and leaves the connection usable", async () => {
   await serving(async ({ path }) => {
     const connection = await NbdConnection.open(path);
     await assert.rejects(
@@ -119,7 +119,7 @@ Deno.test("errors of the server reject the request and leave the connection usab
   });
 });
 
-Deno.test("an export that is not there, and a socket that is not there, are told", async () => {
+Deno.test("opening an unknown export or a missing socket fails with a clear error", async () => {
   const used: Harness[] = [];
   await serving(async (harness) => {
     used.push(harness);
@@ -132,10 +132,10 @@ Deno.test("an export that is not there, and a socket that is not there, are told
       (error) => error instanceof NbdConnectionError && /cannot connect to/.test(error.message),
     );
   });
-  assert.equal(used[0]?.server?.ended, "finish", "the client took leave by ABORT");
+  assert.equal(used[0]?.server?.ended, "finish", "the client ended the handshake with ABORT");
 });
 
-Deno.test("a connection that is cut rejects what is under way and what follows", async () => {
+Deno.test("a broken connection rejects both pending and later requests", async () => {
   await serving(async (harness) => {
     const connection = await NbdConnection.open(harness.path);
     harness.held = true;
@@ -152,7 +152,7 @@ Deno.test("a connection that is cut rejects what is under way and what follows",
   });
 });
 
-Deno.test("disconnect waits for what is under way, close does not", async () => {
+Deno.test("disconnect waits for pending requests, whereas close rejects them", async () => {
   await serving(async (harness) => {
     const first = await NbdConnection.open(harness.path);
     const write = first.write(0, new Uint8Array(100000).fill(9));

@@ -35,7 +35,7 @@ const WEB: GroupStatus = {
   failures: { "node3": { reason: "it exited", count: 2, againIn: 90_000 } },
 };
 
-Deno.test("explain names the one way out of a failure that does not age", () => {
+Deno.test("explain suggests cleanup for a ban that does not expire", () => {
   const group = {
     ...WEB,
     candidates: [],
@@ -45,7 +45,7 @@ Deno.test("explain names the one way out of a failure that does not age", () => 
   assert.equal(explainGroup(DOCUMENT, group, []).at(-1), line);
 });
 
-Deno.test("explain says what is known, the rule, every candidate, and the last decisions", () => {
+Deno.test("explain shows the facts, the rule, every candidate and the recent events", () => {
   const decision = {
     ...note("it is taken"),
     id: 3,
@@ -67,7 +67,7 @@ Deno.test("explain says what is known, the rule, every candidate, and the last d
   ]);
 });
 
-withApi("explain asks the agent and its journal", async ({ dir, journal }) => {
+withApi("explain combines the agent's status with its event log", async ({ dir, journal }) => {
   for (let i = 0; i < 30; i++) journal.append(note(`decision ${i}`));
   journal.append({ ...note("of another group"), group: "mail" });
   const [code, out] = await bascule("explain", "web", "--last", "3", "--runtime-dir", dir);
@@ -84,34 +84,37 @@ withApi("explain asks the agent and its journal", async ({ dir, journal }) => {
   ]);
 });
 
-withApi("maintenance and config push reach the agent", async ({ dir, commands }) => {
-  const config = `${dir}/bascule.toml`;
-  await Deno.writeTextFile(config, SAMPLE);
-  const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
-  assert.match(
-    (await tell("maintenance", "on"))[1],
-    /is on: no group will be started[^]*Fencing continues/,
-  );
-  assert.match((await tell("maintenance", "off"))[1], /maintenance is off/);
-  assert.equal((await tell("maintenance", "off", "--force"))[0], 0);
-  assert.equal((await tell("maintenance", "on", "--force"))[0], 2);
-  assert.equal((await tell("maintenance", "status"))[1], "maintenance is off\n");
-  const [code, out, err] = await tell("config", "push");
-  assert.deepEqual([code, err], [0, ""]);
-  assert.match(out, /is applied/);
-  const { hash } = configOf(SAMPLE);
-  assert.deepEqual(commands, [
-    { type: "maintenance", on: true },
-    { type: "maintenance", on: false },
-    { type: "maintenance", on: false, force: true },
-    { type: "push", hash },
-  ]);
-  await Deno.writeTextFile(config, SAMPLE.replace("[cluster]", "[clutter]"));
-  assert.equal((await tell("config", "push"))[0], 2);
-  assert.equal(commands.length, 4);
-});
+withApi(
+  "maintenance and config push send the expected commands to the agent",
+  async ({ dir, commands }) => {
+    const config = `${dir}/bascule.toml`;
+    await Deno.writeTextFile(config, SAMPLE);
+    const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
+    assert.match(
+      (await tell("maintenance", "on"))[1],
+      /is on: no group will be started[^]*Fencing continues/,
+    );
+    assert.match((await tell("maintenance", "off"))[1], /maintenance is off/);
+    assert.equal((await tell("maintenance", "off", "--force"))[0], 0);
+    assert.equal((await tell("maintenance", "on", "--force"))[0], 2);
+    assert.equal((await tell("maintenance", "status"))[1], "maintenance is off\n");
+    const [code, out, err] = await tell("config", "push");
+    assert.deepEqual([code, err], [0, ""]);
+    assert.match(out, /is applied/);
+    const { hash } = configOf(SAMPLE);
+    assert.deepEqual(commands, [
+      { type: "maintenance", on: true },
+      { type: "maintenance", on: false },
+      { type: "maintenance", on: false, force: true },
+      { type: "push", hash },
+    ]);
+    await Deno.writeTextFile(config, SAMPLE.replace("[cluster]", "[clutter]"));
+    assert.equal((await tell("config", "push"))[0], 2);
+    assert.equal(commands.length, 4);
+  },
+);
 
-Deno.test("push says what differs, what is in force, and whom to restart", () => {
+Deno.test("config push lists the differences, the result and the agents to restart", () => {
   const differing = { ...CONFIG, live: ["x"], restart: ["y"], refused: ["z"] };
   assert.deepEqual(differenceLines(CONFIG), [
     "The configuration file matches the running configuration",
@@ -148,7 +151,7 @@ Deno.test("push says what differs, what is in force, and whom to restart", () =>
   );
 });
 
-Deno.test("push promises no restart in place that will be refused", () => {
+Deno.test("config push lists the conditions that prevent an automatic agent restart", () => {
   const groups = [{ name: "web", owner: "node2", state: "stopped", resources: [] }] as const;
   const [, stopped, clients] = selfRestartLines({ ...DOCUMENT, groups }, "bbbb");
   assert.match(stopped!, /^The agent on node2 will not restart .*"bascule start web"/);
@@ -164,24 +167,27 @@ Deno.test("status shows maintenance mode and the ping targets that a node cannot
   assert.match(text, /node1 cannot ping 192\.0\.2\.254\.[^]*PINGS\nnode1 .* 1 of 2$/m);
 });
 
-withApi("commands reach an agent whose configuration file is broken just now", async ({ dir }) => {
-  const file = `${dir}/bascule.toml`;
-  // A mistake in what it says, and one in its syntax.
-  for (const mistake of ['[cluster]\ndeadtime = "soon"\n', "[cluster]\nname = web\n"]) {
-    await Deno.writeTextFile(file, `${mistake}[paths]\n# runtime = "/x"\nruntime = "${dir}"\n`);
-    const [code, out, err] = await bascule("status", "-c", file);
-    assert.deepEqual([code, err], [0, ""]);
-    assert.match(out, /^cluster /m);
-  }
-  assert.deepEqual(await bascule("unstandby", "-c", file), [
-    0,
-    "node1 has left standby mode and can run groups again\n",
-    "",
-  ]);
-  assert.match((await bascule("volume", "status", "-c", file))[1], /data +Primary/);
-  // Where no agent has its socket, the mistake is what there is to say.
-  await Deno.writeTextFile(file, `[cluster]\nname = web\n[paths]\nruntime = "${dir}/none"\n`);
-  const [code, , err] = await bascule("status", "-c", file);
-  assert.equal(code, 2);
-  assert.match(err, /a string needs quotes/);
-});
+withApi(
+  "commands reach a running agent while the configuration file is invalid",
+  async ({ dir }) => {
+    const file = `${dir}/bascule.toml`;
+    // Try an invalid value and a syntax error.
+    for (const mistake of ['[cluster]\ndeadtime = "soon"\n', "[cluster]\nname = web\n"]) {
+      await Deno.writeTextFile(file, `${mistake}[paths]\n# runtime = "/x"\nruntime = "${dir}"\n`);
+      const [code, out, err] = await bascule("status", "-c", file);
+      assert.deepEqual([code, err], [0, ""]);
+      assert.match(out, /^cluster /m);
+    }
+    assert.deepEqual(await bascule("unstandby", "-c", file), [
+      0,
+      "node1 has left standby mode and can run groups again\n",
+      "",
+    ]);
+    assert.match((await bascule("volume", "status", "-c", file))[1], /data +Primary/);
+    // Without an agent's socket, the command reports the error in the file.
+    await Deno.writeTextFile(file, `[cluster]\nname = web\n[paths]\nruntime = "${dir}/none"\n`);
+    const [code, , err] = await bascule("status", "-c", file);
+    assert.equal(code, 2);
+    assert.match(err, /a string needs quotes/);
+  },
+);

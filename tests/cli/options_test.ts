@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { findLocalNode, type GlobalOptions, nodeOfHost } from "../../src/cli/base/options.ts";
 import { makeConfig } from "../cluster/configs.ts";
 
-Deno.test("a host is found by its name in any case, with and without its domain", () => {
+Deno.test("the host name identifies a node regardless of case and domain", () => {
   const find = (host: string, ...names: readonly string[]) =>
     nodeOfHost(
       names.map((name) => ({ name, links: [], witness: false, fence: [], resyncMax: null })),
@@ -21,7 +21,7 @@ Deno.test("a host is found by its name in any case, with and without its domain"
   assert.equal(find("node", "node1"), undefined);
 });
 
-Deno.test("--node names a node whatever its case", () => {
+Deno.test("--node is case-insensitive", () => {
   const node = findLocalNode(makeConfig(), { node: "A" } as GlobalOptions);
   assert.equal(node?.name, "a");
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { count } from "../../src/status/amounts.ts";
 import { formatTable, writeText } from "../../src/cli/base/output.ts";
 
-Deno.test("table: columns line up, without spaces at the ends of lines", () => {
+Deno.test("formatTable aligns columns and leaves no trailing spaces", () => {
   assert.deepEqual(
     formatTable(["NODE", "STATE", "LINKS"], [
       ["node1", "online", "2/2"],
@@ -19,7 +19,7 @@ Deno.test("table: columns line up, without spaces at the ends of lines", () => {
   assert.deepEqual(formatTable(["A"], []), ["A"]);
 });
 
-Deno.test("count: one and many", () => {
+Deno.test("count uses the singular only for 1", () => {
   assert.deepEqual([0, 1, 2].map((number) => count(number, "node")), [
     "0 nodes",
     "1 node",
@@ -27,7 +27,7 @@ Deno.test("count: one and many", () => {
   ]);
 });
 
-Deno.test("text: short writes and full pipes lose nothing", () => {
+Deno.test("writeText loses no data after short writes or a full pipe", () => {
   const taken: number[] = [];
   let refusals = 2;
   writeText({
@@ -40,7 +40,7 @@ Deno.test("text: short writes and full pipes lose nothing", () => {
   assert.equal(new TextDecoder().decode(new Uint8Array(taken)), "état\nfin\n");
 });
 
-Deno.test("text: a reader that went away is no error, another failure is", () => {
+Deno.test("writeText ignores a closed pipe or terminal, but reports other errors", () => {
   writeText({
     writeSync: () => {
       throw new Deno.errors.BrokenPipe("gone");

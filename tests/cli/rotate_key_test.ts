@@ -16,15 +16,15 @@ function statusWith(
   };
 }
 
-Deno.test("no key is changed while some node would be locked out", () => {
+Deno.test("rotate-key is refused if it could lock out a node", () => {
   assert.equal(whyNoRotation(statusWith({}), ["b", "a"]), null);
   assert.match(whyNoRotation(statusWith({}, "offline"), ["a", "b"])!, /^b is offline/);
   assert.match(whyNoRotation(statusWith({}), ["a"])!, /config push" first/);
   assert.match(whyNoRotation(DOCUMENT, [])!, /too old/);
 });
 
-Deno.test("an agent that does not take the new key is named, and the former one stays", async () => {
-  // Breaks when an agent of commit 4ba41b5, which reads its keys once, is left alone with the old one.
+Deno.test("rotate-key names an agent that has not loaded the new key, and keeps the old key", async () => {
+  // Breaks when an agent of commit 4ba41b5, which never reloads its keys, is locked out.
   for (const keys of [{ a: [2, 1], b: [1] }, { a: [2, 1] }]) {
     const waiting = untilAll(
       () => Promise.resolve(statusWith(keys)),
@@ -38,7 +38,7 @@ Deno.test("an agent that does not take the new key is named, and the former one 
   }
 });
 
-withDirectory("the new key has an id that no agent knows, and comments stay", async (dir) => {
+withDirectory("a new key gets an unused id, and the key file keeps its comments", async (dir) => {
   const text = `# ours\r\n2 ${"ab".repeat(32)}\r\n 1 ${"cd".repeat(32)} # old\r\n`;
   await Deno.writeTextFile(`${dir}/key`, text, { mode: 0o600 });
   const { beside, alone } = keyFileTexts(`${dir}/key`, [1, 3]);

@@ -10,10 +10,10 @@ import { headline, reportedHealth } from "../health/health.ts";
 import { replicaNodes } from "../health/survey.ts";
 import type { Problem } from "../health_types.ts";
 
-/** An answer. */
+/** The result of a health check. */
 export interface Health {
   readonly well: boolean;
-  /** Why, in one line. */
+  /** The reason for the result, in one line. */
   readonly text: string;
 }
 
@@ -26,7 +26,7 @@ export function nodeHealth(document: StatusDocument): Health {
     : { well: false, text: headline(health) };
 }
 
-/** Does the node that answers run the group, wholly, now? */
+/** Passes only if all resources of the group are running on the reporting node. */
 export function groupHealth(
   { name, owner, state, resources, reason }: GroupStatus,
   node: string,
@@ -50,7 +50,10 @@ export function groupHealth(
     : { well: false, text: `${name} is active on ${node}, but ${fault}` };
 }
 
-/** Does every replica of these volumes hold every write, so that any of their nodes may be lost? */
+/**
+ * Passes only if all replicas of these volumes are in sync, so that any one node can fail without
+ * data loss.
+ */
 export function syncHealth(
   volumes: readonly VolumeStatus[],
   node: string,

@@ -6,10 +6,10 @@ import type { StatusConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
 import type { NodeReport } from "./node_report.ts";
 
-/** Name of the Worker, by which the program's main module knows what it is to be. */
+/** The Worker's name, which tells the main module to run the status port. */
 export const STATUS_PORT = "bascule status";
 
-/** All that is answered from. */
+/** All data from which the Worker builds its responses. */
 export interface Snapshot {
   readonly document: StatusDocument;
   readonly reports: readonly (readonly [node: string, report: NodeReport])[];
@@ -17,14 +17,14 @@ export interface Snapshot {
   readonly log: MergedLog;
 }
 
-/** To the Worker. */
+/** A message from the main thread to the Worker. */
 export type ToStatusPort =
-  /** Listen so from now on; null: close everything, then say `ended`. */
+  /** Applies new settings. With null, the Worker closes the port and replies with `ended`. */
   | { readonly type: "settings"; readonly settings: PortSettings | null }
-  /** A {@linkcode Snapshot} as JSON, which costs the main thread least. */
+  /** A {@linkcode Snapshot} as JSON, which is the cheapest form for the main thread to send. */
   | { readonly type: "snapshot"; readonly json: string };
 
-/** How the Worker listens. */
+/** The part of the configuration that the Worker needs. */
 export interface PortSettings {
   readonly status: StatusConfig;
   /** Names of the nodes. */
@@ -33,10 +33,10 @@ export interface PortSettings {
   readonly hasVolumes: boolean;
 }
 
-/** From the Worker. */
+/** A message from the Worker to the main thread. */
 export type FromStatusPort =
   | { readonly type: "loaded" }
-  /** A snapshot is wanted. */
+  /** Requests a new snapshot. */
   | { readonly type: "ask" }
   | {
     readonly type: "note";

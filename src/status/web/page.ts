@@ -41,7 +41,7 @@ export const PAGE_BUILD: string = createHash("sha256").update(PAGE_POLICY).diges
   12,
 );
 
-/** The whole document. */
+/** Renders the complete HTML document. */
 export function pageHtml({ title, view }: View): string {
   return `<!doctype html>
 <html lang="en" data-build="${PAGE_BUILD}">

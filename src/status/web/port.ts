@@ -22,21 +22,21 @@ import {
 } from "./messages.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** A Worker that has not ended so long after it was told to is ended by force, in milliseconds. */
+/** How long the Worker may take to shut down before it is terminated. */
 const CLOSE_PATIENCE = 2000;
-/** One that broke down is started anew after so long, in milliseconds. */
+/** The delay before a failed Worker is restarted, in milliseconds. */
 const RESTART_PAUSE = 10_000;
 
-/** What the port needs of the agent. */
+/** The interface through which the status port queries the agent. */
 export interface PortProvider {
-  /** The document as of now. */
+  /** Returns the current status. */
   status(): StatusDocument;
   /** The events and reports of all nodes. */
   readonly exchange: {
     merged(cursor: string | null): MergedLog;
     reports(document: StatusDocument): Snapshot["reports"];
   };
-  /** For the log and the journal. */
+  /** Writes an event to the agent's log and to the event log. */
   note(level: Note["level"], rule: Rule, text: string): void;
 }
 
@@ -55,13 +55,13 @@ export class StatusPort {
   #running: Running | null = null;
   #restart: ReturnType<typeof setTimeout> | undefined;
 
-  /** `moduleUrl`: what the Worker loads; default the program's main module. */
+  /** @param moduleUrl the module that the Worker loads, by default the main module */
   constructor(provider: PortProvider, moduleUrl = Deno.mainModule) {
     this.#provider = provider;
     this.#moduleUrl = moduleUrl;
   }
 
-  /** Listens as this configuration says, or no more. */
+  /** Opens, reconfigures or closes the port to match a configuration. */
   follow({ status, nodes, volumes }: Pick<Config, "status" | "nodes" | "volumes">): void {
     const settings = status === undefined ? null : {
       status,
@@ -114,7 +114,7 @@ export class StatusPort {
     }
   }
 
-  /** Whatever is wrong here must not end the agent. */
+  /** Sends a snapshot to the Worker. An error while building it must not terminate the agent. */
   #give(running: Running): void {
     const { exchange } = this.#provider;
     try {

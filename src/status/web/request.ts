@@ -7,10 +7,10 @@
 
 import { parseIp } from "../../config/values/address.ts";
 
-/** A request that is to be answered. */
+/** The parts of a valid request that the server uses. */
 export interface RequestHead {
   readonly method: string;
-  /** Without the query, percent signs decoded. */
+  /** The percent-decoded path, without the query. */
   readonly path: string;
   /** The requested host in lower case, without the port. It is null if HTTP/1.0 names none. */
   readonly host: string | null;
@@ -22,13 +22,13 @@ export interface Refusal {
   readonly text: string;
 }
 
-/** Name of a header. */
+/** The syntax of a header name. */
 const TOKEN = /^[!#$%&'*+.^`|~\w-]+$/;
 
 /** The absolute form of a request target (RFC 9112, 3.2.2), split into its host and the rest. */
 const ABSOLUTE = /^https?:\/\/([^/?#@]+)([/?#].*)?$/i;
 
-/** Reads the lines before the empty one: in a time that grows as they do, whatever strangers write. */
+/** Parses the request line and the headers. It takes linear time even for hostile input. */
 export function parseHead(text: string): RequestHead | Refusal {
   const [first = "", ...lines] = text.split(/\r?\n/);
   const [, method = "", written = "", minor] =
@@ -57,11 +57,12 @@ export function parseHead(text: string): RequestHead | Refusal {
 }
 
 /**
- * May a browser ask by this name? A page of a stranger can have its own name lead to this machine, and
- * would then read what is answered: so a name has to be ours. Addresses cannot be had that way.
+ * Whether a request may use this host name. This prevents DNS rebinding, in which a foreign web
+ * page points its own name at this machine to read the responses. IP addresses cannot be abused in
+ * that way, so they are always allowed.
  *
- * @param nodes names of nodes: as they are, since strangers have names below `app` or `one`
- * @param names names that were listed: those below them, too
+ * @param nodes node names, which must match exactly because one may be a public domain like `app`
+ * @param names configured names, whose subdomains match too
  */
 export function isOwnName(
   host: string | null,

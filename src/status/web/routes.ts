@@ -13,7 +13,7 @@ import { PAGE_BUILD, PAGE_POLICY, pageHtml } from "./page.ts";
 import { plain, type Reply } from "./server.ts";
 import { groupMeantOn } from "../../config/ties/instances.ts";
 
-/** The answer to a path. */
+/** Returns the response for a request path. */
 export function answerTo(path: string, dashboard: Dashboard): Reply {
   const { document } = dashboard;
   const { groups, volumes, node } = document;

@@ -9,44 +9,46 @@ import { inNetwork, parseIp } from "../../config/values/address.ts";
 import type { IpNetwork } from "../../config/types.ts";
 import { parseHead, type Refusal, type RequestHead } from "./request.ts";
 
-/** Bytes of a request at most. */
+/** The maximum size of a request in bytes. */
 const MAX_HEAD = 8 * 1024;
-/** Letters of the first line of an answer that say why. */
+/** The maximum length of the reason phrase in the status line. */
 const MAX_REASON = 200;
-/** Connections at a time, and of one client: the oldest make room for new ones. */
+/**
+ * The connection limits, in total and per client. The oldest connections are closed to admit new
+ * ones.
+ */
 const MOST = 64;
 const MOST_OF_ONE = 16;
-/** From the first byte to the last one, milliseconds. */
+/** The maximum lifetime of a connection. */
 const PATIENCE = 10_000;
-/** After a failed accept, for want of descriptors say, milliseconds. */
+/** The delay after a failed accept, which may be caused by a lack of file descriptors. */
 const PAUSE = 200;
 
-/** What is answered. */
+/** An HTTP response. */
 export interface Reply {
   readonly status: number;
-  /** A media type. */
+  /** The value of the Content-Type header. */
   readonly type: string;
   readonly body: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Stands in the first line: load balancers log it. Default: OK. */
+  /** The reason phrase of the status line, which load balancers log. The default is "OK". */
   readonly reason?: string;
 }
 
-/** How it serves. */
 export interface ServerSettings {
   readonly host: string;
   readonly port: number;
-  /** Clients come from one of these networks. Empty: from anywhere. */
+  /** The networks from which clients may connect. An empty list allows all clients. */
   readonly allow: readonly IpNetwork[];
-  /** `from`: the client's address. */
+  /** Handles a request from the client address `from`. */
   answer(request: RequestHead, from: string): Promise<Reply>;
-  /** Told of an address that is in none of the networks. */
+  /** Called for each connection from an address outside the allowed networks. */
   refused(from: string): void;
-  /** Milliseconds for one connection; default 10 s. */
+  /** The maximum lifetime of a connection. The default is 10 s. */
   readonly patience?: number;
 }
 
-/** Sent with every answer: nothing is kept, framed, guessed or read by pages of others. */
+/** These headers prevent caching, content sniffing, and use of the responses by other sites. */
 const HEADERS: Readonly<Record<string, string>> = {
   "cache-control": "no-store",
   "cross-origin-resource-policy": "same-origin",
@@ -55,23 +57,22 @@ const HEADERS: Readonly<Record<string, string>> = {
   connection: "close",
 };
 
-/** One line of text. */
+/** Creates a one-line text response. The text is also used as the reason phrase. */
 export function plain(status: number, text: string): Reply {
   const line = text.replace(/\s+/g, " ");
   const reason = line.replace(/[^ -~]/g, "?").slice(0, MAX_REASON);
   return { status, type: "text/plain; charset=utf-8", body: `${line}\n`, reason };
 }
 
-/** A running server. */
 export class HttpServer {
   readonly #settings: ServerSettings;
   readonly #listener: Deno.TcpListener;
-  /** By connection: who it is. */
+  /** The client address of each open connection. */
   readonly #clients = new Map<Deno.TcpConn, string>();
   readonly #ended: Promise<void>;
   #closed = false;
 
-  /** Throws what the system says if the port cannot be had. */
+  /** Starts listening. Throws the system's error if the port cannot be bound. */
   constructor(settings: ServerSettings) {
     this.#settings = settings;
     this.#listener = Deno.listen({ hostname: settings.host, port: settings.port });
@@ -104,7 +105,7 @@ export class HttpServer {
         });
         open.add(served);
       } catch {
-        // The client is gone already, or there are no descriptors left.
+        // The client has already disconnected, or no file descriptor is available.
         if (!this.#closed) await new Promise((resolve) => setTimeout(resolve, PAUSE));
       }
     }
@@ -121,7 +122,10 @@ export class HttpServer {
     return true;
   }
 
-  /** Whoever has most connections loses the oldest: those that ask nothing must not keep others out. */
+  /**
+   * At a limit, closes the oldest connection of the client that has the most, so that idle
+   * connections cannot lock other clients out.
+   */
   #makeRoom(from: string): void {
     const clients = Map.groupBy(this.#clients.keys(), (one) => this.#clients.get(one)!);
     let most = clients.get(from) ?? [];
@@ -147,13 +151,14 @@ export class HttpServer {
         : await this.#settings.answer(head, from);
       await writeAll(connection, encode(reply, "method" in head && head.method === "HEAD"));
       await connection.closeWrite();
-      // What the client still sends would, unread, make the kernel drop the answer.
+      // Drain the input, because closing a socket with unread data makes the kernel discard the
+      // response.
       const rest = new Uint8Array(1024);
       for (let size = 0; size < MAX_HEAD; size += rest.length) {
         if (await connection.read(rest) === null) break;
       }
     } catch {
-      // The client went away, or took too long.
+      // The client has disconnected or timed out.
     } finally {
       clearTimeout(timer);
       closeQuietly(connection);
@@ -161,7 +166,7 @@ export class HttpServer {
   }
 }
 
-/** null: the client has said nothing. */
+/** Returns null if the client closes the connection before its request is complete. */
 async function readHead(connection: Deno.TcpConn): Promise<RequestHead | Refusal | null> {
   const bytes = new Uint8Array(MAX_HEAD);
   const decoder = new TextDecoder("latin1");
@@ -197,7 +202,7 @@ async function writeAll(connection: Deno.TcpConn, bytes: Uint8Array): Promise<vo
   for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
 }
 
-/** An IPv4 client of a socket for both families has its address in another form there. */
+/** Converts the IPv4-mapped address that a dual-stack socket reports to a plain IPv4 address. */
 function plainAddress(host: string): string {
   const { family, bytes = [] } = parseIp(host) ?? {};
   const mapped = family === 6 && bytes.slice(0, 12).join() === "0,0,0,0,0,0,0,0,0,0,255,255";
@@ -208,6 +213,6 @@ function closeQuietly(connection: Deno.TcpConn): void {
   try {
     connection.close();
   } catch {
-    // It is closed.
+    // The connection is already closed.
   }
 }

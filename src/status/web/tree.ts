@@ -7,7 +7,6 @@
 
 /** A text or an element. */
 export type Tree = string | Element;
-/** An element: its name, its attributes, what is in it. */
 export type Element = readonly [
   tag: string,
   attributes: Readonly<Record<string, string>>,
@@ -40,12 +39,12 @@ const ESCAPES: Readonly<Record<string, string>> = {
   "'": "&#39;",
 };
 
-/** A text as it stands in HTML, in attributes too. */
+/** Escapes a text for use in HTML content or in an attribute value. */
 export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (letter) => ESCAPES[letter]!);
 }
 
-/** As HTML. No element may be one without an end tag. */
+/** Renders a tree as HTML. Void elements, which have no end tag, are not supported. */
 export function toHtml(tree: Tree): string {
   if (typeof tree === "string") return escapeHtml(tree);
   const [tag, attributes, children] = tree;

@@ -8,13 +8,13 @@ import { isOwnName, type RequestHead } from "./request.ts";
 import { answerTo } from "./routes.ts";
 import { HttpServer, plain, type Reply } from "./server.ts";
 
-/** A snapshot answers for so long, in milliseconds. */
+/** How long a snapshot is reused for responses. */
 const FRESH = 100;
-/** An agent that gives none for so long does not run as it should, in milliseconds. */
+/** An agent that sends no snapshot within this time is reported as unresponsive. */
 const PATIENCE = 1000;
-/** A port that cannot be had is tried again after so long, in milliseconds. */
+/** The delay before another attempt to bind the port, in milliseconds. */
 const RETRY = 2000;
-/** Strangers are named in the log so often at most, in milliseconds. */
+/** The minimum interval between log entries about refused clients. */
 const NOTE_PAUSE = 60_000;
 /** The paths that load balancers and monitoring systems probe. */
 const HEALTH_PATH = /^\/health(\/|$)/;
@@ -24,7 +24,7 @@ interface WorkerScope {
   postMessage(message: FromStatusPort): void;
 }
 
-/** Makes this Worker one that answers. */
+/** The entry point of the status port's Worker. */
 export function serveStatusPort(): void {
   const scope = globalThis as unknown as WorkerScope;
   const port = new Port((message) => scope.postMessage(message));
@@ -41,7 +41,7 @@ class Port {
   #server: HttpServer | null = null;
   #retry: ReturnType<typeof setTimeout> | undefined;
   #notedAt = -NOTE_PAUSE;
-  /** What was answered from the newest snapshot, by path. */
+  /** The cached responses for the current snapshot, by path. */
   #replies = new Map<string, Reply>();
   readonly #recorder = new Recorder();
   #sampling: ReturnType<typeof setInterval> | undefined;
@@ -54,7 +54,7 @@ class Port {
     this.#post = post;
   }
 
-  /** One change after the other. */
+  /** Applies new settings after all earlier changes have finished. */
   serve(settings: PortSettings | null): Promise<void> {
     return this.#changes = this.#changes.then(async () => {
       clearTimeout(this.#retry);
@@ -70,7 +70,7 @@ class Port {
     });
   }
 
-  /** A snapshot came. */
+  /** Handles a new snapshot from the main thread. */
   show(json: string): void {
     const { host, port } = this.#settings?.status ?? {};
     // Links to the other nodes work only if every node listens on all its addresses.
@@ -138,12 +138,12 @@ class Port {
     const known = this.#replies.get(path);
     if (known !== undefined) return known;
     const reply = answerTo(path, dashboard);
-    // Any path can be asked for; those that exist are few.
+    // Cache only existing paths, because clients can request any number of unknown ones.
     if (reply.status !== 404) this.#replies.set(path, reply);
     return reply;
   }
 
-  /** One that is fresh; null: the main thread gives none. */
+  /** Returns the data of a recent snapshot, or null if the main thread does not respond in time. */
   async #current(): Promise<Dashboard | null> {
     if (performance.now() - this.#takenAt < FRESH) return this.#dashboard;
     if (this.#awaited === null) {

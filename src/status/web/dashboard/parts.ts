@@ -20,7 +20,7 @@ export function quiet(...content: readonly Child[]): Element {
   return element("p", { class: "quiet" }, ...content);
 }
 
-/** `12:00:07`, in the time zone of the node, as in its log. */
+/** Formats a time as `12:00:07` in the node's time zone, which its log also uses. */
 export function clockText(at: Date): string {
   return [at.getHours(), at.getMinutes(), at.getSeconds()].map(two).join(":");
 }
