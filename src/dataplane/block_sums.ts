@@ -8,7 +8,10 @@ const BLOCK = 4096;
 const ZEROES = new Uint8Array(BLOCK);
 const ZERO_CRC = crc32(ZEROES);
 
-/** Sums of the blocks from byte `at` on: 0.2 µs a block. */
+/**
+ * Computes the CRC-32 of each block from byte `at` on, and finds the zeroed blocks. This takes
+ * about 0.2 µs per block.
+ */
 export function blockSums(bytes: Uint8Array, at: number, blocks: number): BlockSums {
   const crcs = new Uint32Array(blocks);
   const zeroes = new Uint8Array(blocks);
@@ -22,7 +25,7 @@ export function blockSums(bytes: Uint8Array, at: number, blocks: number): BlockS
   return { crcs, zeroes };
 }
 
-/** SHA-256 of the picked blocks, neighbours at once. */
+/** Computes one SHA-256 over all blocks for which `picks` is 1. */
 export function blockDigest(bytes: Uint8Array, at: number, picks: Uint8Array): Uint8Array {
   const hash = createHash("sha256");
   eachRun(picks, (first, blocks) => {
@@ -32,7 +35,7 @@ export function blockDigest(bytes: Uint8Array, at: number, picks: Uint8Array): U
   return hash.digest();
 }
 
-/** Moves the picked blocks to the front, in order. */
+/** Moves the blocks for which `picks` is 1 to the front, keeping their order. */
 export function gatherBlocks(bytes: Uint8Array, at: number, picks: Uint8Array): void {
   let to = at;
   eachRun(picks, (first, blocks) => {

@@ -38,12 +38,14 @@ import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST } from "../attachment/admission_types.ts";
 import { ReplicaNotes } from "./replica_notes.ts";
 
-/** Opens a volume; tests put their own in. */
+/** Opens a volume. Tests can substitute their own implementation. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
 
-/** How often listeners and challenges are looked after, milliseconds. */
+/**
+ * The interval of the periodic checks of listeners, links, clients and the disk, in milliseconds.
+ */
 const HOUSEKEEPING = 1000;
-/** The volume may take so long to end in order, milliseconds. */
+/** The time limit for closing the volume cleanly, in milliseconds. */
 const END_PATIENCE = 8000;
 
 /** The data plane of one volume. */
@@ -71,7 +73,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly #engineReason: string;
   #now = boottimeMs();
   #wakeBy = 0;
-  /** The time was read since the last wait. */
+  /** Whether the clock has been read since the last wait. */
   #fresh = true;
   #epoch = 0;
   #until = 0;
@@ -80,7 +82,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   #volumeStarved = false;
   #peerMakesHoles = true;
   #keptAt = 0;
-  /** Set by an order to end: when patience is over. */
+  /** The deadline for closing the volume, once `end` has been received. */
   #endBy: number | null = null;
   isOver = false;
 
@@ -148,7 +150,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     if (this.#buffersFreed) this.#shareBuffers();
     this.#exports.turn();
     this.#attachments?.turn();
-    // Last, so that what clients asked for in this turn leaves in this turn.
+    // Flush last, so that the requests of this iteration are replicated without further delay.
     this.#links.flush();
     this.stats.giveSign();
     if (this.#now >= this.#keptAt + HOUSEKEEPING) {
@@ -164,7 +166,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   }
 
   readonly #completed = (tag: number, result: number): void => {
-    // Before anything else: the wait may have lasted longer than the lease.
+    // Update the time first, because the lease may have expired during the wait.
     this.#refresh();
     this.operations.done(tag, result);
   };
@@ -241,7 +243,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   end(patience: number): void {
     const stuck = this.engine.destroy(patience, this.operations.discard);
     this.#replica.close(stuck > 0);
-    // Memory that the kernel may still write to is never given back.
+    // If operations are still outstanding, leak the memory, because the kernel may write to it.
     if (stuck > 0) return;
     this.#disk.free();
     this.#exports.free();
@@ -249,7 +251,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.pool.free();
   }
 
-  // VolumeIo: the disk.
+  // The disk methods of `VolumeIo`.
 
   read(tag: number, offset: number, length: number, buffer: number, at: number): void {
     this.#disk.read(tag, offset, length, buffer, at);
@@ -288,7 +290,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     return missing;
   }
 
-  // VolumeIo: the peers.
+  // The replication and buffer methods of `VolumeIo`.
 
   dial(peer: number): void {
     this.#links.dial(peer);
@@ -334,7 +336,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.pool.copy(from, fromOffset, to, toOffset, length);
   }
 
-  // VolumeIo: clients and cluster.
+  // The client and cluster methods of `VolumeIo`.
 
   began(request: number): void {
     this.#exports.began(request);
@@ -388,7 +390,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#post({ type: "note", note: { level: noteOrLevel, ...said } });
   }
 
-  // What clients ask for.
+  // The methods below implement `ExportHost`.
 
   request(
     request: number,
@@ -399,14 +401,16 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     fua: boolean,
   ): void {
     this.#timer.requests++;
-    // TRIM is a hint. It is followed by all replicas or by none, so that they stay the same.
+    // TRIM is only a hint. Ignore it unless both replicas can punch holes, so that they stay
+    // identical.
     const makeHoles = this.#disk.makesHoles && this.#peerMakesHoles;
     if (kind === RequestKind.Trim && !makeHoles) return this.answer(request, 0);
     this.#volume.request(request, kind, offset, length, fua, buffer, 0);
   }
 
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number {
-    // Otherwise the data are elsewhere, and nobody asks what is a hole there.
+    // If the local disk does not have the data, report the range as allocated instead of asking the
+    // peer.
     const isHere = this.#report?.disk === "UpToDate" || this.#report?.disk === "Consistent";
     const hole = NBD_STATE.HOLE | NBD_STATE.ZERO;
     // A block device has no holes, and asking it would wait for its writes.
@@ -446,7 +450,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#post({ type: "tls", fd, plain });
   }
 
-  // What links tell.
+  // The methods below implement `ReplicationEvents`.
 
   connected(peer: number, version: number): void {
     this.#peerMakesHoles = true;

@@ -11,28 +11,31 @@ import type { IoStats } from "./memory/io_stats.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
 import { SectorParts } from "./sector_parts.ts";
 
-/** Zeroes that have to be written go in pieces of this size, bytes. */
+/** The size of each write when a range must be zeroed by writing zeroes. */
 const ZERO_BYTES = 1 << 20;
-/** Memory for metadata on their way to the disk, bytes. */
+/** The size of the buffer pool for metadata writes. */
 const META_BYTES = 8 << 20;
 const META_PIECE = 1 << 20;
-/** Shorter answers are copied, and several of them leave together. */
+/**
+ * The minimum length for sendfile(2). Shorter replies are copied, so that several can be sent
+ * together.
+ */
 const LEAST_LENT = 64 * 1024;
 
-/** Where the parts of a replica are. */
+/** The descriptors and the capabilities of a replica's disks. */
 export interface DiskPlaces {
   readonly dataFd: number;
-  /** It goes through the page cache. */
+  /** Whether I/O on `dataFd` goes through the page cache. */
   readonly buffered: boolean;
-  /** Reads and writes take multiples of so many bytes; 1 through the page cache. */
+  /** Reads and writes must be aligned to this many bytes. It is 1 for buffered I/O. */
   readonly alignment: number;
   readonly metaFd: number;
-  /** Byte of `metaFd` at which the metadata begin. */
+  /** The byte offset of the metadata in `metaFd`. */
   readonly metaStart: number;
-  /** See `Disk`. */
+  /** See `Disk.fastZero`. */
   readonly fastZero: boolean;
   readonly fastZeroAllocated: boolean;
-  /** Zeroing takes multiples of so many bytes. */
+  /** Discarded and zeroed ranges must be aligned to this many bytes. */
   readonly zeroUnit: number;
   /** Is told of each write to the data before it is submitted. */
   readonly sectors?: SectorWatch;
@@ -48,15 +51,15 @@ interface PendingMeta {
   readonly bytes: Uint8Array;
 }
 
-/** One disk operation under way. Reused. */
+/** The reusable state of one outstanding disk operation. */
 class DiskOperation implements Completion {
   tag = 0;
   /** Result that counts as success. */
   expected = 0;
   kind: RequestKind = RequestKind.Read;
-  /** See `DiskIo.answers`. */
+  /** Whether the completion proves that the disk works. See `DiskIo.answers`. */
   proves = false;
-  /** When it began, milliseconds; Infinity while it is free. */
+  /** When the operation began, in milliseconds, or Infinity while this object is unused. */
   since = Infinity;
   pool: BufferPool | null = null;
   buffer = -1;
@@ -69,7 +72,7 @@ class DiskOperation implements Completion {
   completed(_what: number, result: number): void {
     if (this.buffer >= 0) this.pool!.release(this.buffer);
     this.buffer = -1;
-    // A file that is cut short by somebody cannot be read; a disk that is full writes what fits.
+    // A short write means that the disk is full. A short read means that the file was truncated.
     const short = this.kind === RequestKind.Write ? ERRNO.ENOSPC : ERRNO.EIO;
     const errno = result < 0 ? -result : result === this.expected ? 0 : short;
     this.#owner.finish(this, errno);
@@ -77,9 +80,9 @@ class DiskOperation implements Completion {
 }
 
 /**
- * Reads and writes for the volume. Buffers are held while the kernel has them, whatever becomes of
- * the request. Ranges that the disk cannot discard or zero by itself are written with zeroes, so
- * that they read alike on every replica.
+ * Performs the volume's disk I/O. It holds a reference to each buffer while the kernel uses it,
+ * even if the request is abandoned. Ranges that the disk cannot discard or zero are overwritten
+ * with zeroes, so that all replicas return the same data.
  */
 export class DiskIo {
   readonly #engine: Engine;
@@ -93,13 +96,15 @@ export class DiskIo {
   readonly #meta = new BufferPool(META_BYTES, META_PIECE);
   readonly #waitingMeta: PendingMeta[] = [];
   readonly #zeroes = Slab.allocate(ZERO_BYTES);
-  /** null: the disk takes any range. */
+  /** Handles unaligned ranges. Null if the disk requires no alignment. */
   readonly #parts: SectorParts | null;
-  /** When each of the operations began that no {@linkcode DiskOperation} stands for. */
+  /**
+   * The start times of outstanding discards and zeroings, which have no {@linkcode DiskOperation}.
+   */
   readonly #others = new Set<{ readonly since: number }>();
   /**
-   * How many operations have ended that show that the disk works. What goes through the page cache shows
-   * nothing before it is flushed: a disk that hangs may serve clients from there for ever.
+   * Counts the completions that prove that the disk works. Unflushed buffered I/O does not count,
+   * because the page cache can serve it indefinitely while the disk hangs.
    */
   answers = 0;
   /** How many of the `answers` were reads. */
@@ -169,8 +174,8 @@ export class DiskIo {
   }
 
   /**
-   * Is this range zeroed more quickly than zeroes are written? What the disk has refused once, and a
-   * part of a sector, is not.
+   * Whether this range can be zeroed faster than by writing zeroes. False if it is unaligned, or if
+   * the disk has rejected zeroing before.
    */
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean {
     const { fastZero, fastZeroAllocated, zeroUnit } = this.#places;
@@ -178,12 +183,15 @@ export class DiskIo {
       offset % zeroUnit === 0 && length % zeroUnit === 0;
   }
 
-  /** Whether a discard gives room back; else it would be written as zeroes. */
+  /** Whether a discard frees space. Otherwise it would be emulated by writing zeroes. */
   get makesHoles(): boolean {
     return this.#canDiscard && this.#places.fastZero;
   }
 
-  /** The file, if a range can be sent from its page cache, and that is worth it; otherwise -1. */
+  /**
+   * Returns the descriptor if the range is in the page cache and long enough for sendfile(2), and
+   * otherwise -1.
+   */
   lend(offset: number, length: number): number {
     // Pages count as cached while they are still being read, and sendfile(2) would wait for them.
     if (this.#engine.sharesThread) return -1;
@@ -191,7 +199,7 @@ export class DiskIo {
     return buffered && length >= LEAST_LENT && isCachedRange(dataFd, offset, length) ? dataFd : -1;
   }
 
-  /** Since when the disk has owed its oldest answer, milliseconds; Infinity when it owes none. */
+  /** When the oldest outstanding operation began, in milliseconds, or Infinity if there is none. */
   get owesSince(): number {
     let since = Infinity;
     for (const one of this.#made) since = Math.min(since, one.since);
@@ -205,7 +213,9 @@ export class DiskIo {
       this.#made.some(({ since, kind }) => since < Infinity && kind !== RequestKind.Read);
   }
 
-  /** The disk has failed: what it still has of the buffers may come back late, or never. */
+  /**
+   * Writes off the buffers of outstanding operations, because a failed disk may never return them.
+   */
   lose(): void {
     for (const { since, pool, buffer } of this.#made) {
       if (since < Infinity && pool === this.#pool && buffer >= 0) pool.lose(buffer);
@@ -219,14 +229,14 @@ export class DiskIo {
     }
   }
 
-  /** Gives the memory back; only when nothing is pending. */
+  /** Frees the memory. No operation may be outstanding. */
   free(): void {
     this.#meta.free();
     this.#zeroes.free();
     this.#parts?.free();
   }
 
-  /** Called by an operation that ended. */
+  /** Records a completed operation and reports it to the volume. */
   finish(operation: DiskOperation, errno: number): void {
     const { tag, pool } = operation;
     if (operation.proves) this.answers++;
@@ -319,7 +329,10 @@ export class DiskIo {
     }
   }
 
-  /** Has the disk clear the whole sectors of a range; zeroes are written to what is left at its ends. */
+  /**
+   * Discards or zeroes the whole sectors of a range, and writes zeroes to the partial sectors at
+   * its ends.
+   */
   #clear(tag: number, offset: number, length: number, kind: RequestKind): void {
     const { dataFd, zeroUnit, sectors } = this.#places;
     sectors?.writing(offset, length, null, 0);
@@ -337,7 +350,7 @@ export class DiskIo {
         if (kind === RequestKind.Trim) this.#canDiscard = false;
         else this.#canZero = false;
       }
-      // EINVAL: a device that takes larger units only.
+      // A device returns EINVAL if it supports only larger units.
       const refused = result === -ERRNO.EOPNOTSUPP || result === -ERRNO.EINVAL;
       if (!refused && result < 0) return this.#done(tag, -result);
       const [first, last] = refused ? [offset, offset] : [from, to];
@@ -356,7 +369,8 @@ export class DiskIo {
 
   #writeZeroes(offset: number, end: number, then: (errno: number) => void): void {
     if (offset === end) return then(0);
-    // Only the first and the last piece may be parts of sectors.
+    // End each piece at an aligned offset, so that only the first and the last can cover partial
+    // sectors.
     const piece = Math.min(end - offset, ZERO_BYTES - offset % ZERO_BYTES);
     const operation = this.#beginOther((result) => {
       if (result !== piece) return then(result < 0 ? -result : ERRNO.ENOSPC);

@@ -5,18 +5,23 @@ import { Silence } from "../volume/silence.ts";
 import type { DiskIo } from "./disk_io.ts";
 import type { Rule } from "../journal/rules.ts";
 
-/** It is looked at once a second; milliseconds that one look may count for. */
+/**
+ * Checks run once a second. A gap of more milliseconds than this is a pause of the process, and is
+ * not counted in full.
+ */
 const MOST_BETWEEN = 2000;
 
 type Tell = (level: "info" | "warning", rule: Rule, text: string) => void;
 
-/** Watches how long one volume's disk has owed answers. */
+/** Measures how long a volume's disk has made no progress on its outstanding I/O. */
 export class DiskWatch {
   readonly #disk: DiskIo;
   readonly #path: string;
   readonly #note: Tell;
   readonly #silence = new Silence(MOST_BETWEEN);
-  /** What the device has done, by the kernel's count: a long flush is one answer and much work. */
+  /**
+   * Reads the kernel's I/O counters for the device, which show progress even during one long flush.
+   */
   readonly #counters: () => number;
   /** A frozen file system or a full thin pool completes reads while all writes hang. */
   readonly #writeSilence = new Silence(MOST_BETWEEN);
@@ -33,12 +38,17 @@ export class DiskWatch {
     this.#writeCounters = ioCounters(path, { withReads: false });
   }
 
-  /** It owes an answer for long, and works all the while. */
+  /**
+   * Whether a request has been outstanding for a long time although the disk is making progress.
+   */
   get slow(): boolean {
     return this.#owedFor >= LONG_SILENCE && this.#silent < LONG_SILENCE;
   }
 
-  /** Now and then. Gives for how long it has owed answers and done nothing, milliseconds. */
+  /**
+   * Returns the milliseconds for which the disk has had outstanding I/O without making progress.
+   * Called periodically.
+   */
   look(now: number): number {
     const { owesSince, owesWrite, answers, readAnswers } = this.#disk;
     const owes = owesSince < Infinity;

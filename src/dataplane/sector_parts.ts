@@ -11,28 +11,31 @@ import { ERRNO } from "../os/errno.ts";
 import { BufferPool } from "./memory/buffers.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
 
-/** Longer ranges go in pieces of this size, one after the other, bytes. */
+/** A longer range is transferred in consecutive pieces of this many bytes. */
 const PIECE = 1 << 20;
-/** Memory for all pieces under way, bytes: an address range, of which what was used once is resident. */
+/**
+ * The size of the pool of bounce buffers, in bytes. Its pages become resident only when they are
+ * used.
+ */
 const MEMORY = 8 * PIECE;
 
-/** What is asked for. */
+/** One unaligned read or write. */
 interface Part {
   readonly writes: boolean;
-  /** Byte of the disk. */
+  /** The byte offset on the disk. */
   readonly position: number;
   /** The caller's memory. */
   readonly bytes: Uint8Array;
   /** See `Engine.write`. */
   readonly durable: boolean;
-  /** Gets the length, or a negated errno. */
+  /** Receives the length after success, or a negative errno. */
   readonly owner: Completion;
-  /** The whole sectors that it touches. */
+  /** `[from, to)` is the range extended to sector boundaries. */
   readonly from: number;
   readonly to: number;
-  /** Bytes that are done. */
+  /** The number of bytes transferred so far. */
   done: number;
-  /** Memory for a piece; -1: it has not begun. */
+  /** The bounce buffer, or -1 if the request has not started. */
   buffer: number;
 }
 
@@ -43,10 +46,10 @@ export class SectorParts {
   readonly #fd: number;
   readonly #sector: number;
   readonly #pool = new BufferPool(MEMORY, PIECE);
-  /** In the order in which they came. */
+  /** The waiting and running requests, in order of arrival. */
   readonly #parts: Part[] = [];
 
-  /** `sector`: what the disk takes, bytes; at most a page. */
+  /** `sector` is the alignment that the disk requires, in bytes. It must not exceed a page. */
   constructor(engine: Engine, operations: Operations, fd: number, sector: number) {
     this.#engine = engine;
     this.#operations = operations;
@@ -54,23 +57,26 @@ export class SectorParts {
     this.#sector = sector;
   }
 
-  /** Does the disk take this range, to or from memory at this address, as it is? */
+  /**
+   * Whether the range and the memory address are aligned, so that the disk can transfer them
+   * directly.
+   */
   isWhole(position: number, length: number, address: number): boolean {
     const sector = this.#sector;
     return position % sector === 0 && length % sector === 0 && address % sector === 0;
   }
 
-  /** `bytes` stays as it is until `owner` is told. */
+  /** Reads into `bytes`, which must stay valid until `owner` is called. */
   read(position: number, bytes: Uint8Array, owner: Completion): void {
     this.#add(false, position, bytes, false, owner);
   }
 
-  /** `bytes` stays as it is until `owner` is told. */
+  /** Writes `bytes`, which must not change until `owner` is called. */
   write(position: number, bytes: Uint8Array, durable: boolean, owner: Completion): void {
     this.#add(true, position, bytes, durable, owner);
   }
 
-  /** Gives the memory back; only when nothing is pending. */
+  /** Frees the memory. No operation may be outstanding. */
   free(): void {
     this.#pool.free();
   }
@@ -82,7 +88,7 @@ export class SectorParts {
     this.#startNext(this.#parts.length - 1);
   }
 
-  /** Starts what waits, from this one on, first come first served. */
+  /** Starts the waiting requests from index `first` on, in order of arrival. */
   #startNext(first: number): void {
     for (let i = first; i < this.#parts.length; i++) {
       const part = this.#parts[i]!;
@@ -92,7 +98,7 @@ export class SectorParts {
     }
   }
 
-  /** Does one that came before write to the same sectors? */
+  /** Whether an earlier request writes to any of the same sectors. */
   #mustWait({ from, to }: Part, index: number): boolean {
     for (let i = 0; i < index; i++) {
       const other = this.#parts[i]!;
@@ -101,7 +107,7 @@ export class SectorParts {
     return false;
   }
 
-  /** Begins the next piece. */
+  /** Transfers the next piece of a request. */
   #go(part: Part): void {
     const begin = part.position + part.done;
     const from = begin - begin % this.#sector;
@@ -122,7 +128,7 @@ export class SectorParts {
       this.#transfer(part, at, from, to, true, () => this.#pieceDone(part, length));
     };
     const last = to - this.#sector;
-    // What is overwritten as a whole is not read: it may be a sector that cannot be.
+    // Never read a sector that is overwritten completely, because it may be a bad sector.
     const readsLast = end < to && (last > from || begin === from);
     const readLast = () =>
       readsLast ? this.#transfer(part, at + last - from, last, to, false, write) : write();

@@ -27,11 +27,12 @@ export function reasonOf(error: unknown): string {
   return error.stack ?? error.message;
 }
 
-/** Listens where peers connect. Throws an OsError that names the address. */
+/** Opens the listening sockets for replication. Throws an OsError that names the address. */
 export function listenForPeers(addresses: readonly ReplicationAddress[]): number[] {
   const listeners: number[] = [];
   try {
-    // An address may come later, with its card or the other end of its cable: the disk serves without.
+    // Bind even if the address does not exist yet. The volume must be able to serve while the
+    // interface or its cable is down.
     for (const { host, port } of addresses) {
       listeners.push(listenTcp(host, port, { foreign: true }));
     }
@@ -42,7 +43,6 @@ export function listenForPeers(addresses: readonly ReplicationAddress[]): number
   }
 }
 
-/** What the replication links begin with. */
 export function linkSettings(
   init: WorkerInit,
   listeners: readonly number[],
@@ -54,13 +54,11 @@ export function linkSettings(
   return { cluster, node, volume, keys, peers, listeners, encrypt, authenticate, timeout, relay };
 }
 
-/** What the export begins with. */
 export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): ExportSettings {
   const replicated = init.peers.length > 0;
   return { ...init.export, name: init.volume, size, replicated, rotational: disk.rotational };
 }
 
-/** What the disk half of the volume's I/O works on. */
 export function diskPlaces(replica: ReplicaDisk, io: "direct" | "buffered"): DiskPlaces {
   const { disk, metaFd, metaStart, sectors, superblocks } = replica;
   const { fd: dataFd, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
@@ -69,7 +67,10 @@ export function diskPlaces(replica: ReplicaDisk, io: "direct" | "buffered"): Dis
   return { dataFd, buffered, alignment, metaFd, metaStart, sectors, superblocks, ...zeroing };
 }
 
-/** The volume's own refusals are for operators, as those of the disk are: without its name before them. */
+/**
+ * Calls `open`, and converts its errors to a `DiskError` without the volume's name, so that they
+ * are shown to the operator without a stack trace.
+ */
 export function opened(volume: string, open: () => Volume): Volume {
   try {
     return open();
@@ -81,7 +82,6 @@ export function opened(volume: string, open: () => Volume): Volume {
   }
 }
 
-/** What the volume needs to know at the start. */
 export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number): VolumeInit {
   return {
     name: init.volume,

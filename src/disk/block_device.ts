@@ -1,19 +1,19 @@
 /** Reads the attributes of block devices from sysfs. */
 import { isWithin, parseMountTable } from "../resource/mount/mount_table.ts";
 
-/** What tells a disk from others, by the attribute that says so; empty: nothing does. */
+/** The attributes that identify a disk, by name. Empty if the disk has none. */
 export type DiskIdentity = Readonly<Record<string, string>>;
 
-/** Attributes that stay the same for as long as it is the same disk, logical volume or array. */
+/** The sysfs attributes that never change for a given disk, logical volume or array. */
 const IDENTITIES = ["wwid", "device/wwid", "serial", "device/serial", "dm/uuid", "md/uuid"];
 
-/** `queue` of a device; a partition's is that of its disk. */
+/** The sysfs `queue` directory of a device. For a partition, this is the directory of its disk. */
 export function queueDirectory(device: number): string | undefined {
   const directory = sysfsDirectory(device);
   return [`${directory}/queue`, `${directory}/../queue`].find(isDirectory);
 }
 
-/** Which disk this is: of a file its inode, of a device what the hardware or the kernel call it. */
+/** Identifies a file by its inode, and a device by its serial number, WWID or UUID. */
 export function diskIdentity(path: string): DiskIdentity {
   const { isFile, ino, rdev } = Deno.statSync(path);
   if (isFile) return { inode: String(ino) };
@@ -27,15 +27,15 @@ export function diskIdentity(path: string): DiskIdentity {
 }
 
 /**
- * Tells how many operations the device under a disk has carried out, for whomever; always 0 where the
- * kernel does not say.
+ * Returns a function that counts the operations, of all processes, that the underlying device has
+ * completed. The count stays 0 if the kernel has no statistics for it.
  */
 export function ioCounters(path: string, { withReads = true } = {}): () => number {
   const { isFile, dev, rdev } = Deno.statSync(path);
   const directory = sysfsDirectory(isFile ? deviceUnder(path, dev) : rdev ?? 0);
   return () => {
     const fields = (readAttribute(directory, "stat") ?? "").split(/\s+/).map(Number);
-    // Reads, writes, discards, flushes.
+    // These fields count the completed reads, writes, discards and flushes.
     return [0, 4, 11, 15].slice(withReads ? 0 : 1).reduce(
       (sum, field) => sum + (fields[field] ?? 0),
       0,
@@ -75,20 +75,22 @@ export function writeStamp(path: string, bootId: string): WriteStamp {
   };
 }
 
-/** The content of an attribute; undefined where this kernel or device has none. */
+/** Reads a sysfs attribute. Returns undefined if this kernel or device does not provide it. */
 export function readAttribute(directory: string | undefined, name: string): string | undefined {
   if (directory === undefined) return undefined;
   try {
     return Deno.readTextFileSync(`${directory}/${name}`).trim();
   } catch {
-    // Attributes come and go with kernel versions, and some can only be read while a device answers.
+    // The attributes differ between kernel versions, and some are readable only while the device
+    // responds.
     return undefined;
   }
 }
 
-/** The device that a file is on, or one of several. */
+/** The device that holds a file, or one of them if its file system spans several. */
 function deviceUnder(path: string, dev: number): number {
-  // Numbers below this have major 0: btrfs makes them up, the table of mounts names a device of its own.
+  // Lower numbers are anonymous devices with major 0, as on btrfs. The mount table then names a
+  // real device.
   if (dev >= 256) return dev;
   const file = Deno.realPathSync(path);
   const source = parseMountTable(Deno.readTextFileSync("/proc/self/mountinfo"))
@@ -97,7 +99,7 @@ function deviceUnder(path: string, dev: number): number {
   try {
     return Deno.statSync(source).rdev || dev;
   } catch {
-    // A file system of another make names no device: tmpfs, or a pool, or a server.
+    // Some file systems have no source device, such as tmpfs, ZFS and NFS.
     return dev;
   }
 }
@@ -109,7 +111,7 @@ export function sysfsDirectory(device: number): string | undefined {
   try {
     return Deno.realPathSync(`/sys/dev/block/${major}:${minor}`);
   } catch (error) {
-    // Without sysfs nothing is known, and the careful answer is taken.
+    // Without sysfs, the callers fall back to safe defaults.
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
   }

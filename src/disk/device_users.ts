@@ -6,18 +6,24 @@ import { pause } from "../resource/process/process_group.ts";
 import { readAttribute } from "./block_device.ts";
 import { runningMs } from "../os/process/running_time.ts";
 
-/** A file system that is only written back, out of sight, is waited for so long, in milliseconds. */
+/**
+ * How long to wait, in milliseconds, for an unmounted file system that is still writing back its
+ * data.
+ */
 export const BUSY_PATIENCE = 25_000;
-/** Who looks at all devices in passing, as udev and LVM do, is waited for so long, in milliseconds. */
+/** How long to wait, in milliseconds, for a program such as LVM that briefly scans all devices. */
 const PASSING_PATIENCE = 2_000;
 /** udev probes a device after every change and always closes it again, but late on a busy machine. */
 const UDEV = /\((udev-worker|systemd-udevd)\)/;
 const RETRY = 100;
 
-/** Takes a line for the log. */
+/** Writes a warning to the log. */
 type Complain = (text: string) => void;
 
-/** Resolves when nobody uses the device `/dev/NAME`. Rejects if somebody goes on to, and says who. */
+/**
+ * Waits until the device `/dev/NAME` is unused. After a timeout, throws an error that names its
+ * users.
+ */
 export async function whenUnused(path: string, complain: Complain): Promise<void> {
   const began = runningMs();
   const since = () => runningMs() - began;
@@ -36,13 +42,13 @@ export async function whenUnused(path: string, complain: Complain): Promise<void
   }
 }
 
-/** Who has the device `/dev/NAME` open, in words. */
+/** Describes what holds the device `/dev/NAME` open, for an error message. */
 export async function openedBy(path: string, complain: Complain): Promise<string> {
   return await usersInWords(path, complain) ||
     "no process was found that uses it, so a lazily unmounted file system may still hold it";
 }
 
-/** The users of a device, by process or by the devices above it; empty: none could be found. */
+/** Lists the mounts, stacked devices and processes that use a device. Empty if none was found. */
 async function usersInWords(path: string, complain: Complain): Promise<string> {
   const sysfs = `/sys/block/${path.slice("/dev/".length)}`;
   const number = readAttribute(sysfs, "dev");

@@ -11,10 +11,13 @@ const FALLOC_PUNCH_HOLE = 2;
 const FALLOC_ZERO_RANGE = 16;
 const ROUND_EXTENT = 65536;
 const LONGEST_EXTENT = 2 ** 32 - ROUND_EXTENT;
-/** udev holds a device for a moment when somebody closed it after writing. Tries, 50 ms apart. */
+/**
+ * The number of attempts to lock a disk, 50 ms apart. udev briefly locks a device after a writer
+ * has closed it.
+ */
 const LOCK_TRIES = 40;
 
-/** A disk that cannot be used: what, where, the mend. */
+/** A disk cannot be used. The message names the disk, the problem and the fix. */
 export class DiskError extends Error {
   override readonly name = "DiskError";
 }
@@ -23,26 +26,26 @@ export class DiskError extends Error {
 export interface Disk {
   readonly path: string;
   readonly fd: number;
-  /** Bytes. */
+  /** In bytes. */
   readonly size: number;
   readonly block: boolean;
-  /** Reads and writes take multiples of so many bytes: 1 through the page cache. */
+  /** Reads and writes must be aligned to this many bytes. It is 1 for buffered I/O. */
   readonly alignment: number;
-  /** Discarding and zeroing take multiples of so many bytes. */
+  /** Discarded and zeroed ranges must be aligned to this many bytes. */
   readonly zeroUnit: number;
-  /** Completed writes may be lost at a power loss until they are flushed. */
+  /** Whether a power failure can lose writes that have completed but have not been flushed. */
   readonly volatileCache: boolean;
   readonly rotational: boolean;
-  /** Zeroing is quicker than writing zeroes. */
+  /** Whether the disk can zero a range faster than by writing zeroes to it. */
   readonly fastZero: boolean;
-  /** It is so, too, when the range must stay allocated. */
+  /** Like `fastZero`, but for a range that must stay allocated. */
   readonly fastZeroAllocated: boolean;
 }
 
 /** Where a replica's data and metadata are. */
 export interface ReplicaPlaces {
   readonly volume: string;
-  /** Bytes, as in the configuration. */
+  /** The configured size in bytes. */
   readonly size: number;
   readonly alExtents: number | "auto";
   readonly disk: string;
@@ -51,8 +54,8 @@ export interface ReplicaPlaces {
 }
 
 /**
- * Opens a disk for reading and writing and locks it: flock(2), which other bascule processes obey,
- * and for a block device O_EXCL, which the kernel's own users (mounts, md, LVM) obey.
+ * Opens a disk for reading and writing, and locks it. flock(2) excludes other bascule processes. On
+ * a block device, O_EXCL also excludes users in the kernel, such as mounts, md and LVM.
  *
  * @throws {DiskError}
  */
@@ -67,7 +70,7 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
     const sector = sectorSize(fd);
     const alignment = options.direct ? sector : 1;
     if (alignment > BLOCK_BYTES) {
-      // The last sector of the data would be the first one of the metadata, too.
+      // The end of the data and the start of the metadata could share one sector.
       throw new DiskError(
         `${path} has sectors of ${sector} bytes, which are too large for direct I/O. Set io ` +
           '= "buffered" for this volume',
@@ -81,7 +84,7 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
       block,
       alignment,
       zeroUnit: block ? sector : alignment,
-      // What a file's file system keeps back is not for us to know.
+      // A regular file always counts as volatile, because its file system may cache writes.
       volatileCache: !(options.direct && writeThrough),
       rotational: readAttribute(queue, "rotational") === "1",
       ...block
@@ -94,7 +97,7 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
   }
 }
 
-/** Cuts a file off, or lengthens it by a hole. The path may be a symbolic link. */
+/** Truncates a file or extends it with a hole. The path may be a symbolic link. */
 export function setFileSize(path: string, bytes: number): void {
   const file = Deno.openSync(path, { write: true });
   try {
@@ -104,17 +107,20 @@ export function setFileSize(path: string, bytes: number): void {
   }
 }
 
-/** A second descriptor of a disk that is locked already, through the page cache. */
+/** Opens a second descriptor, for buffered I/O, on a disk that is already locked. */
 export function openBuffered(path: string): number {
   return open(path, { direct: false, exclusive: false });
 }
 
-/** Closes a descriptor, and with that of {@linkcode lockDisk} the lock. */
+/** Closes a descriptor. If it came from {@linkcode lockDisk}, this also releases the lock. */
 export function releaseDisk(fd: number): void {
   closeQuietly(fd);
 }
 
-/** Is it a block device, and its number. Throws a {@linkcode DiskError} for what is no disk. */
+/**
+ * Returns whether the path is a block device, and its device number. Throws a {@linkcode DiskError}
+ * unless it is a block device or a regular file.
+ */
 export function statDisk(path: string): { block: boolean; device: number } {
   let info: Deno.FileInfo;
   try {
@@ -157,8 +163,9 @@ export function checkSize(disk: { path: string; size: number }, places: ReplicaP
 }
 
 /**
- * What of `[offset, offset + length)` is allocated: pairs (length, `hole` or 0), at most `most`, from
- * `offset` on without gaps. Returns how many. Without a descriptor all counts as allocated.
+ * Maps the holes in `[offset, offset + length)`. Fills `extents` with up to `most` consecutive
+ * pairs of a length and a flag, which is `hole` or 0, and returns the number of pairs. If `fd` is
+ * null, the whole range is reported as allocated.
  */
 export function allocationOf(
   fd: number | null,
@@ -172,7 +179,7 @@ export function allocationOf(
   let count = 0;
   for (let at = offset; at < end && count < most; count++) {
     const extent = fd === null ? { hole: false, end } : extentAt(fd, at, end);
-    // A length has 32 bits. Whatever the offset, the next extent begins at a whole block.
+    // A length must fit in 32 bits. Split a longer extent at a block boundary.
     const stop = Math.min(extent.end, at - at % ROUND_EXTENT + LONGEST_EXTENT);
     extents[2 * count] = stop - at;
     extents[2 * count + 1] = extent.hole ? hole : 0;
@@ -237,13 +244,19 @@ function fileZeroing(
   return found;
 }
 
-/** Does this file system punch holes? Asked behind the end, where there is nothing to lose. */
+/**
+ * Tests whether the file system can punch holes. It probes beyond the end of the file, where no
+ * data can be lost.
+ */
 function canPunch(fd: number, size: number): boolean {
   const beyond = Math.ceil(size / 4096) * 4096;
   return libc.fallocate(fd, FALLOC_KEEP_SIZE | FALLOC_PUNCH_HOLE, beyond, 4096) === 0;
 }
 
-/** Does it zero ranges that stay allocated? Asked behind the end, too, and given back. */
+/**
+ * Tests whether the file system can zero a range and keep it allocated. It probes beyond the end of
+ * the file, and frees that space again.
+ */
 function canZeroRange(fd: number, size: number): boolean {
   const beyond = Math.ceil(size / 4096) * 4096;
   const can = libc.fallocate(fd, FALLOC_KEEP_SIZE | FALLOC_ZERO_RANGE, beyond, 4096) === 0;

@@ -8,15 +8,17 @@ import { META_PAGE_BYTES } from "../volume/disk/layout.ts";
 import { decodeSuperblock } from "../volume/disk/superblock.ts";
 import { findSignatures, HEAD_BYTES, TAIL_BYTES } from "./signatures.ts";
 
-/** Pieces in which a file is searched for data, bytes. */
+/** The size of each read when a disk is scanned. */
 const SCAN_BYTES = 1 << 20;
 /**
- * How much of a device's end is searched for the metadata of a volume of another size, which stand
- * right after its data: a volume leaves little of its disk unused.
+ * How much of the end of a device is searched for the metadata of a volume of unknown size. The
+ * metadata directly follows the data, and a volume usually fills almost all of its disk.
  */
 const REPLICA_TAIL_BYTES = 256 << 20;
 
-/** Reads bytes of a file or device; fewer only at its end. */
+/**
+ * Reads a range of a file or device. The result is shorter only if the range extends past the end.
+ */
 export function readAt(path: string, offset: number, length: number): Uint8Array<ArrayBuffer> {
   const file = Deno.openSync(path, { read: true });
   try {
@@ -27,7 +29,7 @@ export function readAt(path: string, offset: number, length: number): Uint8Array
   }
 }
 
-/** What is on a disk of this size, by magic numbers. */
+/** Names the formats whose magic numbers are found on a disk of `size` bytes. */
 export function signaturesOf(path: string, size: number): string[] {
   const head = readAt(path, 0, Math.min(size, HEAD_BYTES));
   const tailStart = Math.max(0, size - TAIL_BYTES);
@@ -35,8 +37,8 @@ export function signaturesOf(path: string, size: number): string[] {
 }
 
 /**
- * What is on a disk, in words; null if there is nothing that anybody would miss. Of a file every byte
- * counts; a device, which cannot be searched in reasonable time, is judged by its signatures.
+ * Describes the content of a disk, or returns null if it appears to be empty. A file is empty only
+ * if every byte is zero. A device would take too long to scan, so only its signatures are checked.
  */
 export function contentOf(disk: { path: string; size: number; block: boolean }): string | null {
   const found = signaturesOf(disk.path, disk.size);
@@ -46,7 +48,7 @@ export function contentOf(disk: { path: string; size: number; block: boolean }):
   return disk.block || readsAsZeroes(disk.path, 0, disk.size) ? null : "data";
 }
 
-/** Name of the volume whose internal metadata stand near the end of a disk; null: none is found. */
+/** Returns the name of the volume whose internal metadata is near the end of a disk, or null. */
 export function volumeAtEnd(path: string, size: number): string | null {
   const file = Deno.openSync(path, { read: true });
   try {
@@ -66,7 +68,7 @@ export function volumeAtEnd(path: string, size: number): string | null {
   }
 }
 
-/** Does `[start, end)` read as zeroes? Holes are passed over without reading. */
+/** Whether `[start, end)` contains only zeroes. Holes are skipped without being read. */
 export function readsAsZeroes(path: string, start: number, end: number): boolean {
   const fd = openDisk(path, { readOnly: true });
   const file = Deno.openSync(path, { read: true });
@@ -91,7 +93,7 @@ export function readsAsZeroes(path: string, start: number, end: number): boolean
 }
 
 function fill(file: Deno.FsFile, offset: number, bytes: Uint8Array): number {
-  // Unlike a file, a device refuses to be positioned behind its end.
+  // Unlike a file, a device does not allow seeking past its end.
   if (offset >= file.seekSync(0, Deno.SeekMode.End)) return 0;
   file.seekSync(offset, Deno.SeekMode.Start);
   let got = 0;

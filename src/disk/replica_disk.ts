@@ -27,9 +27,12 @@ export interface LockedReplica {
   readonly disk: Disk;
   /** Read once, because the disk may hang later, or its path may lead to another disk. */
   readonly identity: DiskIdentity;
-  /** For metadata: through the page cache, since their writes are small and always synced. */
+  /**
+   * The descriptor for the metadata. It uses buffered I/O, because these writes are small and
+   * always synced.
+   */
   readonly metaFd: number;
-  /** Byte of `metaFd` at which the metadata begin. */
+  /** The byte offset of the metadata in `metaFd`. */
   readonly metaStart: number;
   /** The whole metadata region. */
   readonly metadata: Uint8Array;
@@ -37,7 +40,7 @@ export interface LockedReplica {
   readonly lostCache: boolean;
   /** Whether another program has used the disk. */
   readonly verdict: Verdict;
-  /** Bytes of data that the replica holds. */
+  /** The size of the replica's data in bytes. */
   readonly size: number;
 }
 
@@ -49,35 +52,34 @@ export interface DiskRelease {
   readonly head: Uint8Array | null;
 }
 
-/** What the data plane works on. */
+/** An open replica, as the data plane uses it. */
 export interface ReplicaDisk extends LockedReplica {
   /** Must be told of every write to the data. */
   readonly sectors: SectorWatch;
   readonly superblocks: DurableSuperblocks;
-  /** The volume has opened: what was found is durable. */
+  /** Called when the volume has opened, so the metadata that was read is known to be durable. */
   opened(): void;
-  /** What it had completed may be lost. */
+  /** Records that the disk may have lost writes that it had completed. */
   cacheLost(): void;
   /** See `ReplicaMemory.growing`. */
   growing(size: number): void;
-  /** The replica holds so many bytes now. */
+  /** Records that the replica has grown to `size` bytes. */
   grown(size: number): void;
-  /** The volume, of so many bytes, has closed in order. */
+  /** Records that the volume, of `size` bytes, was closed cleanly. */
   closed(size: number): void;
   /** See `VolumeIo.room`. */
   room(size: number, metadata: number): string | null;
   /**
-   * Closes the descriptors, and so lets go of the locks, or the kernel does when it has carried out what is
-   * `left`.
+   * Closes the descriptors, which releases the locks. `left` means that I/O is still outstanding,
+   * in which case the kernel keeps the locks until it has completed.
    */
   close(left?: boolean): void;
 }
 
 /**
- * Opens the replica of a volume. Refuses a disk that is missing, too small, in use, without metadata
- * or with something else on it.
+ * Opens and locks the replica of a volume.
  *
- * @throws {DiskError} what, where, the mend
+ * @throws {DiskError} if the disk is missing, too small or in use, or holds other content
  */
 export function lockReplica(
   places: ReplicaPlaces,
@@ -89,7 +91,8 @@ export function lockReplica(
   const fds: number[] = [];
   try {
     const { disk, metaFd, metaPath, internal } = lockBoth(places, io, fds);
-    // Equal only in the cache, a block would be left out of a resync; metadata would promise too much.
+    // Drop cached pages that may never have reached the disk. Otherwise a resync could skip a block
+    // that matches only in the cache, and the metadata could appear newer than it is.
     if (memory.lostCache) forgetCached(disk.fd);
     if (!internal) forgetCached(metaFd);
     const metaStart = startOfRegion(places, memory);
@@ -144,7 +147,8 @@ export function useReplica(
         : lengthen(places.disk, disk.fd, size) ?? lengthen(metaPath, metaFd, metadata),
     close: (left = false) => {
       detector.sectors.close();
-      // Metadata that go by a descriptor of their own would hold no lock.
+      // The lock must outlast outstanding metadata writes, whose separate descriptor does not hold
+      // it.
       const staysOpen = left && internal && metaFd !== disk.fd;
       release({ fds: staysOpen ? [] : fds.splice(0), head: left ? null : closedHead });
     },
@@ -223,7 +227,9 @@ function startOfRegion(places: ReplicaPlaces, memory: ReplicaMemory): number {
   return start ?? internalMetadataOffset(size);
 }
 
-/** Makes a file long enough; of a device says how much is missing. */
+/**
+ * Extends a file to `needed` bytes. Returns the problem if that fails or if a device is too small.
+ */
 function lengthen(path: string, fd: number, needed: number): string | null {
   const size = diskSize(fd, path);
   if (size >= needed) return null;
@@ -248,7 +254,7 @@ function readRegion(path: string, start: number, places: ReplicaPlaces): Uint8Ar
     const { size, alExtents, maxPeers } = newest.superblock;
     return readAt(path, start, geometry(size, alExtents, maxPeers).bytes);
   }
-  // With damaged superblocks the signatures are those of the volume's own content.
+  // If the superblocks exist but are damaged, any signatures belong to the volume's own content.
   const never = newest.error === "no magic number";
   const foreign = never ? signaturesOf(places.disk, places.size) : [];
   if (foreign.length > 0) {
@@ -258,6 +264,6 @@ function readRegion(path: string, start: number, places: ReplicaPlaces): Uint8Ar
         `with "bascule volume create ${places.volume}"`,
     );
   }
-  // The volume says what is wrong with it.
+  // `readMetadata` reports the problem when the volume is opened.
   return beginning;
 }

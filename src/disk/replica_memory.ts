@@ -12,13 +12,13 @@ import { DiskError, type ReplicaPlaces } from "./disk.ts";
 
 interface Remembered {
   readonly replicaId: string;
-  /** Bytes that it held. */
+  /** The last known size of the replica in bytes. */
   readonly size?: number;
-  /** Bytes that it was about to hold. */
+  /** The size in bytes to which the replica was about to grow. */
   readonly next?: number;
-  /** Sequence number that the superblock had reached, durably. */
+  /** The sequence number of the last superblock that is known to have been durable. */
   readonly sequence: number;
-  /** Of the data's disk, where the metadata are on another one. */
+  /** The identity of the data disk. It is empty unless the metadata is on a separate disk. */
   readonly data: DiskIdentity;
   /** The disk may have lost its cache since it was opened. */
   readonly cacheLost: boolean;
@@ -34,7 +34,10 @@ export const memoryShape = object({
   cacheLost: flag,
 }, "refuse");
 
-/** One replica's. Its file can be removed: then the disk is believed once. */
+/**
+ * The state file of one replica. If the file is removed, the disk is accepted unchecked at the next
+ * start.
+ */
 export class ReplicaMemory {
   readonly #places: ReplicaPlaces;
   readonly #directory: string;
@@ -42,8 +45,8 @@ export class ReplicaMemory {
   readonly #replicated: boolean;
 
   /**
-   * `directory`: the agent's state directory. `replicated`: there is another replica; the only one may
-   * be a backup that was put back.
+   * `directory` is the agent's state directory. If the volume is not `replicated`, an old copy of
+   * the disk is accepted, because it may be a restored backup.
    */
   constructor(directory: string, places: ReplicaPlaces, replicated: boolean) {
     this.#directory = directory;
@@ -53,8 +56,9 @@ export class ReplicaMemory {
   }
 
   /**
-   * Bytes that the replica may hold: as last known, and as it was about to. An agent whose configuration
-   * says more, since the volume grew while it was away, finds the metadata behind the data by them.
+   * The sizes that the replica may have: the last known one, and the one to which it was growing.
+   * They locate the internal metadata if the configured size was increased while this node was
+   * down.
    */
   get sizes(): readonly number[] {
     const { size, next } = this.#read() ?? {};
@@ -67,8 +71,8 @@ export class ReplicaMemory {
   }
 
   /**
-   * Throws a {@linkcode DiskError} if the metadata or the data are not those of the last time. Returns
-   * whether the disk lost its cache then.
+   * Throws a {@linkcode DiskError} if the metadata is an old copy or the data disk was replaced.
+   * Returns whether the disk lost its cache in the last run.
    */
   check(metadata: Uint8Array, data: DiskIdentity): boolean {
     const found = this.#present(metadata, data);
@@ -98,19 +102,25 @@ export class ReplicaMemory {
     );
   }
 
-  /** Remembers what these metadata say. They must be durable: a later start insists on them. */
+  /**
+   * Saves the state of this metadata. It must be durable, because the next start rejects anything
+   * older.
+   */
   remember(metadata: Uint8Array, data: DiskIdentity): void {
     const found = this.#present(metadata, data);
     if (found !== null) this.#write(found);
   }
 
-  /** The replica is about to hold so many bytes: it may, before anybody can remember that it does. */
+  /**
+   * Saves the new size before the replica grows, because the agent could crash right after the
+   * growth.
+   */
   growing(size: number): void {
     const before = this.#read();
     if (before !== null) this.#write({ ...before, next: size });
   }
 
-  /** The next run must not take what the disk had completed for stable. */
+  /** Tells the next run that writes which the disk had completed may have been lost. */
   cacheLost(): void {
     const before = this.#read();
     if (before !== null) this.#write({ ...before, cacheLost: true });
@@ -139,7 +149,7 @@ export class ReplicaMemory {
       return memoryShape(JSON.parse(text), this.#name);
     } catch (error) {
       const damaged = error instanceof SyntaxError || error instanceof ShapeError;
-      // A damaged one is worth as much as none: it is written anew in a moment.
+      // A damaged file is treated like a missing one. It is rewritten once the volume has opened.
       if (damaged || error instanceof Deno.errors.NotFound) return null;
       throw error;
     }

@@ -5,9 +5,9 @@
  * @module
  */
 
-/** How much of the beginning of a disk has to be looked at, in bytes. */
+/** The number of bytes to examine at the start of a disk. */
 export const HEAD_BYTES = 1 << 20;
-/** How much of its end. */
+/** The number of bytes to examine at the end of a disk. */
 export const TAIL_BYTES = 128 * 1024;
 
 /** The signature that follows the content of a DRBD device, and is no part of it. */
@@ -15,7 +15,7 @@ export const DRBD_METADATA = "DRBD's metadata";
 
 interface Magic {
   readonly name: string;
-  /** Offsets from the beginning; negative: from the end. */
+  /** Byte offsets from the start of the disk. Negative offsets count from its end. */
   readonly at: readonly number[];
   readonly magic: Uint8Array;
 }
@@ -30,7 +30,7 @@ function hex(name: string, magic: string, ...at: number[]): Magic {
 
 const KIB = 1024;
 
-/** In the byte order of the disk. Offsets from util-linux's libblkid. */
+/** The bytes are listed in their order on disk. The offsets are those of libblkid in util-linux. */
 const MAGICS: readonly Magic[] = [
   hex("an ext2, ext3 or ext4 file system", "53ef", 0x438),
   text("an XFS file system", "XFSB", 0),
@@ -83,8 +83,8 @@ function pageEnds(): number[] {
 }
 
 /**
- * Names what is on a disk of `size` bytes, from its first {@linkcode HEAD_BYTES} and its last
- * {@linkcode TAIL_BYTES} (both shorter where the disk is). Empty: nothing that is known here.
+ * Names the known formats on a disk of `size` bytes. `head` and `tail` are its first {@linkcode
+ * HEAD_BYTES} and its last {@linkcode TAIL_BYTES}, or less if the disk is smaller.
  */
 export function findSignatures(head: Uint8Array, tail: Uint8Array, size: number): string[] {
   const found = new Set<string>();
@@ -97,12 +97,12 @@ export function findSignatures(head: Uint8Array, tail: Uint8Array, size: number)
   if (hasZfsUberblock(disk)) found.add("a ZFS pool");
   if (hasMdAtEnd(disk, size)) found.add("a member of an md RAID");
   if (hasDrbd(disk, size)) found.add(DRBD_METADATA);
-  // A boot sector of a file system ends like a partition table.
+  // The boot sector of a file system ends with the same signature as an MBR, so test this last.
   if (found.size === 0 && hasPartitions(disk)) found.add("an MBR partition table");
   return [...found];
 }
 
-/** The two ends of a disk, addressed by offsets on it. */
+/** The first and last bytes of a disk, addressed by their offsets on the disk. */
 class DiskEnds {
   readonly #head: Uint8Array;
   readonly #tail: Uint8Array;
@@ -114,7 +114,7 @@ class DiskEnds {
     this.#tailStart = size - tail.length;
   }
 
-  /** The bytes at an offset; undefined outside of both ends. */
+  /** Returns the bytes at an offset, or undefined if they are in neither the head nor the tail. */
   at(offset: number, length: number): Uint8Array | undefined {
     if (offset >= 0 && offset + length <= this.#head.length) {
       return this.#head.subarray(offset, offset + length);
@@ -136,7 +136,10 @@ class DiskEnds {
   }
 }
 
-/** md 1.0 keeps its superblock 8 to 12 KiB before the end, 0.90 64 to 128 KiB before it. */
+/**
+ * The superblock of md format 1.0 is 8 to 12 KiB before the end. That of format 0.90 is 64 to 128
+ * KiB before the end.
+ */
 function hasMdAtEnd(disk: DiskEnds, size: number): boolean {
   const magic = 0xa92b4efc;
   const version10 = (Math.floor(size / 512) - 16) * 512;
@@ -149,13 +152,19 @@ function hasMdAtEnd(disk: DiskEnds, size: number): boolean {
   );
 }
 
-/** Internal metadata of DRBD 8 and 9: its last 4 KiB block has the magic at byte 60. */
+/**
+ * Detects the internal metadata of DRBD 8 and 9, whose magic number is at byte 60 of the last 4 KiB
+ * block.
+ */
 function hasDrbd(disk: DiskEnds, size: number): boolean {
   const magic = disk.uint32(Math.floor(size / 4096) * 4096 - 4096 + 60, false);
   return magic !== undefined && magic >= 0x8374026a && magic <= 0x8374026d;
 }
 
-/** Uberblocks lie every KiB from 128 KiB on, in the writer's byte order. */
+/**
+ * ZFS stores an uberblock in every KiB from offset 128 KiB, in the byte order of the host that
+ * wrote it.
+ */
 function hasZfsUberblock(disk: DiskEnds): boolean {
   for (let at = 128 * KIB; at < 256 * KIB; at += KIB) {
     if (disk.uint32(at, true) === 0x00bab10c) return true;

@@ -24,35 +24,40 @@ import { checkAdoption, type OffsiteImage } from "./adoption.ts";
 import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt, readsAsZeroes } from "./disk_content.ts";
 
-/** How to make a replica. */
+/** The options of `bascule volume create`. */
 export interface CreateOptions {
-  /** Take a disk whatever is on it. */
+  /** Use the disk even if it holds other data. */
   readonly force: boolean;
-  /** The volume begins with what the disk holds; a copy of the other replica's disk is brought up to date. */
+  /**
+   * Keep the disk's content as the volume's data. If the disk is a copy of the other replica, it is
+   * resynchronized later.
+   */
   readonly keepData: boolean;
   /** Finds out whether a disk is the image of an off-site copy. */
   readonly offsiteImageAt?: (disk: string) => OffsiteImage | null;
 }
 
-/** What was made. */
+/** Describes a newly created replica. */
 export interface CreatedReplica {
   readonly disk: string;
-  /** The file was not there before. */
+  /** Whether the backing file had to be created. */
   readonly newFile: boolean;
-  /** Path of what holds the metadata, and their place in it, in bytes. */
+  /** The file or device that holds the metadata, in `metaBytes` bytes from offset `metaStart`. */
   readonly metaDisk: string;
   readonly metaStart: number;
   readonly metaBytes: number;
   readonly replicaId: string;
   readonly blank: "zero" | "unknown" | "no";
-  /** The disk held a copy of another node's replica: what it lacks comes from there. */
+  /**
+   * Whether the disk held a copy of another node's replica, from which it will be resynchronized.
+   */
   readonly copied: boolean;
 }
 
-/** Where data and metadata go. */
+/** The locations of the new replica's data and metadata. */
 interface Plan {
   readonly volume: VolumeConfig;
-  /** Slots of the activity log. */
+  /** The number of slots in the activity log. */
   readonly logExtents: number;
   readonly disk: string;
   readonly metaDisk: string;
@@ -67,9 +72,10 @@ interface Plan {
 }
 
 /**
- * Makes the replica of a volume on a node, durably. The agent may run, but must not have the disk open.
+ * Durably creates a node's replica of a volume. The agent may be running, but must not have the
+ * disk open.
  *
- * @throws {DiskError} what stands against it, and the mend; then nothing was changed
+ * @throws {DiskError} if the disk is unsuitable, in which case nothing has been changed
  */
 export function createReplica(
   volume: VolumeConfig,
@@ -109,7 +115,7 @@ export function createReplica(
         storage: randomHex(),
         generation: randomHex(),
         blank,
-        // No blank replica may pass for newer.
+        // A copy may be out of date, so it must not be used until it has been resynchronized.
         inconsistent: copied,
         bootId: bootId(),
         node,
@@ -154,7 +160,7 @@ function planReplica(volume: VolumeConfig, node: string, options: CreateOptions)
   };
 }
 
-/** A new, empty file, unless something is there. Devices are never made. */
+/** Creates an empty file and adds it to `made`, unless the path exists or is under `/dev`. */
 export function makeIfMissing(path: string, made: string[]): void {
   if (path.startsWith("/dev/")) return;
   try {
@@ -185,7 +191,10 @@ function replicaAt({ metaDisk, metaStart }: Plan): Superblock | undefined {
   return newestSuperblock(readAt(metaDisk, metaStart, beginning)).superblock;
 }
 
-/** Whether a replica of this volume is there that belongs to another node, or nobody knows to whom. */
+/**
+ * Whether the disk holds a replica of this volume that belongs to another node or to an unknown
+ * one.
+ */
 function isCopy(plan: Plan, node: string): boolean {
   const { name, replicas } = plan.volume;
   const peers = replicas.map((replica) => replica.node).filter((each) => each !== node);
@@ -193,7 +202,7 @@ function isCopy(plan: Plan, node: string): boolean {
     const found = replicaAt(plan);
     return found?.volume === name && foreignReplica(found, { name, node, peers }) !== null;
   } catch (error) {
-    // Whoever needs it says that it is missing.
+    // A missing disk is reported later, when it is locked.
     if (error instanceof Deno.errors.NotFound) return false;
     throw error;
   }
@@ -210,7 +219,7 @@ function refuseReplica({ metaDisk, options }: Plan, superblock: Superblock): nev
   );
 }
 
-/** Makes the disk ready for the data, or says what stands against it. */
+/** Checks that the data disk may be used, and gives a backing file the required size. */
 function prepareData(plan: Plan, disk: Disk): void {
   const { volume, internal, metaStart, metaBytes, options, copied } = plan;
   const needed = volume.size + (internal ? metaBytes : 0);
@@ -261,7 +270,7 @@ function prepareMetaDisk({ metaBytes }: Plan, meta: Disk, replaces: boolean): vo
   setFileSize(meta.path, metaBytes);
 }
 
-/** The largest size, in whole MiB, that fits on so many bytes. */
+/** The largest volume size that is a multiple of 1 MiB and fits on a disk of `bytes` bytes. */
 function largestVolume(bytes: number, { logExtents, internal }: Plan): number {
   const mib = 1 << 20;
   let size = Math.floor(bytes / mib) * mib;
@@ -269,7 +278,9 @@ function largestVolume(bytes: number, { logExtents, internal }: Plan): number {
   return size;
 }
 
-/** Writes the region; superblocks only after everything before them is durable. */
+/**
+ * Writes the metadata region. Each superblock is written only after all earlier chunks are durable.
+ */
 function writeChunks(path: string, start: number, chunks: Iterable<MetadataChunk>): void {
   const file = Deno.openSync(path, { write: true });
   try {

@@ -17,26 +17,28 @@ import { DiskError, statDisk } from "./disk.ts";
 import { readAt } from "./disk_content.ts";
 import { ReplicaMemory } from "./replica_memory.ts";
 
-/** What the disk says of its replica. */
+/** The state of a replica according to its superblock. */
 export interface ReplicaOnDisk {
   readonly name: string;
   readonly disk: string;
   readonly replicaId: string;
-  /** As far as a superblock can know: whether others went on without it, only the cluster knows. */
+  /**
+   * Never `UpToDate`, because only the cluster knows whether the other replica has newer writes.
+   */
   readonly state: Extract<DiskState, "Consistent" | "Inconsistent">;
   readonly epoch: number;
   readonly generation: string;
-  /** Replica ids, when last told. */
+  /** The replica ids of the last in-sync set that this replica knew. */
   readonly upToDate: readonly string[];
   readonly blank: "no" | "zero" | "unknown";
   readonly clean: boolean;
 }
 
 /**
- * The replica of a volume on a node. `state`: where its agent keeps what it remembers of a replica that
- * is smaller than the configuration says; without it such a one is not found.
+ * Reads the superblock of a node's replica. `state` is the agent's state directory, which is needed
+ * to find a replica that is smaller than its configured size.
  *
- * @throws {DiskError} if there is none to be read
+ * @throws {DiskError} if there is no readable replica
  */
 export function readReplica(
   volume: VolumeConfig,

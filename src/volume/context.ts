@@ -20,106 +20,124 @@ import { TaskQueue } from "./task_queue.ts";
 import type { VolumeInit, VolumeIo, VolumeOrder } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
-/** errno of a request to a volume that is not, or no longer, Primary here. */
+/** The errno for a request to a replica that is not Primary. */
 export const ESHUTDOWN = 108;
-/** errno of a range outside the volume. */
+/** The errno for a range outside the volume. */
 export const EINVAL = 22;
-/** errno of what no replica can read. */
+/** The errno for data that no replica can read. */
 export const EIO = 5;
-/** errno of a disk that is full. */
+/** The errno of a full disk. */
 export const ENOSPC = 28;
-/** errno of a disk that cannot punch holes. */
+/** The errno of a disk that cannot punch holes. */
 export const EOPNOTSUPP = 95;
 
-/** Index of the one peer. The formats leave room for more. */
+/** The index of the only peer. The disk format has room for more peers. */
 export const PEER = 0;
 
-/** How far a Primary is on its way to do without its own disk: see source/diskless.ts. */
+/** The stages in which a Primary detaches its failed disk. See `source/diskless.ts`. */
 export const enum Detach {
   No = 0,
-  /** The peer is to take all blocks as dirty. */
+  /** The peer has been asked to mark all blocks dirty. */
   Asked = 1,
-  /** It does; this replica is to leave the in-sync set. */
+  /** The peer has marked all blocks dirty, and this replica is leaving the in-sync set. */
   Agreed = 2,
-  /** It has left: clients are served from the peer's disk. */
+  /** This replica has left the in-sync set, and clients are served from the peer's disk. */
   Done = 3,
 }
 
-/** What all parts of one volume share. */
+/** The state that all parts of one volume share. */
 export class VolumeContext {
   readonly io: VolumeIo;
   init: VolumeInit;
   /** Changes when the volume grows. */
   layout: Geometry;
   readonly superblock: SuperblockWriter;
-  /** Dirty bitmap about the peer. A volume without peers keeps an empty one. */
+  /** The blocks that the peer may be missing. A volume without a peer has a bitmap too. */
   readonly bitmap: DirtyBitmap;
   readonly bitmapWriter: BitmapWriter;
-  /** Of resyncs and verifies, beside the clients. */
+  /** Limits the rate of resyncs and verifications, to protect the latency of clients. */
   readonly pace: Pace;
-  /** Why the replicas do not come together. */
+  /** Why the replicas are not connected. */
   readonly parting: Parting;
-  /** When a write was answered last in this run; 0: never. */
+  /** When the latest write finished, or 0 if there has been none since the volume was opened. */
   wroteAt = 0;
   readonly lastFlush = new LastFlush();
-  /** Of the frame that is being sent. */
+  /** Reused for every outgoing frame, to avoid allocations. */
   readonly header = new FrameHeader();
   readonly callbacks = new Callbacks();
   readonly tasks = new TaskQueue();
   readonly writeMetadata: WriteMetadata;
-  /** Where the metadata region is now, bytes from where it was when it was opened. */
+  /** The number of bytes by which the metadata region has moved since the volume was opened. */
   regionShift = 0;
   readonly lock = new RegionLock();
-  /** The disk said already that it is this node's. */
+  /** Whether the superblock already named this node as its owner when it was read. */
   readonly bound: boolean;
-  /** Whether a peer is configured at all. */
+  /** Whether the volume is configured with a second replica. */
   readonly hasPeer: boolean;
 
-  /** Monotonic milliseconds, from the last tick. */
+  /** The monotonic time of the last tick, in milliseconds. */
   now: number;
-  /** The same without pauses of this thread, for timeouts that blame the peer. Never for leases. */
+  /**
+   * Like `now`, but excludes pauses of this thread. Use it for timeouts that blame the peer, never
+   * for leases.
+   */
   running: number;
   role: "Primary" | "Secondary" = "Secondary";
-  /** Requests are no longer taken: the volume is being made Secondary. */
+  /** Whether a demotion is in progress, so that new requests are rejected. */
   draining = false;
-  /** Why the disk is not used any more; null while it is. */
+  /** Why the disk is no longer used, or null while it works. */
   failure: string | null = null;
-  /** For how long it had owed answers and given none when that was looked at last, milliseconds. */
+  /**
+   * For how many milliseconds the disk had completed none of its outstanding I/O at the last check.
+   */
   silentFor = 0;
-  /** What that was when the peer's disk had shown that it works; Infinity: it has not. */
+  /**
+   * The value of `silentFor` when the peer's disk proved to be working, or Infinity if it has not.
+   */
   hangsAlone = Infinity;
-  /** It has failed by not answering, and may have operations for ever. Those are nobody's any more. */
+  /**
+   * Whether the disk was abandoned because it stopped responding. Its outstanding I/O may never
+   * complete, and late completions are ignored.
+   */
   hung = false;
-  /** What the disk had completed may be lost without a loss of power. */
+  /** Whether an I/O error may have lost writes that the disk had already completed. */
   cacheLost = false;
   detach: Detach = Detach.No;
-  /** The peer cannot stand in: the group has to move. */
+  /** Whether the peer's disk cannot replace the failed one, so that the group must fail over. */
   detachFailed = false;
-  /** Epoch that this run serves as Primary. */
+  /** The epoch in which this replica is or was last Primary since it was opened. */
   epoch = 0;
   /** The newest record that names this run as the owner. */
   ownRecord: Extract<VolumeOrder, { type: "record" }> | null = null;
-  /** The epoch served is an earlier run's, under the `sole` mark: no GROW of this run can be chosen. */
+  /**
+   * Whether the epoch was begun by an earlier agent process and resumed under the `sole` mark. The
+   * voters would accept no GROW from this process in that epoch.
+   */
   resumed = false;
-  /** Version of the newest record that was told. */
+  /** The version of the newest record that the volume has received. */
   version = -1;
-  /** Highest epoch of any record that was told. */
+  /** The highest epoch of any record that the volume has received. */
   knownEpoch = 0;
-  /** A take of this replica that is being proposed; it is settled by then, or was given up. */
+  /**
+   * The epoch in which this node is proposing to take the group, and the time at which that
+   * proposal is presumed to be over.
+   */
   taking = { epoch: 0, until: 0 };
-  /** Known-chosen in-sync set of that record. */
+  /** The in-sync set according to the newest known-chosen record. */
   upToDate: readonly string[] = [];
-  /** How far the peer's replica is on its way into that set. */
   #join: JoinState = OUT;
   /** Replicas other than this one that must have a write before it is answered. */
   others: readonly string[] = [];
   leaseEpoch = -1;
   leaseUntil = 0;
-  /** Something that is reported has changed. */
+  /** Whether a new report must be sent to the agent. */
   changed = true;
-  /** The superblock says that this run has begun, and whether the last one's writes may be missing. */
+  /**
+   * Whether the recovery has finished, so that the superblock shows if the previous run lost
+   * writes.
+   */
   opened = false;
-  /** Called when local I/O has ended while somebody waits for that. */
+  /** The callbacks of `whenDrained` that are waiting for local I/O to finish. */
   #idle: (() => void)[] = [];
   #dataIo = 0;
   /** Called once when the disk fails. */
@@ -136,7 +154,8 @@ export class VolumeContext {
     this.hasPeer = init.peers.length > 0;
     this.writeMetadata = (offset, bytes, done) => {
       const tag = this.callbacks.tag((errno) => {
-        // It is written through: that flushes the data, too, where they are on the same disk.
+        // A metadata write is synchronous, so it also flushes data on the same disk. If it fails,
+        // that data may be lost too.
         const kept = !this.init.internalMetadata;
         if (errno !== 0) this.fail(`writing the metadata at offset ${offset} failed`, errno, kept);
         else if (this.failure === null) done();
@@ -147,19 +166,19 @@ export class VolumeContext {
       this.writeMetadata,
       this.lock,
       metadata,
-      // Reports tell what is durable: one made when the change was only asked for is out of date.
+      // Reports describe the durable superblock, so each completed update needs a new report.
       () => this.changed = true,
     );
     this.bitmap = metadata.bitmaps[PEER] ?? new DirtyBitmap(metadata.layout, PEER);
     this.bitmapWriter = new BitmapWriter(this.writeMetadata, this.lock, this.bitmap);
   }
 
-  /** Whether this replica is the only member of the in-sync set, as far as is known chosen. */
+  /** Whether this replica is the only member of the known-chosen in-sync set. */
   get isOnlyMember(): boolean {
     return this.upToDate.length === 1 && this.upToDate[0] === this.replicaId;
   }
 
-  /** Wall clock of the newest write served here as Primary; 0: none. */
+  /** The wall-clock time of the last write that this replica served as Primary, or 0. */
   get lastWrite(): number {
     const { wroteAt } = this;
     return wroteAt === 0
@@ -167,17 +186,20 @@ export class VolumeContext {
       : Math.round(this.init.wallClock + wroteAt - this.init.now);
   }
 
-  /** Milliseconds since 1970, of a clock that may be wrong: for people. */
+  /** Milliseconds since 1970. The wall clock may be wrong, so timeouts must not depend on it. */
   get wall(): number {
     return Math.round(this.init.wallClock + this.now - this.init.now);
   }
 
-  /** Whether anything is reported yet: before that a replica that lost its cache looks like a whole one. */
+  /**
+   * Whether reports may be sent. Before the recovery, a replica that lost its cache would look
+   * intact.
+   */
   get isTold(): boolean {
     return this.opened || this.failure !== null;
   }
 
-  /** The other replica's node has another name. */
+  /** Changes the name of the other replica's node. */
   namePeer(node: string): void {
     this.init = { ...this.init, peers: [node] };
     this.changed = true;
@@ -193,30 +215,32 @@ export class VolumeContext {
     return this.init.peers[PEER] ?? "the other node";
   }
 
-  /** This replica's id. */
   get replicaId(): string {
     return this.superblock.value.replicaId;
   }
 
-  /** The epoch in which this replica is about to be taken; 0: in none. */
+  /** The epoch in which this node is proposing to take the group, or 0. */
   get takingEpoch(): number {
     return this.now < this.taking.until ? this.taking.epoch : 0;
   }
 
-  /** Whether the `sole` mark stands, durably, for the epoch served. */
+  /** Whether the superblock durably holds the `sole` mark for the current epoch. */
   get sole(): boolean {
     const { sole } = this.superblock.value;
     return sole !== null && sole === this.superblock.durable.sole && sole.epoch === this.epoch;
   }
 
-  /** Whether nothing may be acknowledged: the disk has failed, and nothing stands in for it. */
+  /**
+   * Whether requests must wait because the disk has failed and the peer's disk has not replaced it.
+   */
   get stalled(): boolean {
     return this.failure !== null && this.detach !== Detach.Done;
   }
 
   /**
-   * Whether clients may be served now: Primary, and leased or sole. The mark outlasts a lease that runs out, and not
-   * one that is withdrawn: after a forced promotion another node may serve.
+   * Whether clients may be served, which requires a Primary with a lease or the `sole` mark. The
+   * mark overrides an expired lease. It does not override a withdrawn one, because another node may
+   * be serving after a forced promotion.
    */
   get serving(): boolean {
     if (this.role !== "Primary" || this.stalled) return false;
@@ -224,22 +248,24 @@ export class VolumeContext {
     return this.now < this.leaseUntil || this.leaseUntil !== WITHDRAWN && this.sole;
   }
 
-  /** How far the peer's replica is on its way into the in-sync set. */
+  /** The peer's progress in joining the in-sync set. */
   get join(): JoinState {
     return this.#join;
   }
 
-  /** The replica that counts for every write and FLUSH though it may be no member; null: none. */
+  /**
+   * The id of the joining replica, or null. Writes and flushes wait for it as if it were a member.
+   */
   get joining(): string | null {
     return countedIn(this.#join);
   }
 
-  /** Something has happened on that way. */
+  /** Applies an event to the state machine in `join_state.ts`. */
   stepJoin(event: JoinEvent): void {
     this.#join = stepJoin(this.#join, event);
   }
 
-  /** Recomputes who must have a write: the record's set and whoever joins. */
+  /** Recomputes `others` from the in-sync set and the joining replica. */
   countMembers(): void {
     const others = this.upToDate.filter((one) => one !== this.replicaId);
     const { joining } = this;
@@ -249,12 +275,11 @@ export class VolumeContext {
     this.changed = true;
   }
 
-  /** Local I/O on the data area began. */
+  /** Must be called for each I/O that is submitted to the local data area. */
   dataIoBegan(): void {
     this.#dataIo++;
   }
 
-  /** Local I/O on the data area ended. */
   dataIoEnded(): void {
     this.#dataIo--;
     if (this.#dataIo < 0) throw new Error("more local I/O ended than began");
@@ -265,7 +290,7 @@ export class VolumeContext {
     }
   }
 
-  /** Calls back once no local I/O on the data area is under way: what was submitted is drained. */
+  /** Calls `callback` as soon as no I/O on the local data area is outstanding. */
   whenDrained(callback: () => void): void {
     if (this.#dataIo === 0) callback();
     else this.#idle.push(callback);
@@ -281,10 +306,12 @@ export class VolumeContext {
   }
 
   /**
-   * The local disk cannot be trusted any more. Nothing is acknowledged from now on, unless the peer
-   * stands in; the report says Diskless, so that the group moves to a good replica otherwise. `kept`:
-   * what it had completed is still there. After a write or flush of data nobody knows: the kernel says
-   * once that it could not write, and forgets the rest.
+   * Stops using the local disk after an error. The replica is reported as Diskless, and
+   * acknowledges nothing more unless the peer's disk replaces the local one.
+   *
+   * `kept` means that earlier completed writes are known to be intact. That is not so after a
+   * failed write or flush, because the kernel reports a writeback error only once and then drops
+   * the data.
    */
   fail(what: string, errno: number, kept = false): void {
     if (!kept && !this.cacheLost) this.cacheLost = this.changed = true;
@@ -295,7 +322,7 @@ export class VolumeContext {
     this.giveUp(reason);
   }
 
-  /** The local disk is not used any more, whatever it can do. */
+  /** Stops using the local disk, even if it still works. */
   giveUp(reason: string): void {
     this.failure = reason;
     this.changed = true;
@@ -303,7 +330,7 @@ export class VolumeContext {
     this.onFailure();
   }
 
-  /** One decision or observation for log and journal. */
+  /** Logs an event of this volume. */
   note(
     level: Note["level"],
     rule: Rule,

@@ -15,12 +15,13 @@ import { type Op, OpKind, OpState, type OpTable } from "./requests/operations.ts
 import type { ReadPath } from "./requests/read.ts";
 import type { WritePath } from "./requests/write.ts";
 
-/** errno of what was given up. */
+/** The errno with which abandoned I/O is completed. */
 const ETIMEDOUT = 110;
 
 /**
- * The last part of `diskTimeout`, which it still has when the peer's disk is known to work. Both may stand
- * on one storage that has just come back, and the peer's may only have been first to answer.
+ * The fraction of `diskTimeout` that the local disk is still given after the peer's disk has proved
+ * to work. Both may be on shared storage that has just recovered, and the peer's may merely have
+ * responded first.
  */
 const LAST_CHANCE = 0.1;
 
@@ -32,7 +33,9 @@ export function isUnresponsive({ silentFor, hung }: VolumeContext): boolean {
   return silentFor >= LONG_SILENCE && !hung;
 }
 
-/** What waits for the disk, and who can stand in for it. */
+/**
+ * The components that may be waiting for the disk, and the link to the peer that can replace it.
+ */
 export interface HungDiskParts {
   readonly table: OpTable;
   readonly reads: ReadPath;
@@ -44,8 +47,9 @@ export interface HungDiskParts {
 }
 
 /**
- * The disk has owed answers for so long and given none: gives it up, if that is a cure. One that failed
- * before may still owe some, and the peer has stood in for it since.
+ * Called periodically with the time for which the disk has completed none of its outstanding I/O.
+ * After `diskTimeout`, abandons that I/O if the peer's disk can take over. This also applies to a
+ * disk that has already failed and been detached.
  */
 export function judgeSilence(
   context: VolumeContext,
@@ -62,7 +66,8 @@ export function judgeSilence(
   else if (failure !== null) {
     if (detach !== Detach.No && milliseconds >= diskTimeout) giveUp(context, parts);
   } else if (!parts.source.holdsAll) {
-    // The only up-to-date disk is waited for: it may come back. So may both, if they hang together.
+    // Keep waiting for the only up-to-date disk, because it may recover. The same applies if both
+    // disks hang.
     context.hangsAlone = Infinity;
   } else if (context.hangsAlone === Infinity) {
     parts.flushes.tryPeer(() => context.hangsAlone = context.silentFor);

@@ -15,29 +15,37 @@
  * | doubt | joining | | | out | | out |
  */
 
-/** Where the replica is. An empty cell of the table: the event changes nothing there. */
+/** The states in the table above. An empty cell means that the event does not change the state. */
 export type JoinState =
-  /** Nothing is under way: it is a member, or outside. */
+  /** No join is in progress. The replica may or may not be in the in-sync set. */
   | { readonly at: "out" }
-  /** JOIN was sent to a member that lacks the present generation. */
+  /** JOIN was sent to a member that does not have the current generation. */
   | { readonly at: "renewing"; readonly generation: string }
-  /** JOIN was sent. `grow`: version on which a GROW was asked that is not settled; null: none. */
+  /**
+   * JOIN was sent. `grow` is the record version of an earlier GROW whose outcome is unknown, or
+   * null.
+   */
   | {
     readonly at: "joining";
     readonly replicaId: string;
     readonly generation: string;
     readonly grow: number | null;
   }
-  /** JOINED came in this session: all is stable there. The `sole` mark is being cleared. */
+  /**
+   * JOINED was received in this session, so the peer's data is durable. The `sole` mark is being
+   * cleared.
+   */
   | { readonly at: "stable"; readonly replicaId: string; readonly grow: number | null }
-  /** GROW was asked in the session in which JOINED came. */
+  /** GROW was requested, and the session in which JOINED was received is still open. */
   | { readonly at: "growing"; readonly replicaId: string; readonly grow: number }
-  /** GROW was asked, and the session is lost. */
+  /** GROW was requested, and the session was lost before the outcome was known. */
   | { readonly at: "doubt"; readonly replicaId: string; readonly grow: number };
 
-/** What happens on the way. */
 export type JoinEvent =
-  /** JOIN is about to be sent, with this generation; `replicaId`: null to a member. */
+  /**
+   * JOIN is about to be sent with this generation. `replicaId` is null if the peer is already a
+   * member.
+   */
   | { readonly type: "sent"; readonly replicaId: string | null; readonly generation: string }
   | { readonly type: "joined" }
   | { readonly type: "asked"; readonly version: number }
@@ -50,7 +58,7 @@ type Steps<State> = {
   readonly [Event in JoinEvent as Event["type"]]?: (state: State, event: Event) => JoinState;
 };
 
-/** Nothing is under way. */
+/** The initial state, in which no join is in progress. */
 export const OUT: JoinState = { at: "out" };
 
 const TABLE: { readonly [State in JoinState as State["at"]]: Steps<State> } = {
@@ -84,14 +92,16 @@ const TABLE: { readonly [State in JoinState as State["at"]]: Steps<State> } = {
   },
 };
 
-/** Where the replica is after an event. */
+/** Returns the state after an event. */
 export function stepJoin(state: JoinState, event: JoinEvent): JoinState {
   const steps = TABLE[state.at] as Steps<JoinState>;
   const step = steps[event.type] as ((state: JoinState, event: JoinEvent) => JoinState) | undefined;
   return step === undefined ? state : step(state, event);
 }
 
-/** The replica that counts for every write and FLUSH though it may be no member; null: none. */
+/**
+ * The id of the joining replica, or null. Writes and flushes wait for it as if it were a member.
+ */
 export function countedIn(state: JoinState): string | null {
   return "replicaId" in state ? state.replicaId : null;
 }
@@ -105,7 +115,10 @@ function sent({ replicaId, generation }: Of<"sent">, grow: number | null): JoinS
     : { at: "joining", replicaId, generation, grow };
 }
 
-/** A record above the version on which GROW was asked says whether it was chosen. */
+/**
+ * Whether a record shows the outcome: it lists the replica, or is newer than the version that GROW
+ * was based on.
+ */
 function isSettled({ replicaId, grow }: Counted, { version, upToDate }: Of<"record">): boolean {
   return grow !== null && version > grow || upToDate.includes(replicaId);
 }

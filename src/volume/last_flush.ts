@@ -14,32 +14,44 @@
  * flush and does not affect correctness.
  */
 
-/** A FLUSH so soon after the answer to a write is one that its client waits for, milliseconds. */
+/** A FLUSH within this many milliseconds after a write is assumed to belong to that write. */
 const SOON = 20;
-/** So many lone writes with a FLUSH behind each are a habit; up to twice as many are remembered. */
+/**
+ * Each pair of one write and one FLUSH scores a point. From this score on, writes are given FUA.
+ * The score is capped at twice this value.
+ */
 const HABIT = 8;
-/** Any other FLUSH takes back so many of them: the guess must be right four times out of five. */
+/**
+ * The points deducted for any other FLUSH after writes, so the guess must be right four times out
+ * of five.
+ */
 const EXCEPTION = 4;
 
-/** Whether anything has happened that the last FLUSH did not cover. */
+/** Tracks whether anything has changed since the last successful FLUSH began. */
 export class LastFlush {
   #changes = 0;
   #covered = -1;
-  /** Begun since a FLUSH was asked for. */
+  /** The number of writes started since the last FLUSH request. */
   #writes = 0;
   #habit = 0;
 
-  /** What a FLUSH that begins now covers. */
+  /** A change counter. A FLUSH reads it when it begins, and passes that value to `succeeded`. */
   get changes(): number {
     return this.#changes;
   }
 
-  /** A write begins: is a FLUSH likely to follow it, and to be spared if it has FUA? */
+  /**
+   * Counts a write. Returns whether to give it FUA, which would make the expected FLUSH
+   * unnecessary.
+   */
   beginWrite(): boolean {
     return ++this.#writes === 1 && this.#habit >= HABIT && this.#covered === this.#changes;
   }
 
-  /** A client asks for a FLUSH, so many milliseconds after the last write: has it anything to do? */
+  /**
+   * Counts a FLUSH that arrives `sinceWrite` milliseconds after the last write. Returns whether it
+   * has anything to flush.
+   */
   beginFlush(sinceWrite: number): boolean {
     if (this.#writes === 1 && sinceWrite <= SOON) {
       this.#habit = Math.min(2 * HABIT, this.#habit + 1);
@@ -48,12 +60,15 @@ export class LastFlush {
     return this.#covered !== this.#changes;
   }
 
-  /** A write that may not be stable is about to be answered, or other replicas may count. */
+  /**
+   * Makes the next FLUSH necessary. Called before a possibly volatile write is acknowledged, and
+   * when the members change.
+   */
   outdate(): void {
     this.#changes++;
   }
 
-  /** A FLUSH that began at so many changes has succeeded on every replica that counts. */
+  /** Records that a FLUSH which began at this value of `changes` has succeeded on all members. */
   succeeded(changes: number): void {
     this.#covered = Math.max(this.#covered, changes);
   }

@@ -10,7 +10,7 @@ import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";
 import type { VolumeOperation } from "./types.ts";
 
-/** The parts that an operator's wish concerns. */
+/** The components that operator commands act on. */
 export interface OperateParts {
   readonly source: SourceLink;
   readonly target: TargetLink;
@@ -18,7 +18,9 @@ export interface OperateParts {
   readonly resizing: Resizing;
 }
 
-/** Carries it out or begins it; `done` is told why it cannot be, or null. */
+/**
+ * Executes or starts an operator command. `done` receives null, or the reason why it was refused.
+ */
 export function operate(
   context: VolumeContext,
   { source, target, walks, resizing }: OperateParts,

@@ -9,53 +9,61 @@
 
 import type { ResyncSettings } from "../config/types.ts";
 
-/** Length of one measurement, milliseconds. */
+/** The length of one measurement window, in milliseconds. */
 const WINDOW = 200;
-/** Every so many windows with clients the copying pauses for one. */
+/**
+ * While clients are active, copying pauses after this many windows to measure their baseline
+ * latency.
+ */
 const PAUSE_EVERY = 20;
-/** A pause takes no more windows than this. */
+/** The maximum length of a pause, in windows. */
 const PAUSE_MOST = 3;
-/** Clients that had no answer for so long are idle, milliseconds. */
+/** Clients count as idle if no request has completed for this many milliseconds. */
 const BUSY_FOR = 1000;
-/** The limit does not run away further above what was ever reached. */
+/** The limit never exceeds the best measured rate by more than this factor. */
 const MOST_AHEAD = 2;
-/** Requests of clients that make a mean worth something. */
+/** The minimum number of requests in a window for their mean latency to be used. */
 const SAMPLES = 5;
-/** Latencies below this are not worth protecting, milliseconds: it is the noise of one wait. */
+/**
+ * A lower baseline latency is rounded up to this many milliseconds, because it is within the noise.
+ */
 const LATENCY_NOISE = 0.1;
-/** Least limit, bytes per second, before any rate is known. */
+/** The lowest value of the adaptive limit, in bytes per second. */
 const FLOOR_LEAST = 4 * 1024 * 1024;
-/** Bytes that may be ahead of the limit: what it allows in this many milliseconds. */
+/** The size of the token bucket, in milliseconds of copying at the limit. */
 const BURST = 50;
 const SLOWER = 0.7;
 const FASTER = 1.15;
 
-/** Blocks of one batch, and batches under way at once. */
+/** The number of blocks in a batch, and the number of concurrent batches. */
 export interface PaceStep {
   readonly blocks: number;
   readonly window: number;
 }
-/** Idle: enough under way to hide a round trip. Beside clients small batches keep their waits short. */
+/**
+ * Without clients, large batches hide the round-trip time. With clients, small batches keep their
+ * waits short.
+ */
 const IDLE: PaceStep = { blocks: 256, window: 8 };
 const BUSY: PaceStep = { blocks: 32, window: 4 };
 
-/** The speed limit of a resync or verify. Times are milliseconds of the volume's clock. */
+/** The rate limit of a resync or verification. All times are in milliseconds. */
 export class Pace {
   readonly #settings: ResyncSettings;
-  /** Bytes per second that this volume gets of what its node allows. */
+  /** This volume's share of the node's total resync rate, in bytes per second. */
   #ceiling = Infinity;
   #windowFrom: number;
   #bytes = 0;
   #requests = 0;
   #latency = 0;
-  /** Some copying was under way in this window. */
+  /** Whether any batch was in progress during this window. */
   #copied = false;
   /** Windows since the last pause began or ended. */
   #windows = 0;
-  /** Clients count as present until then. */
+  /** The time until which clients count as active. */
   #busyUntil = 0;
   #pausing = false;
-  /** Mean latency of clients without copying; 0: not known. */
+  /** The mean latency of clients while nothing is copied, or 0 if it is not known yet. */
   #undisturbed = 0;
   #best = 0;
   #rate = 0;
@@ -69,37 +77,36 @@ export class Pace {
     this.#filledAt = now;
   }
 
-  /** Bytes per second, smoothed over about a second. */
+  /** The measured rate in bytes per second, smoothed over about a second. */
   get rate(): number {
     return this.#rate;
   }
 
-  /** Present limit, bytes per second; Infinity: none. */
+  /** The current limit in bytes per second, or Infinity. */
   get limit(): number {
     return Math.min(this.#limit, this.#ceiling, this.#settings.rateMax ?? Infinity);
   }
 
-  /** Least limit, bytes per second. */
+  /** The rate below which client latency does not push the limit, in bytes per second. */
   get floor(): number {
     return Math.max(FLOOR_LEAST, this.#best * this.#settings.floor);
   }
 
-  /** Clients' mean latency without copying, milliseconds; 0: not known yet. */
   get undisturbed(): number {
     return this.#undisturbed;
   }
 
-  /** The agent divides what the node may spend among its volumes. */
+  /** Set by the agent, which divides the node's total resync rate among its volumes. */
   set ceiling(bytesPerSecond: number) {
     this.#ceiling = bytesPerSecond;
   }
 
-  /** Size and number of batches now. */
+  /** The batch size and concurrency to use now. */
   get step(): PaceStep {
     return this.#limit === Infinity ? IDLE : BUSY;
   }
 
-  /** A copying begins: what was measured of another time counts no more. */
+  /** Resets the measured rate at the start of a resync or verification. */
   begin(now: number): void {
     this.#rate = 0;
     this.#bytes = 0;
@@ -109,13 +116,13 @@ export class Pace {
     this.#pause(false);
   }
 
-  /** A request of a client was answered after so many milliseconds. */
+  /** Records the latency of a completed client request. */
   answered(latency: number): void {
     this.#requests++;
     this.#latency += latency;
   }
 
-  /** May another batch start? */
+  /** Whether another batch may start now. */
   allows(now: number): boolean {
     if (this.#pausing) return false;
     const { limit } = this;
@@ -126,19 +133,21 @@ export class Pace {
     return this.#tokens > 0;
   }
 
-  /** A batch of so many bytes started. */
+  /** Charges a new batch to the token bucket. */
   started(bytes: number): void {
     if (this.limit !== Infinity) this.#tokens -= bytes;
     this.#copied = true;
   }
 
-  /** A batch of so many bytes is done. */
+  /** Adds a finished batch to the measured rate. */
   done(bytes: number): void {
     this.#bytes += bytes;
     this.#copied = true;
   }
 
-  /** Time passed. `underWay`: batches. */
+  /**
+   * Adjusts the limit at the end of each window. `underWay` is the number of batches in progress.
+   */
   tick(now: number, underWay: number): void {
     if (underWay > 0) this.#copied = true;
     const elapsed = now - this.#windowFrom;
@@ -146,7 +155,8 @@ export class Pace {
     const rate = 1000 * this.#bytes / elapsed;
     this.#rate = this.#rate === 0 ? rate : 0.8 * this.#rate + 0.2 * rate;
     this.#best = Math.max(this.#best, rate);
-    // Requests that wait for the resync itself are none that it could disturb: only answers count.
+    // Only completed requests count, because slowing down would not help a request that waits for
+    // the resync to end.
     if (this.#requests > 0) this.#busyUntil = now + BUSY_FOR;
     if (now < this.#busyUntil) this.#judge();
     else this.#limit = Infinity;
@@ -158,25 +168,26 @@ export class Pace {
     this.#copied = underWay > 0;
   }
 
-  /** Clients had answers lately: what do they bear? */
+  /** Adjusts the limit to the latency of active clients. */
   #judge(): void {
     const mean = this.#requests >= SAMPLES ? this.#latency / this.#requests : null;
     if (mean !== null && !this.#copied) {
-      // Others change their ways, too: old measurements fade.
+      // Use a moving average, because the workload may change.
       this.#undisturbed = this.#undisturbed === 0 ? mean : 0.5 * (this.#undisturbed + mean);
     }
     if (this.#limit === Infinity) {
-      // Clients came: on from what is surely bearable.
+      // Clients have just become active, so start from the lowest limit.
       this.#limit = this.floor;
       this.#pause(false);
     } else if (this.#pausing) {
-      // What was under way when the pause began had to end first.
+      // The baseline needs a window without copying, so batches from before the pause must finish
+      // first.
       this.#windows++;
       if (!this.#copied || this.#windows >= PAUSE_MOST) this.#pause(false);
     } else if (mean === null) {
       this.#limit *= FASTER;
     } else if (this.#undisturbed === 0) {
-      // A short resync is over before that.
+      // Pause to measure the baseline only now, so that a short resync finishes without a pause.
       this.#pause(this.#copied);
     } else {
       const bearable = this.#settings.latencyFactor * Math.max(LATENCY_NOISE, this.#undisturbed);

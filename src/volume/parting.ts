@@ -11,7 +11,7 @@ import { splitText } from "./split_text.ts";
 import type { Split, VolumeInit } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
-/** What is said of the replica here. */
+/** The part of `VolumeContext` that this module uses. */
 interface OwnReplica {
   readonly init: VolumeInit;
   readonly layout: Geometry;
@@ -22,33 +22,39 @@ interface OwnReplica {
   readonly role: "Primary" | "Secondary";
   readonly node: string;
   readonly peerNode: string;
-  /** The next report differs. */
+  /** Set to request a new report. */
   changed: boolean;
-  /** One line for the log and the journal. */
+  /** Logs an event of the volume. */
   note(level: Note["level"], rule: Rule, text: string, known: Note["known"]): void;
 }
 
-/** Whether this replica is kept apart from the other one, and why. */
+/** Tracks whether and why this replica must stay disconnected from its peer. */
 export class Parting {
   readonly #context: OwnReplica;
-  /** An operator wants no connection. */
+  /** Whether an operator has run `bascule volume disconnect`. */
   disconnected = false;
   /** The cluster allows this replica to be overwritten, until this node takes the group. */
   givesWay = false;
-  /** Why no session is wanted: other data, or a newer epoch. */
+  /** Why replication is refused: the data has diverged, or the peer knows a newer epoch. */
   reason: string | null = null;
-  /** Both replicas have data of their own; null: not known to. */
+  /** The details of a detected split brain, or null. */
   split: Split | null = null;
-  /** Why the last session ended or did not come about; null: one stands, or none was tried yet. */
+  /**
+   * Why the last session ended or could not be opened. Null while connected and before the first
+   * attempt.
+   */
   broken: string | null = null;
-  /** What was noted already. */
+  /** Identifies the last logged problem, so that retries do not log it again. */
   #told = "";
 
   constructor(context: OwnReplica) {
     this.#context = context;
   }
 
-  /** Why there is no connection and none is tried, for status; null: there may be one. */
+  /**
+   * The reason that the status shows for the state `StandAlone`, or null if the replicas may
+   * connect.
+   */
   get shown(): string | null {
     return this.disconnected ? disconnectedText(this.#context.init) : this.reason;
   }
@@ -58,7 +64,7 @@ export class Parting {
     return !this.disconnected && (this.reason === null || this.split !== null);
   }
 
-  /** This side of a parting. */
+  /** The facts about the local replica that are shown for a split brain. */
   get own(): SplitView {
     const { superblock, bitmap, lastWrite } = this.#context;
     return {
@@ -68,7 +74,7 @@ export class Parting {
     };
   }
 
-  /** The replicas are one again, or begin anew. */
+  /** Forgets the recorded problems, after a successful handshake or before a fresh attempt. */
   settle(): void {
     this.reason = null;
     this.split = null;
@@ -76,19 +82,25 @@ export class Parting {
     this.#told = "";
   }
 
-  /** No volume of the group has writes of its own on this node, and the other node serves the group. */
+  /**
+   * Allows this replica to be overwritten, because the other node serves the group and none of the
+   * group's volumes has its own writes on this node.
+   */
   giveWay(): void {
     this.givesWay = true;
     this.#context.changed = true;
   }
 
-  /** A session ended, or none came about; it is tried again. */
+  /** Records why a session ended or could not be opened. The connection will be retried. */
   breaks(why: string): void {
     if (this.broken !== why) this.#context.changed = true;
     this.broken = why;
   }
 
-  /** Both have data of their own. `key`: what is noted once. `tracked`: the bits name every difference. */
+  /**
+   * Records that the replicas have diverged, and logs it once for each `key`. `tracked` means that
+   * the two bitmaps list every difference.
+   */
   part(reason: string, peer: SplitView, tracked: boolean, rule: Rule, key: string): void {
     const { init, layout, superblock, role, node, peerNode } = this.#context;
     const { own } = this;
@@ -109,7 +121,7 @@ export class Parting {
     });
   }
 
-  /** The replica declined to be served. True if a later try is useless until something changes. */
+  /** Handles DECLINE, by which the Secondary refuses a session. */
   declined({ why, epoch, parted }: Extract<ControlMessage, { type: "DECLINE" }>): void {
     const context = this.#context;
     if (parted !== undefined) {
@@ -131,7 +143,7 @@ export function disconnectedText({ name, node }: VolumeInit): string {
     `"bascule volume connect ${name}" on ${node}`;
 }
 
-/** What a side holds, as it says. */
+/** Extracts a replica's split-brain facts from its handshake message. */
 export function viewOf(
   { dirtyBlocks, lastWrite = 0, primarySince = 0 }: {
     readonly dirtyBlocks: number;

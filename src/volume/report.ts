@@ -13,7 +13,7 @@ import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";
 import type { PeerReport, VolumeReport } from "./types.ts";
 
-/** Disk state in the field's words. */
+/** The state of the local replica, with the names that DRBD uses. */
 export function diskState(context: VolumeContext): DiskState {
   const own = context.superblock.durable;
   if (context.failure !== null) return "Diskless";
@@ -32,7 +32,7 @@ function statedLead({ superblock, hasPeer }: VolumeContext): Pick<VolumeReport, 
   return hasPeer && upToDate.length === 1 && upToDate[0] === replicaId ? { aheadOf: [] } : {};
 }
 
-/** What is reported beside the context's state. */
+/** The components whose state is included in the report. */
 export interface ReportedParts {
   readonly log: ActivityLog;
   readonly source: SourceLink;
@@ -42,7 +42,6 @@ export interface ReportedParts {
   readonly writes: WritePath;
 }
 
-/** The whole report. */
 export function volumeReport(
   context: VolumeContext,
   { log, source, target, walks: { resync, verify }, resizing: { report: growth }, writes }:

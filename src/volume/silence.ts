@@ -8,12 +8,15 @@ export class Silence {
   #signs = 0;
   #silent = 0;
 
-  /** A look counts for so many milliseconds at most. */
+  /** `most` is the maximum number of milliseconds that the time between two samples can add. */
   constructor(most: number) {
     this.#most = most;
   }
 
-  /** Milliseconds of silence. `signs`: another number than before if the disk has done anything since. */
+  /**
+   * Takes a sample, and returns the milliseconds without progress. `owes` is true if I/O is
+   * outstanding. `signs` is a counter that changes whenever the disk makes progress.
+   */
   look(now: number, owes: boolean, signs: number): number {
     const passed = Math.min(now - this.#at, this.#most);
     this.#silent = owes && signs === this.#signs ? this.#silent + passed : 0;

@@ -7,14 +7,17 @@ export class TaskQueue {
   #running = false;
   #ended = false;
 
-  /** Runs `task` after all earlier ones; it calls `done` when it is finished, perhaps at once. */
+  /**
+   * Runs `task` after all earlier ones. The task must call `done` when it has finished, and may do
+   * so synchronously.
+   */
   add(task: (done: () => void) => void): void {
     if (this.#ended) return;
     this.#tasks.push(task);
     if (!this.#running) this.#next();
   }
 
-  /** Drops what has not ended, for good: the disk has failed under it. */
+  /** Drops all queued and future tasks, after the disk has failed. */
   end(): void {
     this.#ended = true;
     this.#tasks.length = 0;

@@ -3,7 +3,7 @@
  *
  * A `Volume` is one node's replica of one volume. The data plane (a Worker in production, the
  * simulator in tests) passes it client requests, disk completions, replication frames and cluster
- * orders, and carries out its calls on {@linkcode VolumeIo}. Every call that takes a `tag` is
+ * commands, and carries out its calls on {@linkcode VolumeIo}. Every call that takes a `tag` is
  * completed exactly once by `done(tag, errno)`. The volume never reads payloads: it passes handles
  * of buffers that the data plane owns. Nothing is allocated per request on the hot path.
  *
@@ -24,7 +24,7 @@ import type { LayerHooks, SnapshotOrder, SnapshotsReport } from "./layer_types.t
 /** Index of a buffer of the data plane; -1 for none. */
 export type BufferHandle = number;
 
-/** What a client asks for. READ and WRITE carry a buffer. */
+/** The kinds of client requests. READ and WRITE carry a buffer. */
 export const enum RequestKind {
   Read = 0,
   Write = 1,
@@ -36,7 +36,7 @@ export const enum RequestKind {
   ZeroAllocated = 5,
 }
 
-/** Connection states, in DRBD's words. */
+/** The connection states, with the names that DRBD uses. */
 export type ConnectionState =
   | "StandAlone"
   | "Connecting"
@@ -50,7 +50,7 @@ export type ConnectionState =
 export interface VolumeIo {
   /** Present if the disk operations pass through the snapshot layer. */
   readonly layer?: LayerHooks;
-  /** Local disk, data area. */
+  /** Reads from the data area of the local disk. */
   read(
     tag: number,
     offset: number,
@@ -58,7 +58,10 @@ export interface VolumeIo {
     buffer: BufferHandle,
     bufferOffset: number,
   ): void;
-  /** `durable`: stable on the medium when done (FUA). */
+  /**
+   * Writes to the data area. With `durable` (FUA), the write completes only when it is on stable
+   * storage.
+   */
   write(
     tag: number,
     offset: number,
@@ -67,27 +70,37 @@ export interface VolumeIo {
     bufferOffset: number,
     durable: boolean,
   ): void;
-  /** Deallocates a range of the data area; it may read as anything afterwards, here as zeroes. */
+  /**
+   * Deallocates a range of the data area. It must read as zeroes afterwards, although NBD does not
+   * require that.
+   */
   discard(tag: number, offset: number, length: number): void;
   /** Makes a range of the data area read as zeroes. */
   zero(tag: number, offset: number, length: number, keepAllocated: boolean): void;
-  /** Everything completed before is stable when done. */
+  /** Makes all completed writes durable. */
   flush(tag: number): void;
-  /** Metadata, offset from its start; durable when done. The bytes are copied before this returns. */
+  /**
+   * Durably writes at an offset in the metadata region. The bytes are copied before this returns.
+   */
   writeMeta(tag: number, offset: number, bytes: Uint8Array): void;
   /**
-   * Is there room for a volume of `size` bytes with `metadata` bytes of metadata? Files are made longer.
-   * Returns the problem and its fix, or null.
+   * Ensures that the disks have space for `size` bytes of data and `metadata` bytes of metadata,
+   * extending backing files if necessary. Returns null, or the problem and its fix.
    */
   room(size: number, metadata: number): string | null;
 
-  /** Open a connection to this peer (by index in `VolumeInit.peers`); `connected` or `disconnected` follows. */
+  /**
+   * Connects to the peer with this index in `VolumeInit.peers`. The result is reported by
+   * `connected` or `disconnected`.
+   */
   dial(peer: number): void;
-  /** Close the connection; no frame of it is delivered afterwards. No `disconnected` follows. */
+  /**
+   * Closes the connection. The volume receives no further frames from it, and no `disconnected`.
+   */
   hangUp(peer: number): void;
   /**
-   * FIFO with `sendControl`. The data of WRITE, RESYNC and DATA are in the buffer from `at` on; `head`
-   * precedes them in frames about scattered blocks.
+   * Sends a data frame, in order with control frames. The payload of WRITE, RESYNC and DATA starts
+   * at offset `at` in the buffer. In frames for a batch of blocks, `head` precedes the payload.
    */
   sendData(
     peer: number,
@@ -96,24 +109,29 @@ export interface VolumeIo {
     at?: number,
     head?: Uint8Array,
   ): void;
-  /** A control frame; FIFO with `sendData`. */
+  /** Sends a control frame, in order with data frames. */
   sendControl(peer: number, message: ControlMessage): void;
 
-  /** Sums of the first `blocks` blocks of a buffer. */
+  /** Computes the checksums of the first `blocks` blocks of a buffer. */
   sums(buffer: BufferHandle, blocks: number): BlockSums;
-  /** SHA-256 of the blocks of a buffer for which `picks` is 1, one after the other. */
+  /** Computes one SHA-256 over all blocks of a buffer for which `picks` is 1. */
   digest(buffer: BufferHandle, picks: Uint8Array): Uint8Array;
   /** Moves the blocks for which `picks` is 1 to the front of the buffer, in order. */
   gather(buffer: BufferHandle, picks: Uint8Array): void;
 
-  /** A buffer for resync; -1 when none is free now: `bufferFree()` follows. */
+  /**
+   * Allocates a buffer for internal use. Returns -1 if none is free, and calls `bufferFree` later.
+   */
   acquire(length: number): BufferHandle;
-  /** Gives back an acquired buffer, or the buffer of a received frame. Pending I/O keeps its own hold. */
+  /**
+   * Releases an acquired buffer, or that of a received frame. Outstanding I/O holds its own
+   * reference.
+   */
   release(buffer: BufferHandle): void;
 
   /**
-   * Begins with a client's request, the disk is asked; or with a further part of it; or what it waits for
-   * gets on. May be left out; time is taken by it.
+   * Reports progress on a client request: one of its chunks was submitted, or the resync that it
+   * waits for has advanced. This feeds the latency statistics and resets the request's timeout.
    */
   began?(request: number): void;
   /** Copies bytes from one buffer to another. */
@@ -126,61 +144,69 @@ export interface VolumeIo {
   ): void;
 
   /**
-   * The kernel may yet write to the buffer of a client's READ: gives the request another one, and returns
-   * it; -1: there is none.
+   * Replaces the buffer of a client's READ, because a hung disk may still write to the old one.
+   * Returns the new buffer, or -1 if none is free.
    */
   renew(request: number): BufferHandle;
 
-  /** Answers a client. For READ the data are in the request's buffer. errno 0: done. */
+  /**
+   * Answers a client request with an errno, or 0 for success. The data of a READ is in the
+   * request's buffer.
+   */
   answer(request: number, errno: number): void;
 
-  /** To the cluster core, through the agent. */
+  /** Sends the replica's state to the agent, which passes it to the cluster core. */
   report(report: VolumeReport): void;
-  /** Asks the cluster, or answers one of its orders. */
+  /** Sends a request to the cluster, or the reply to one of its commands. */
   ask(ask: VolumeAsk): void;
-  /** One line for the log and the journal. */
+  /** Logs an event. */
   note(note: Note): void;
 }
 
-/** A replica's report, with what status shows of its peers. */
+/** A replica's report to the cluster, extended with the details that the status shows. */
 export interface VolumeReport extends ReplicaReport {
-  /** Bytes that it holds. */
+  /** The current size of the replica in bytes. */
   readonly size: number;
-  /** It is to hold more. */
+  /** Present while the replica is smaller than its configured size. */
   readonly growth?: GrowthReport;
-  /** Memory that it takes, bytes. */
+  /** The memory usage in bytes. */
   readonly memory: { readonly bitmap: number; readonly log: number };
   readonly frozen: boolean;
   /** See the superblock. A Primary has one only if it serves attachments. */
   readonly continuity?: string;
-  /** Why there is no connection, and none is tried. */
+  /** Why the replica is disconnected and stays so until an operator intervenes. */
   readonly standAlone?: string;
-  /** Both replicas have data of their own. */
+  /** Present if a split brain has been detected. */
   readonly split?: Split;
-  /** The data here are to be given up for the other replica's. */
+  /**
+   * Whether an operator has allowed this replica to be overwritten with the other replica's data.
+   */
   readonly discard?: boolean;
-  /** The last finished verify that this replica led as Primary. */
+  /** The last verification that this replica completed as Primary. */
   readonly verified?: Verified;
   /** A verification has found a difference that has not been repaired. */
   readonly differs?: boolean;
-  /** Why the own disk is not used any more. */
+  /** Why the local disk is no longer used. */
   readonly failure?: string;
-  /** It failed in such a way that writes which it had completed may be lost. */
+  /** Whether the disk failure may have lost writes that had already completed. */
   readonly cacheLost?: boolean;
-  /** Writes wait for room on the disk. */
+  /** Writes are waiting for free space on the disk. */
   readonly full?: true;
   /** Requests are waiting for a disk that has completed none for 10 s. */
   readonly unresponsive?: true;
-  /** The own disk has failed and clients are, or will soon be, served from the peer's. */
+  /**
+   * Whether the local disk has failed and clients are, or will soon be, served from the peer's
+   * disk.
+   */
   readonly throughPeer: boolean;
   readonly peers: readonly PeerReport[];
   /** Added by the snapshot layer. */
   readonly store?: SnapshotsReport;
 }
 
-/** A growth that is still to come. */
+/** A pending resize. */
 export interface GrowthReport {
-  /** Bytes, as in the configuration. */
+  /** The configured size in bytes. */
   readonly size: number;
   /** The problem that delays it, with its fix. Null if no problem is known. */
   readonly problem: string | null;
@@ -192,65 +218,77 @@ export interface PeerReport {
   readonly connection: ConnectionState;
   readonly disk: string;
   readonly outOfSyncBytes: number;
-  /** Why there is no connection now; it is tried again. */
+  /** Why the last connection failed. It is being retried. */
   readonly why?: string;
-  /** What is wrong with the network between. */
+  /** Describes a problem with the network path, such as an MTU mismatch. */
   readonly path?: string;
-  /** During a resync. */
+  /** Present during a resync. */
   readonly resync?: WalkProgress;
-  /** During a verify. */
+  /** Present during a verification. */
   readonly verify?: WalkProgress;
 }
 
-/** Two replicas that both have data of their own. */
+/** Describes a split brain, in which each replica has writes that the other lacks. */
 export interface Split {
   readonly reason: string;
-  /** At most so many blocks differ; null: perhaps all. */
+  /** An upper bound on the number of differing blocks, or null if any block may differ. */
   readonly blocks: number | null;
   readonly own: SplitView;
   readonly peer: SplitView;
 }
 
-/** Result of a verify. */
+/** The result of a verification. */
 export interface Verified {
-  /** Wall clock, milliseconds since 1970. */
+  /** When the verification finished, in milliseconds since 1970. */
   readonly at: number;
-  /** Blocks that differed. */
+  /** The number of blocks that differed. */
   readonly differing: number;
-  /** Whether they were then copied to the replica. */
+  /** Whether a resync was started to copy the differing blocks to the Secondary. */
   readonly repaired: boolean;
   /** Blocks that could not be read on the Primary, and so were not compared. */
   readonly unread?: number;
 }
 
-/** How far a resync or a verify is. */
+/** The progress of a resync or a verification. */
 export interface WalkProgress {
   readonly doneBytes: number;
   readonly totalBytes: number;
-  /** Over the last second or so. */
+  /** Averaged over about one second. */
   readonly bytesPerSecond: number;
-  /** Of the rest, what the source cannot read, if anything. */
+  /** The part of the remaining bytes that the Primary cannot read, if any. */
   readonly unreadableBytes?: number;
 }
 
-/** What a Primary's volume asks of the cluster. */
+/**
+ * The messages from a volume to the cluster: requests to change the in-sync set, and replies to
+ * commands.
+ */
 export type VolumeAsk =
   | {
     readonly type: "shrink" | "grow";
     readonly epoch: number;
     readonly replicaId: string;
     readonly reason: string;
-    /** Of the newest record that the volume knows; a record of a higher version settles the ask. */
+    /**
+     * The version of the newest record that the volume knows. Any later record shows the outcome of
+     * the request.
+     */
     readonly version: number;
   }
-  /** `unfit`: the replica has become a mixture, and the take that it was for cannot be. */
+  /**
+   * The reply to `mint`. With `unfit`, the replica has become Inconsistent, so this node must not
+   * take the group.
+   */
   | { readonly type: "minted"; readonly generation: string; readonly unfit?: true }
   | { readonly type: "promoted"; readonly epoch: number }
-  /** This replica may not be Primary of that epoch: the record or the superblock forbids it. */
+  /** The record or the superblock does not allow this replica to be Primary of that epoch. */
   | { readonly type: "promoteFailed"; readonly epoch: number; readonly reason: string }
-  /** `clean`: drained, flushed on all members, Secondary. */
+  /**
+   * The replica is Secondary. `clean` means that all requests were finished and flushed on all
+   * members.
+   */
   | { readonly type: "demoted"; readonly epoch: number; readonly clean: boolean }
-  /** An operation of an operator was carried out or begun, or why not. */
+  /** The reply to an operator command. `error` is null if the command was executed or started. */
   | { readonly type: "operated"; readonly id: number; readonly error: string | null }
   /** From the snapshot layer: an administrator on the other node wants a snapshot. */
   | {
@@ -260,10 +298,10 @@ export type VolumeAsk =
     readonly name: string;
     readonly together?: readonly string[];
   }
-  /** Clean mark written; the Worker may end. */
+  /** The reply to `close`. The Worker may now end. */
   | { readonly type: "closed" };
 
-/** What an operator may want of a volume on one node. */
+/** The operator commands for the replica on one node. */
 export const VOLUME_OPERATIONS = [
   "connect",
   "disconnect",
@@ -277,55 +315,73 @@ export const VOLUME_OPERATIONS = [
 /** One of {@linkcode VOLUME_OPERATIONS}. */
 export type VolumeOperation = typeof VOLUME_OPERATIONS[number];
 
-/** Orders from the cluster. */
+/** The commands that the cluster and the agent send to a volume. */
 export type VolumeOrder =
   | {
     readonly type: "promote";
     readonly epoch: number;
     /** Version of the group's record. */
     readonly version: number;
-    /** null: no quorum told it; then only the replica's own `sole` mark makes it Primary again. */
+    /**
+     * Null if the record was not read from a quorum. The replica can then only resume an epoch
+     * under its `sole` mark.
+     */
     readonly lineage: string | null;
     /** In this epoch, the clients are attachments. */
     readonly shared?: boolean;
     readonly record: VolumeRecord;
   }
   | { readonly type: "demote"; readonly forced: boolean }
-  /** Newest known-chosen record of the group. `mine`: this run owns that epoch. */
+  /**
+   * The newest known-chosen record of the group. `mine` means that this agent process owns the
+   * epoch.
+   */
   | {
     readonly type: "record";
     readonly epoch: number;
-    /** Version of the group's record; older than one that was told before: ignored. */
+    /** The version of the record. A record older than one that was already received is ignored. */
     readonly version: number;
     readonly mine: boolean;
     readonly record: VolumeRecord;
   }
-  /** `epoch`: of the take that it is for, see `roles/announced_take.ts`. */
+  /**
+   * Stores a new pending generation. `epoch` is set if this node is about to take the group, see
+   * `roles/announced_take.ts`.
+   */
   | { readonly type: "mint"; readonly generation: string; readonly epoch?: number }
-  /** The disk is a copy, see `belonging.ts`. `node`: whose replica it holds; empty: nothing tells. */
+  /** The disk is a copy of the replica of `node`, which is empty if unknown. See `belonging.ts`. */
   | { readonly type: "disown"; readonly node: string }
   /** No volume of the group has writes of its own on this node: the replica may be overwritten. */
   | { readonly type: "giveWay" }
-  /** What an operator wants; answered by `operated`. */
+  /** An operator command, which is answered by `operated`. */
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation }
   /** Only for a volume with the snapshot layer, which answers by `operated`. */
   | { readonly type: "snapshot"; readonly id: number } & SnapshotOrder
-  /** The configuration gives the volume so many bytes now. */
+  /** The configured size, in bytes, has changed. */
   | { readonly type: "resize"; readonly size: number }
-  /** The other replica is on this node now. A name is for people: what is copied follows from replica ids. */
+  /**
+   * The other replica is now on this node. The name does not affect the resync, which depends on
+   * replica ids.
+   */
   | { readonly type: "peer"; readonly node: string }
-  /** Most bytes per second that resync and verify may take of what the node allows; null: no limit. */
+  /**
+   * Sets this volume's share of the node's rate for resyncs and verifications, in bytes per second.
+   * Null means no limit.
+   */
   | { readonly type: "pace"; readonly ceiling: number | null }
-  /** Clean stop of the agent: mark the superblock clean. Only after `demote`. */
+  /** Closes the replica and marks its superblock clean. It should have been demoted first. */
   | { readonly type: "close" };
 
 /** What a volume needs to know at the start. */
 export interface VolumeInit {
   readonly name: string;
   readonly node: string;
-  /** Bytes, as in the configuration; a replica that is smaller grows. */
+  /** The configured size in bytes. A smaller replica is grown to it. */
   readonly size: number;
-  /** The metadata stand behind the data, on the same disk, and so move when the volume grows. */
+  /**
+   * Whether the metadata follows the data on the same disk, so that it must move when the volume
+   * grows.
+   */
   readonly internalMetadata: boolean;
   readonly protocol: ReplicationProtocol;
   readonly soleBoot: boolean;
@@ -335,28 +391,36 @@ export interface VolumeInit {
   readonly afterSplitBrain: SplitBrainPolicy;
   /** The quorum mode is `survivor`, see `history/own_writes.ts`. */
   readonly survivor?: boolean;
-  /** Milliseconds since 1970 at `now`: for people, never for decisions between replicas' data. */
+  /**
+   * The wall-clock time at `now`, in milliseconds since 1970. It may be wrong, so no guarantee
+   * depends on it.
+   */
   readonly wallClock: number;
-  /** What a Primary does whose own disk fails. */
+  /** How a Primary reacts to a failure of its disk. */
   readonly onIoError: "detach" | "hand-over";
-  /** Its disk has failed that has owed answers for so long and given none; milliseconds. */
+  /**
+   * A disk that completes none of its outstanding I/O for this many milliseconds is considered
+   * failed.
+   */
   readonly diskTimeout: number;
-  /** Other replicas' nodes; `peer` arguments are indexes into this list. */
+  /** The nodes of the other replicas. Arguments named `peer` are indexes into this list. */
   readonly peers: readonly string[];
-  /** Linux boot id, to tell an agent's restart from a boot. */
+  /** The Linux boot id, which distinguishes a restart of the agent from a reboot. */
   readonly bootId: string;
-  /** The disk may lose completed writes at a power loss. */
+  /** Whether a power failure can lose writes that have completed but have not been flushed. */
   readonly volatileCache: boolean;
-  /** `VolumeReport.cacheLost` of the last run. */
+  /** The value of `VolumeReport.cacheLost` when the replica was last open. */
   readonly cacheLost?: boolean;
   /** Why the agent believes that another program has used the disk since it was last open. */
   readonly changed?: string;
   /** Identifies the checksums by which the agent finds that out after a crash. */
   readonly watch?: string;
-  /** 64 random bits, hex, fresh at every start: becomes `storage` if that must be renewed. */
+  /**
+   * 64 new random bits in hexadecimal, which become the storage incarnation if that must change.
+   */
   readonly freshStorage: string;
-  /** Random start of session numbers. */
+  /** A random value from which sessions are numbered. */
   readonly sessionSeed: number;
-  /** Monotonic milliseconds. */
+  /** The current monotonic time in milliseconds. */
   readonly now: number;
 }

@@ -21,12 +21,15 @@ export interface RelayInit extends
   readonly settings: AttachmentSettings;
 }
 
-/** What goes through the socket pair. `peer` and `keys` precede the assignment of that Primary. */
+/**
+ * The commands that go through the socket pair. `peer` and `keys` precede the assignment of that
+ * Primary.
+ */
 export type RelayWorkerOrder =
   | RelayOrder
   | Extract<WorkerOrder, { type: "wake" | "keys" | "peer" | "client" | "end" }>;
 
-/** What the Worker posts. */
+/** The messages that the Worker posts to the main thread. */
 export type RelayMessage =
   | RelayNews
   | { readonly type: "status"; readonly status: RelayStatus | null }

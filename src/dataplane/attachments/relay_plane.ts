@@ -109,7 +109,7 @@ class RelayPlane {
     this.#exports.close();
     this.#links.close();
     this.#orders.close();
-    // Memory that the kernel may still write to is never given back.
+    // If operations are still outstanding, leak the memory, because the kernel may write to it.
     if (engine.destroy(DRAIN_PATIENCE, operations.discard) > 0) return;
     for (const part of [this.#exports, this.#links, pool]) part.free();
   }

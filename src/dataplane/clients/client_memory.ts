@@ -12,33 +12,39 @@ import { BufferPool, pieceSize } from "../memory/buffers.ts";
 import { RequestKind } from "../../volume/types.ts";
 import type { ClientShare, RequestOwner, RequestSlot } from "./requests.ts";
 
-/** Instead of a buffer: not now; the connection is told when to try again. */
+/**
+ * Returned instead of a buffer if the request must wait. The connection is woken when it should
+ * retry.
+ */
 export const LATER = -1;
-/** Instead of a buffer: requests that the volume does not end have the memory, for too long already. */
+/**
+ * Returned instead of a buffer if the request must fail, because timed-out requests have occupied
+ * the memory for too long.
+ */
 export const NEVER = -2;
 
-/** A client's own memory, bytes: the largest request of the kernel's client. */
+/** The private memory of each client. It fits the largest request of the kernel's NBD client. */
 const OWN_BYTES = 1 << 20;
-/** What all clients have of their own, at most, bytes. */
+/** The limit on the private memory of all clients together. */
 const ALL_OWN_BYTES = 256 << 20;
-/** What clients may borrow, bytes. */
+/** The size of the shared budget from which clients borrow, in bytes. */
 const BUDGET = 64 << 20;
-/** What is left for replication and resync, bytes. */
+/** The memory reserved for replication and resync. */
 const REPLICATION_BYTES = 32 << 20;
 const LARGEST_BUFFER = 32 << 20;
-/** What one client may borrow, bytes, unless a single request is longer. */
+/** The maximum number of bytes that one client may borrow, unless a single request is larger. */
 const MOST_BORROWED = 16 << 20;
-/** What reads may have beyond the budget while writes that nobody ends fill it, bytes. */
+/** Reads may exceed the budget by this much while timed-out writes occupy it. */
 const READ_BYTES = 8 << 20;
 
-/** Bytes that each of so many clients has of its own: a power of two. */
+/** The private memory of each client, as a power of two, for this maximum number of clients. */
 function ownBytes(clients: number): number {
   return Math.min(OWN_BYTES, 2 ** Math.floor(Math.log2(ALL_OWN_BYTES / clients)));
 }
 
 /**
- * Memory for the payloads of so many clients and of replication: an address range, of which what was used
- * once is resident. Half of it stands in for what a disk that hangs may keep.
+ * Creates the buffer pool for clients and replication. Its pages become resident only when they are
+ * used. It has twice the usable size, so that buffers held by a hung disk can be replaced.
  */
 export function payloadPool(clients: number, extraBytes = 0): BufferPool {
   const bytes = BUDGET + REPLICATION_BYTES + clients * ownBytes(clients) + extraBytes;
@@ -46,7 +52,9 @@ export function payloadPool(clients: number, extraBytes = 0): BufferPool {
   return new BufferPool(range, LARGEST_BUFFER, bytes);
 }
 
-/** What is borrowed for one purpose, of half the budget, and who waits for more. */
+/**
+ * One half of the shared budget: the bytes borrowed from it, and the connections waiting for it.
+ */
 class Loans {
   borrowed = 0;
   readonly waiting: RequestOwner[] = [];
@@ -56,23 +64,28 @@ function isGreedy({ borrowed }: ClientShare, size: number): boolean {
   return borrowed > 0 && borrowed + size > MOST_BORROWED;
 }
 
-/** The buffers of all clients of a volume: each client's own, and a common budget. */
+/**
+ * Allocates the buffers of a volume's clients from their private memory and from the shared budget.
+ */
 export class ClientMemory {
-  /** Bytes that each client has of its own. */
+  /** The private memory of each client, in bytes. */
   readonly own: number;
   readonly #pool: BufferPool;
-  /** What clients may have in all, their own included. */
+  /** The limit for all clients together, including their private memory. */
   readonly #most: number;
-  /** Tells a connection that its turn has come. */
+  /** Tells a waiting connection to retry. */
   readonly #wake: (connection: RequestOwner) => void;
   readonly #reads = new Loans();
   readonly #others = new Loans();
-  /** Bytes that the volume still has of requests that their clients have got an error for. */
+  /** The bytes held by requests that have timed out but that the volume has not finished. */
   #overdue = 0;
-  /** Somebody has waited for them in vain, and none has ended since. */
+  /**
+   * Whether a wait for the memory of timed-out requests has itself timed out, and none of them has
+   * finished since.
+   */
   #stuck = false;
 
-  /** `pool`: of {@linkcode payloadPool}, for as many clients. */
+  /** `pool` must come from {@linkcode payloadPool} with the same number of clients. */
   constructor(pool: BufferPool, clients: number, wake: (connection: RequestOwner) => void) {
     this.#pool = pool;
     this.own = ownBytes(clients);
@@ -80,14 +93,14 @@ export class ClientMemory {
     this.#wake = wake;
   }
 
-  /** Somebody has nothing and waits for a buffer that is larger than its own memory. */
+  /** Whether a client that holds no buffers is waiting to borrow one. */
   get crowded(): boolean {
     return [...this.#reads.waiting, ...this.#others.waiting].some(({ share: { own, borrowed } }) =>
       own + borrowed === 0
     );
   }
 
-  /** A buffer for a request of this kind, {@linkcode LATER} or {@linkcode NEVER}. */
+  /** Returns a buffer for the request, or {@linkcode LATER} or {@linkcode NEVER}. */
   acquire(slot: RequestSlot, kind: RequestKind, length: number): number {
     const { connection } = slot;
     const { share } = connection;
@@ -101,7 +114,7 @@ export class ClientMemory {
       return buffer;
     }
     if (this.#stuck && this.#overdue + size > this.#mostOf(kind)) return NEVER;
-    // Its own answers have to leave first.
+    // The client has borrowed its maximum, so some of its own requests must finish first.
     if (isGreedy(share, size)) return LATER;
     const loans = reads ? this.#reads : this.#others;
     buffer = this.#mayBorrow(connection, kind, size) ? this.#pool.acquire(length) : -1;
@@ -116,8 +129,9 @@ export class ClientMemory {
   }
 
   /**
-   * Whether a client gets a buffer for a WRITE that is larger than its own memory, now or when its own answers
-   * have left, or the volume ends what it has; else that depends on how fast others send.
+   * Whether a large WRITE should borrow one buffer for all its data. That is so if the buffer is
+   * available, or depends only on this client or on the volume. If it depends on how fast other
+   * clients send, the WRITE is received in parts.
    */
   lends(connection: RequestOwner, length: number): boolean {
     const size = pieceSize(length);
@@ -125,7 +139,7 @@ export class ClientMemory {
       this.#mayBorrow(connection, RequestKind.Write, size);
   }
 
-  /** A request needs its buffer no more. */
+  /** Frees the buffer of a request, if it has one. */
   release(slot: RequestSlot): void {
     if (slot.buffer < 0) return;
     this.#giveBack(slot);
@@ -133,7 +147,7 @@ export class ClientMemory {
     slot.buffer = -1;
   }
 
-  /** This connection waits for no buffer any more, whether it got one or not: the next one's turn. */
+  /** Removes a connection from the wait queues, and wakes the next one. */
   waitsNoMore(connection: RequestOwner): void {
     for (const { waiting } of [this.#reads, this.#others]) {
       const at = waiting.indexOf(connection);
@@ -143,14 +157,17 @@ export class ClientMemory {
     }
   }
 
-  /** A buffer became free. */
+  /** Wakes the first connection in each wait queue, because memory may have become free. */
   free(): void {
-    // After every request: nothing is allocated here.
+    // This runs after every request, so it must not allocate.
     if (this.#reads.waiting.length > 0) this.#wake(this.#reads.waiting[0]!);
     if (this.#others.waiting.length > 0) this.#wake(this.#others.waiting[0]!);
   }
 
-  /** Gives a request another buffer, since the kernel may keep its own; -1: there is none. */
+  /**
+   * Replaces the buffer of a request, because the kernel may never return it. Returns -1 if none is
+   * free.
+   */
   renew(slot: RequestSlot): number {
     const length = this.#pool.size(slot.buffer);
     this.#pool.lose(slot.buffer);
@@ -161,21 +178,23 @@ export class ClientMemory {
     return buffer;
   }
 
-  /** A request has waited for a buffer for as long as it may. */
+  /** Records that a request has timed out while waiting for a buffer. */
   inVain(): void {
     this.#stuck = this.#overdue > 0;
   }
 
-  /** The client has an error for a request, and the volume still has its buffer, if it has one. */
+  /**
+   * Stops charging a timed-out request's buffer to its client. The volume still uses the buffer.
+   */
   overdue(slot: RequestSlot): void {
     if (slot.buffer < 0) return;
     this.#giveBack(slot);
     this.#overdue += this.#pool.size(slot.buffer);
-    // Reads may have a little more from now on.
+    // Waiting reads may now exceed the budget by `READ_BYTES`.
     this.free();
   }
 
-  /** The volume has ended such a request after all. */
+  /** Frees the buffer of a timed-out request that the volume has finally finished. */
   ended({ buffer }: RequestSlot): void {
     this.#stuck = false;
     if (buffer < 0) return;

@@ -7,15 +7,18 @@ import type { Engine } from "../../os/io/engine.ts";
 import type { ClientMemory } from "./client_memory.ts";
 import type { RequestOwner, RequestSlot } from "./requests.ts";
 
-/** What a client's socket is served with. */
+/** The resources for sending and receiving on a client's socket. */
 export interface SocketHost {
   readonly engine: Engine;
   readonly operations: Operations;
   readonly pool: BufferPool;
   readonly stats: IoStats;
-  /** For one BLOCK_STATUS at a time. */
+  /** Scratch space for building one BLOCK_STATUS reply. */
   readonly extents: Uint32Array<ArrayBuffer>;
-  /** Extents of a context by its name: pairs of length and flags, at most so many; returns how many. */
+  /**
+   * Fills `extents` with up to `most` pairs of a length and flags for an NBD metadata context.
+   * Returns the number of pairs.
+   */
   status(
     context: string,
     offset: number,
@@ -27,36 +30,45 @@ export interface SocketHost {
 
 /** The server, as its connections see it. */
 export interface ConnectionHost extends SocketHost {
-  /** What is served on this socket at the moment of asking, also by the Workers of other volumes. */
+  /** The exports that this socket currently offers, including those of other volumes. */
   readonly exports: ExportTable;
   readonly limits: NbdLimits;
   readonly memory: ClientMemory;
-  /** Must a client begin TLS before all else? */
+  /** Whether clients must start TLS before any other option. */
   readonly tls: boolean;
-  /** What requests are answered with because the volume has been frozen for too long; OK: nothing. */
+  /**
+   * The error for all requests once the volume has been frozen for `freeze_limit`, and otherwise
+   * OK.
+   */
   readonly refusal: NbdError;
-  /** Writes wait for room on the disk. */
+  /** Whether writes are waiting for free space on the disk. */
   readonly full: boolean;
-  /** Bytes of the read that precedes what is answered without the data of all of the range. */
+  /**
+   * The size of the short read that checks whether the replica may answer a request that does not
+   * read its range, such as BLOCK_STATUS.
+   */
   readonly gateBytes: number;
-  /** Is it this server that serves the export, and not the Worker of another volume? */
+  /** Whether the export belongs to this volume, and not to another one on the same socket. */
   serves(entry: NbdExport): boolean;
-  /** This connection has something to do at the end of the turn. */
+  /** Schedules a call of the connection's `turn` at the end of this iteration of the event loop. */
   touch(connection: RequestOwner): void;
-  /** Hands a request on. */
+  /** Passes a request to the volume. */
   submit(slot: RequestSlot, offset: number, length: number, fua: boolean): void;
-  /** The volume has had this request for too long. It goes on with it, for nobody. */
+  /**
+   * Takes over a request that has timed out. The volume still executes it, but its result is
+   * discarded.
+   */
   overdue(slot: RequestSlot): void;
-  /** See `ExportHost`. */
+  /** See `ExportHost.lend`. */
   lend(offset: number, length: number): number;
-  /** See `ExportHost`. */
+  /** See `ExportHost.zeroesFast`. */
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean;
-  /** Has TLS begin on `fd`; returns the descriptor of what is within it. */
+  /** Starts TLS on `fd`. Returns the descriptor that carries the plaintext. */
   beginTls(fd: number): number;
-  /** Gives a client of another volume away. */
+  /** Hands a client over to the Worker of the volume that it has selected. */
   pass(fd: number, negotiated: NbdNegotiated, reply: Uint8Array, rest: Uint8Array): void;
-  /** A client broke the rules and is being closed. */
+  /** Logs why a misbehaving client is being disconnected. */
   dropped(connection: RequestOwner, reason: string): void;
-  /** Nothing of this connection is left. */
+  /** Called when a closed connection has released all its resources. */
   removed(connection: RequestOwner): void;
 }

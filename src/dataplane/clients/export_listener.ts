@@ -9,28 +9,34 @@ import { closeQuietly, OsError } from "../../os/libc.ts";
 import { listenTcp, listenUnix, peerEndpoint, tuneTcp, widenSends } from "../../os/net/sockets.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** The one operation of the listener's own. */
+/** The code of the listener's only kind of operation. */
 const ACCEPT = 0;
-/** A client on the same machine gets several large answers without anybody waiting for it, bytes. */
+/**
+ * The send buffer of a Unix socket, which takes several large replies without waiting for the
+ * client.
+ */
 const UNIX_SEND_BYTES = 1 << 20;
-/** A TCP client that is silent for so long is asked whether it is still there, milliseconds. */
+/** The idle time after which TCP keepalive probes start, in milliseconds. */
 const KEEPALIVE = 30_000;
-/** A TCP client that acknowledges nothing for so long is gone, milliseconds. */
+/** A TCP client that acknowledges nothing for this many milliseconds is disconnected. */
 const USER_TIMEOUT = 60_000;
 
-/** What the listener needs of the server. */
+/** The parts of the export server that the listener uses. */
 export interface ListenerHost {
   readonly engine: Engine;
   readonly operations: Operations;
-  /** Is there room for a client, or nobody else who could serve it? */
+  /**
+   * Whether to accept another client. False if the server is full and another volume on the socket
+   * could accept it.
+   */
   mayAccept(): boolean;
-  /** This client may come in; its descriptor belongs to the host. */
+  /** Takes over the descriptor of a client that has passed the access check. */
   admit(fd: number): void;
-  /** One line for the log. */
+  /** Logs an event. */
   note(level: "warning", rule: Rule, text: string): void;
 }
 
-/** A listening socket that hands accepted clients on. */
+/** Accepts clients and passes them to the export server. */
 export class ExportListener implements Completion {
   readonly #host: ListenerHost;
   readonly #settings: ExportInit;
@@ -44,7 +50,10 @@ export class ExportListener implements Completion {
     this.#settings = settings;
   }
 
-  /** Makes the socket, unless it is shared. Throws an OsError that names the path or address. */
+  /**
+   * Creates the socket, unless it is shared with other volumes. Throws an OsError that names the
+   * path or address.
+   */
   open(): void {
     const { path, tcp, shared } = this.#settings;
     if (shared || this.#fd >= 0) return;
@@ -53,14 +62,14 @@ export class ExportListener implements Completion {
     this.#accept();
   }
 
-  /** Takes clients from a shared socket; this descriptor of it belongs to the listener from here on. */
+  /** Starts accepting clients from a shared socket, and takes ownership of the descriptor. */
   adopt(fd: number): void {
     if (this.#fd >= 0) return closeQuietly(fd);
     this.#fd = fd;
     this.#accept();
   }
 
-  /** Nobody comes in any more. */
+  /** Stops accepting clients, and removes the Unix socket unless it is shared. */
   close(): void {
     if (this.#fd >= 0) this.#host.engine.close(this.#fd);
     this.#fd = -1;
@@ -70,11 +79,12 @@ export class ExportListener implements Completion {
     if (this.#inode === null || this.#inode === inodeOf(path)) removeSocket(path);
   }
 
-  /** Now and then: an accept that failed is tried again. */
+  /** Retries a failed accept. Called periodically. */
   tick(): void {
     if (this.#fd < 0) return;
     if (!this.#accepting) this.#accept();
-    // Of those who accept from a shared socket a new client wakes one, and that one may just leave.
+    // A new client wakes only one listener of a shared socket, which may be closing. Restart the
+    // accept to pick up such a client.
     else if (this.#settings.shared) this.#host.engine.cancel(this.#fd);
   }
 
@@ -106,7 +116,9 @@ export class ExportListener implements Completion {
     return true;
   }
 
-  /** One that is gone already may not. */
+  /**
+   * Checks a TCP client against the allow list. Returns false too if it has already disconnected.
+   */
   #mayComeByTcp(fd: number, { allow }: TcpExportInit): boolean {
     try {
       tuneTcp(fd, { keepalive: KEEPALIVE, userTimeout: USER_TIMEOUT });

@@ -36,16 +36,16 @@ import {
 } from "./requests.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** While the disk is slow and yet works, requests may take so many times the limit. */
+/** While the disk is slow but making progress, `freeze_limit` is multiplied by this factor. */
 const SLOW_PATIENCE = 10;
 
-/** What the server needs of the data plane. */
+/** The parts of the data plane that the export server uses. */
 export interface ExportHost extends NetworkHost {
   readonly engine: Engine;
   readonly operations: Operations;
   readonly pool: BufferPool;
   readonly stats: IoStats;
-  /** Hands a request to the volume; `answer` of the server follows. */
+  /** Passes a request to the volume, which later calls `ExportServer.answer`. */
   request(
     request: number,
     kind: RequestKind,
@@ -54,55 +54,58 @@ export interface ExportHost extends NetworkHost {
     buffer: number,
     fua: boolean,
   ): void;
-  /** Fills pairs (length, NBD state flags) for at most `most` extents; returns how many. */
+  /**
+   * Maps the holes in a range as up to `most` pairs of a length and NBD state flags. Returns the
+   * number of pairs.
+   */
   allocation(offset: number, length: number, extents: Uint32Array, most: number): number;
-  /** Fills pairs (length, `STATE_DIRTY` or 0) by the blocks that a peer may lack; returns how many. */
+  /**
+   * Maps the dirty blocks in a range as up to `most` pairs of a length and `STATE_DIRTY` or 0.
+   * Returns the number of pairs.
+   */
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number;
-  /** Is this range zeroed more quickly than zeroes are written? */
+  /** Whether the disk can zero this range faster than by writing zeroes. */
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean;
   /**
-   * The file whose page cache has this range, to be sent from there; -1: it is to be read. What it has
-   * may change until the client has taken it.
+   * Returns a descriptor from which this range can be sent with sendfile(2), or -1 if it must be
+   * read. The cached pages may still change until the client has received them.
    */
   lend(offset: number, length: number): number;
-  /** The export is served from now on, has another size, or is served no more. */
+  /** Reports that the export has started or changed its size or, with null, that it has stopped. */
   serving(entry: NbdExport | null): void;
-  /** Gives a client to the Worker of another volume, with its descriptor. */
+  /** Hands a client and its descriptor over to the Worker of another volume. */
   pass(client: PassedClient): void;
-  /** Has TLS begin on `fd`; what it carries goes to and comes from `plain`. */
+  /** Starts TLS on `fd`, and relays the plaintext through the descriptor `plain`. */
   beginTls(fd: number, plain: number): void;
-  /** One line for the log. */
+  /** Logs an event. */
   note(level: "debug" | "warning", rule: Rule, text: string): void;
 }
 
 /**
- * What is exported, and where. Of what a client builds upon nothing may depend on this node's disk: QEMU
- * aborts if the node that it reconnects to lacks FAST_ZERO or takes only larger blocks.
+ * The settings of an export. Its capabilities must not depend on the local disk, because QEMU
+ * aborts if the node to which it reconnects lacks FAST_ZERO or requires larger blocks.
  */
 export interface ExportSettings extends ExportInit {
   readonly name: string;
   readonly size: number;
   readonly rotational: boolean;
-  /** Does another replica exist, which may lack blocks? */
+  /** Whether the volume has a second replica. */
   readonly replicated: boolean;
 }
 
 /** The export's socket and all its clients. */
 export class ExportServer implements ConnectionHost {
-  /** Some clients ask twice about each export that is listed. */
+  /** The number of options is generous, because some clients query each listed export twice. */
   readonly limits: NbdLimits = { optionBytes: 16 * 1024, options: 1024 };
   readonly engine: Engine;
   readonly operations: Operations;
   readonly pool: BufferPool;
   readonly stats: IoStats;
-  /** What is served on this socket at the moment of asking, also by the Workers of other volumes. */
   readonly exports: ExportTable = {
     list: () => this.#exports.list(),
     find: (name) => this.#exports.find(name),
   };
-  /** For one BLOCK_STATUS at a time. */
   readonly extents = new Uint32Array(EXTENT_WORDS);
-  /** Bytes of the read that precedes what is answered without the data of all of the range. */
   readonly gateBytes = 512;
   readonly #host: ExportHost;
   readonly #settings: ExportSettings;
@@ -112,19 +115,18 @@ export class ExportServer implements ConnectionHost {
   readonly #listener: ExportListener;
   readonly #connections: (NbdConnection | null)[];
   readonly network: NetworkClients;
-  /** Whose turn it is, in order. */
+  /** The connections that are scheduled for a call of `turn`, in order. */
   readonly #touched: RequestOwner[] = [];
   readonly memory: ClientMemory;
   readonly #numbers = new RequestNumbers();
-  /** `freeze_limit`, in words. */
+  /** `freeze_limit`, formatted for messages. */
   readonly #limit: string;
-  /** Requests that the volume still has, and whose clients have got an error, or have gone. */
+  /** The number of timed-out requests that the volume has not finished yet. */
   #overdue = 0;
   #serving = false;
   /** When the volume froze; null while it serves. */
   #frozenAt: number | null = null;
   #refusal: NbdError = NBD_ERROR.OK;
-  /** Writes wait for room on the disk. */
   full = false;
 
   constructor(host: ExportHost, settings: ExportSettings) {
@@ -167,29 +169,26 @@ export class ExportServer implements ConnectionHost {
     }, settings);
   }
 
-  /** Must a client begin TLS before all else? */
   get tls(): boolean {
     return this.#settings.tcp?.tls === true;
   }
 
-  /** Is the volume being served? */
   get serving(): boolean {
     return this.#serving;
   }
 
-  /** Clients connected. */
+  /** The number of connected clients. */
   get clients(): number {
     return this.#connections.reduce((sum, one) => sum + (one === null ? 0 : 1), 0);
   }
 
-  /** What requests are answered with because the volume has been frozen for too long; OK: nothing. */
   get refusal(): NbdError {
     return this.#refusal;
   }
 
   /**
-   * Makes the socket and takes clients; asks for the socket if it is shared. Throws an OsError that
-   * names the path or address.
+   * Starts serving. Creates the socket or, if it is shared, requests it from the main thread.
+   * Throws an OsError that names the path or address.
    */
   serve(): void {
     if (this.#serving) return;
@@ -198,15 +197,19 @@ export class ExportServer implements ConnectionHost {
     this.#host.serving(this.#own);
   }
 
-  /** Takes clients from a shared socket; this descriptor of it belongs to the server from here on. */
+  /** Starts accepting clients from a shared socket, and takes ownership of the descriptor. */
   listen(fd: number): void {
     if (this.#serving) this.#listener.adopt(fd);
     else closeQuietly(fd);
   }
 
-  /** All exports on a shared socket. The empty name chooses none: what it meant would change. */
+  /**
+   * Sets the list of exports on a shared socket. There is no default export, because it would
+   * change as volumes start and stop.
+   */
   share(exports: readonly NbdExport[]): void {
-    // A list that was on its way when this volume left still names it.
+    // Ignore a list that was sent before this volume stopped serving, because it still includes the
+    // volume.
     if (!this.#serving) return;
     this.#exports = { ...exportTable(exports), find: (name) => this.#find(name, exports) };
   }
@@ -215,7 +218,10 @@ export class ExportServer implements ConnectionHost {
     return exports.find((entry) => entry.name === name && name !== "");
   }
 
-  /** Removes the socket; clients are let go when what they have under way is answered. */
+  /**
+   * Stops serving. Removes the socket, and disconnects each client once its requests in progress
+   * are answered.
+   */
   leave(): void {
     if (!this.#serving) return;
     const { shared } = this.#settings;
@@ -226,24 +232,27 @@ export class ExportServer implements ConnectionHost {
     for (const connection of this.#connections) connection?.stop(shared);
   }
 
-  /** Lets the clients go that came to this address, which leaves the node; nobody comes in meanwhile. */
+  /**
+   * Disconnects the clients of an IP address that is about to be removed, and stops accepting new
+   * clients.
+   */
   vacate(host: string): void {
     this.#listener.close();
     this.network.vacate(host, this.stats.running);
   }
 
-  /** Clients may come in again, by whatever address is left. */
+  /** Resumes accepting clients after `vacate`. */
   occupy(): void {
     if (this.#serving) this.#listener.open();
   }
 
-  /** Ends every connection at once. */
+  /** Closes all connections immediately. */
   close(): void {
     this.leave();
     for (const connection of this.#connections) connection?.close(null);
   }
 
-  /** Goes on with a client whose handshake another Worker has carried out. */
+  /** Takes over a client whose handshake was performed elsewhere. */
   adopt(client: PassedClient): void {
     const index = this.#serving ? this.#place() : -1;
     if (index < 0) return closeQuietly(client.fd);
@@ -254,7 +263,10 @@ export class ExportServer implements ConnectionHost {
     connection.goOn(negotiated, bytes(client.reply), bytes(client.rest));
   }
 
-  /** The volume has grown. Clients see it when they connect again; only the kernel's device is told. */
+  /**
+   * Changes the size of the export. Apart from the kernel device, clients learn the new size only
+   * when they reconnect.
+   */
   resize(size: number): void {
     if (size === this.#own.size) return;
     this.#own = { ...this.#own, size };
@@ -263,7 +275,7 @@ export class ExportServer implements ConnectionHost {
     if (this.#serving) this.#host.serving(this.#own);
   }
 
-  /** The volume froze, or thawed; the disk has room, or is `full`. */
+  /** Records whether the volume is frozen and whether its disk is full. */
   state(frozen: boolean, full: boolean): void {
     this.full = full;
     if (frozen === (this.#frozenAt !== null)) return;
@@ -271,7 +283,7 @@ export class ExportServer implements ConnectionHost {
     if (!frozen) this.#refuse(NBD_ERROR.OK);
   }
 
-  /** The volume answers a request. */
+  /** Delivers the volume's answer to a request. */
   answer(request: number, errno: number): void {
     const slot = this.#numbers.end(request);
     if (slot.state !== SlotState.Overdue) return slot.connection.answered(slot, errno);
@@ -279,7 +291,7 @@ export class ExportServer implements ConnectionHost {
     this.memory.ended(slot);
   }
 
-  /** The volume begins with a request that it may have held back, or with a further part of it. */
+  /** See `VolumeIo.began`. */
   began(request: number): void {
     const slot = this.#numbers.at(request);
     if (slot === null) return;
@@ -294,20 +306,20 @@ export class ExportServer implements ConnectionHost {
     return this.memory.renew(this.#numbers.at(request)!);
   }
 
-  /** Once a turn of the loop: replies leave, what waited goes on. */
+  /** Sends replies and resumes waiting connections. Called in each iteration of the event loop. */
   turn(): void {
     for (let next = this.#touched.shift(); next; next = this.#touched.shift()) next.turn();
     this.network.turn(this.stats.running, this.#serving);
   }
 
-  /** Gives the memory back; only after every connection has ended. */
+  /** Frees the memory. All connections must have ended. */
   free(): void {
     this.#slab.free();
   }
 
   /**
-   * Now and then: what took too long ends, and an accept that failed is tried again. `slow`: the disk
-   * has owed an answer for long, and works all the while.
+   * Enforces timeouts and retries a failed accept. `slow` means that the disk has a
+   * long-outstanding request but is making progress.
    */
   tick(slow: boolean): void {
     this.#listener.tick();
@@ -317,30 +329,26 @@ export class ExportServer implements ConnectionHost {
     }
     const patience = slow ? SLOW_PATIENCE * freezeLimit : freezeLimit;
     for (const connection of this.#connections) {
-      // A full disk does not mend itself, and is told to everybody.
+      // A full disk does not recover by itself, so even the kernel device then gets errors.
       connection?.tick(this.memory.crowded, connection.patient && !this.full ? Infinity : patience);
     }
   }
 
-  // What connections call.
+  // The methods below implement `ConnectionHost`.
 
-  /** Is it this server that serves the export, and not the Worker of another volume? */
   serves(entry: NbdExport): boolean {
     return entry.name === this.#own.name;
   }
 
-  /** This connection has something to do at the end of the turn. */
   touch(connection: RequestOwner): void {
     if (!this.#touched.includes(connection)) this.#touched.push(connection);
   }
 
-  /** Hands a request on. */
   submit(slot: RequestSlot, offset: number, length: number, fua: boolean): void {
     const request = this.#numbers.begin(slot);
     this.#host.request(request, slot.kind, offset, length, slot.buffer, fua);
   }
 
-  /** The volume has had this request for too long. It goes on with it, for nobody. */
   overdue(slot: RequestSlot): void {
     this.#overdue++;
     this.memory.overdue(slot);
@@ -353,7 +361,6 @@ export class ExportServer implements ConnectionHost {
     this.#host.note("warning", "export-overdue", text);
   }
 
-  /** Extents of a context by its name. */
   status(
     context: string,
     offset: number,
@@ -366,26 +373,22 @@ export class ExportServer implements ConnectionHost {
       : this.#host.allocation(offset, length, extents, most);
   }
 
-  /** See {@linkcode ExportHost.lend}. */
   lend(offset: number, length: number): number {
-    // A write that only shows when an answer is under way could yet vanish with this node: where
-    // another one could take over, what is answered is what was read.
+    // With sendfile(2), a reply could include a later write that is not replicated yet and would be
+    // lost in a failover. Replicated volumes therefore always read the data.
     return this.#settings.replicated ? -1 : this.#host.lend(offset, length);
   }
 
-  /** See {@linkcode ExportHost.zeroesFast}. */
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean {
     return this.#host.zeroesFast(offset, length, keepAllocated);
   }
 
-  /** Has TLS begin on `fd`; returns the descriptor of what is within it. */
   beginTls(fd: number): number {
     const [own, plain] = socketPair();
     this.#host.beginTls(fd, plain);
     return own;
   }
 
-  /** Gives a client of another volume away. */
   pass(fd: number, negotiated: NbdNegotiated, reply: Uint8Array, rest: Uint8Array): void {
     const { export: { name: volume }, style, contexts } = negotiated;
     this.#host.pass({
@@ -398,7 +401,6 @@ export class ExportServer implements ConnectionHost {
     });
   }
 
-  /** A client broke the rules and is being closed. */
   dropped(connection: NbdConnection, reason: string): void {
     this.#host.note(
       "debug",
@@ -407,7 +409,6 @@ export class ExportServer implements ConnectionHost {
     );
   }
 
-  /** Nothing of this connection is left. */
   removed(connection: NbdConnection): void {
     this.#connections[connection.index] = null;
     this.stats.clients = this.clients;
@@ -427,7 +428,10 @@ export class ExportServer implements ConnectionHost {
     for (const connection of this.#connections) connection?.refuse(error);
   }
 
-  /** Who is full leaves clients to the others on a shared socket, whose volumes they may want. */
+  /**
+   * A full server leaves new clients of a shared socket to the other volumes, which they may want
+   * to use.
+   */
   #mayAccept(): boolean {
     const alone = [...this.#exports.list()].every((entry) => this.serves(entry));
     return alone || this.#connections.includes(null);
@@ -439,7 +443,7 @@ export class ExportServer implements ConnectionHost {
     else this.#connect(fd, index).start();
   }
 
-  /** Where a client can be; -1, and a note, if all places are taken. */
+  /** Returns a free connection index. If there is none, logs a warning and returns -1. */
   #place(): number {
     const index = this.#connections.indexOf(null);
     const { address, connections } = this.#settings;

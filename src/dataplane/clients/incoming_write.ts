@@ -14,21 +14,26 @@ import { NEVER } from "./client_memory.ts";
 import type { ConnectionHost } from "./connection_host.ts";
 import { partOf, type RequestOwner, type RequestSlot, SlotState } from "./requests.ts";
 
-/** What it has of the connection, and tells it. */
+/** The parts of the connection that an incoming WRITE uses. */
 export interface WriteHost extends RequestOwner {
-  /** The request on offer finds no buffer; true: it has waited for so long that it is refused. */
+  /**
+   * Records that the pending request has found no buffer. Returns true if it has now been failed,
+   * because it has timed out or waiting is pointless.
+   */
   waits(kind: RequestKind, inVain: boolean): boolean;
-  /** The place is needed no more. */
+  /** Frees a request slot and its buffer. */
   release(slot: RequestSlot): void;
 }
 
-/** Follows the data of one WRITE after the other. */
+/** Tracks the one WRITE of a connection whose data is currently being received. */
 export class IncomingWrite {
   readonly #server: ConnectionHost;
   readonly #host: WriteHost;
-  /** Its place, until all data have come; null: none is under way, or it has failed. */
+  /** The slot of the WRITE that is being received. Null if there is none or if it has failed. */
   #slot: RequestSlot | null = null;
-  /** What stood against a part: the answer when the client has sent all data. */
+  /**
+   * The error of a failed part, which is reported after the client has sent the rest of the data.
+   */
   failure: NbdError = NBD_ERROR.OK;
 
   constructor(server: ConnectionHost, host: WriteHost) {
@@ -36,19 +41,19 @@ export class IncomingWrite {
     this.#host = host;
   }
 
-  /** Whether the client has not sent all data of this one. */
+  /** Whether the data for this slot is still being received. */
   has(slot: RequestSlot): boolean {
     return slot === this.#slot;
   }
 
-  /** How much of a request is received first. */
+  /** The length of the first part of a WRITE, which may be all of it. */
   firstPart({ offset, length }: NbdRequest): number {
     const { memory } = this.#server;
     const isWhole = length <= memory.own || memory.lends(this.#host, length);
     return isWhole ? length : partOf(offset, length, memory.own);
   }
 
-  /** The part under way comes into the buffer of its place. */
+  /** Directs the next `part` bytes from the client into the slot's buffer. */
   receive(slot: RequestSlot, part: number, target: NbdTarget): void {
     const { pool } = this.#server;
     slot.part = part;
@@ -61,10 +66,13 @@ export class IncomingWrite {
     target.length = slot.part;
   }
 
-  /** Where the next part goes; false: nowhere, or not yet. */
+  /**
+   * Provides a buffer for the next part. Returns false if the part must wait or the WRITE has
+   * failed.
+   */
   receiveNext(target: NbdTarget): boolean {
     const slot = this.#slot;
-    // The volume may still have the part before.
+    // The volume may still be writing the previous part.
     if (slot?.state !== SlotState.Receiving) return false;
     const buffer = this.#server.memory.acquire(slot, slot.kind, slot.part);
     if (buffer < 0) {
@@ -76,18 +84,21 @@ export class IncomingWrite {
     return true;
   }
 
-  /** All that was to come has come, or the place is given up. */
+  /** Stops tracking a slot whose data is complete or that is being freed. */
   end(slot: RequestSlot): void {
     if (slot === this.#slot) this.#slot = null;
   }
 
-  /** The WRITE has failed; the client may still be sending. */
+  /** Fails the WRITE, although the client may still be sending its data. */
   fail(error: NbdError): void {
     this.#slot = null;
     this.failure = error;
   }
 
-  /** The volume has had a part. The next one gets another buffer: the replica may still need this one. */
+  /**
+   * Handles the volume's answer for one part. The next part gets a new buffer, because this one may
+   * still be being sent to the peer.
+   */
   partWritten(slot: RequestSlot, errno: number): void {
     const { memory, stats } = this.#server;
     this.#server.touch(this.#host);
@@ -102,7 +113,9 @@ export class IncomingWrite {
     this.#host.release(slot);
   }
 
-  /** The client has gone: what the volume does not have is given up. */
+  /**
+   * Frees the slot after the client has disconnected, unless the volume is still writing a part.
+   */
   abandon(): void {
     const slot = this.#slot;
     if (slot?.state === SlotState.Receiving) this.#host.release(slot);

@@ -3,51 +3,61 @@
  *
  * A node that loses power or its network cannot notify its clients, and a client that is waiting
  * for a reply sends nothing. So the Primary tells its peer who its clients are. The next active
- * node prompts them once it holds the address, so they notice the lost connection and reconnect.
+ * node sends them tickle ACKs once it holds the address, so they notice the lost connection and
+ * reconnect.
  *
  * @module
  */
 import type { ConnectionEnds } from "../../os/net/sockets.ts";
 import { promptPeer } from "../../os/net/tcp_prompt.ts";
 
-/** How often it is looked whether the address has come, milliseconds. */
+/** The interval for checking whether this node holds the address yet, in milliseconds. */
 const LOOK = 100;
 /**
- * When they are prompted after it has, milliseconds: segments get lost, and neighbours learn late. Linux answers
- * twice a second at most.
+ * When to send tickle ACKs, in milliseconds after the address has appeared. They are repeated
+ * because packets get lost and ARP caches are updated late. Linux answers at most twice a second.
  */
 const PROMPT_AT = [0, 600, 1800, 5000, 15_000] as const;
 
-/** Clients of the earlier Primary, to be prompted once the address is here. */
+/**
+ * The clients of the previous Primary, which get tickle ACKs once this node holds their server
+ * address.
+ */
 export class LeftClients {
   #clients: readonly ConnectionEnds[] = [];
   readonly #prompt: (client: ConnectionEnds) => boolean;
-  /** How often they have been prompted. */
+  /** The number of rounds of tickle ACKs sent so far. */
   #round = 0;
   #next = 0;
 
-  /** `prompt` tells whether the address is here. */
+  /** `prompt` sends a tickle ACK, and returns false if this node does not hold the address. */
   constructor(prompt = promptPeer) {
     this.#prompt = prompt;
   }
 
-  /** Whether some clients are still to be prompted. */
+  /** Whether tickle ACKs remain to be sent. */
   get isWaiting(): boolean {
     return this.#clients.length > 0;
   }
 
-  /** The Primary of the moment has these clients. */
+  /** Replaces the list with the clients of the current Primary. */
   learn(clients: readonly ConnectionEnds[]): void {
     this.#clients = clients;
     this.#round = 0;
   }
 
-  /** This one's connection has ended here while the address was away. */
+  /**
+   * Adds a client that could not be told of its disconnection, because this node did not hold the
+   * address.
+   */
   add(client: ConnectionEnds): void {
     this.learn([...this.#clients, client]);
   }
 
-  /** Once in a while, as long as this node serves. Throws if they cannot be prompted; they are forgotten then. */
+  /**
+   * Sends the tickle ACKs that are due. Called while this node serves. If sending fails, forgets
+   * the clients and throws.
+   */
   turn(now: number): void {
     if (this.#clients.length === 0 || now < this.#next) return;
     const clients = this.#clients;

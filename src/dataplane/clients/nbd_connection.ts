@@ -33,25 +33,27 @@ import {
   volumeRequest,
 } from "./requests.ts";
 
-/** Requests that one client may have under way. */
+/** The maximum number of concurrent requests of one client. */
 export const CONNECTION_SLOTS = 128;
-/** A client has so long for its handshake, TLS included, milliseconds. */
+/** The time limit for the handshake, including TLS, in milliseconds. */
 const HANDSHAKE_PATIENCE = 10_000;
-/** A client that was told to go is waited for so long, milliseconds. */
+/** How long a graceful close waits for the client to disconnect, in milliseconds. */
 const FAREWELL_PATIENCE = 2000;
-/** A client that reads none of its answers for so long gives up its buffers to those that wait; milliseconds. */
+/**
+ * A client that reads no reply for this many milliseconds is disconnected if other clients are
+ * waiting for memory.
+ */
 const CROWDED_PATIENCE = 20_000;
 
-/** Bytes of the server's slab that one connection takes. */
+/** The space that each connection needs in the server's slab. */
 export const CONNECTION_BYTES = RECEIVE_BYTES + senderBytes(CONNECTION_SLOTS);
 
-/** Only the `ExportServer` makes these. */
 export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestOwner {
-  /** Place in the server's table. */
+  /** The index in the server's table of connections. */
   readonly index: number;
-  /** Kept by `ClientMemory`. */
+  /** Maintained by `ClientMemory`. */
   readonly share = new ClientShare();
-  /** Its requests wait however long the volume is frozen. */
+  /** Whether requests keep waiting beyond `freeze_limit`, as those of the kernel device do. */
   patient = false;
   readonly #server: ConnectionHost;
   #session: NbdSession;
@@ -59,27 +61,33 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   readonly #replies: ReplySender;
   readonly #places = new RequestPlaces(this, CONNECTION_SLOTS);
   readonly #incoming: IncomingWrite;
-  /** Requests whose next part is due. */
+  /** Long requests whose next part must be submitted. */
   readonly #parted: RequestSlot[] = [];
-  /** Since when the request that is on offer finds no place, milliseconds; Infinity: none does. */
+  /** Since when the next request has been waiting for a slot or a buffer, or Infinity. */
   #waitingSince = Infinity;
-  /** A request may wait for its place, and for the volume, for so long; milliseconds. */
+  /** How long a request may wait for a slot, a buffer or the volume, in milliseconds. */
   #patience = Infinity;
-  /** No more requests are taken; close when the last reply is out. */
+  /** Whether the connection accepts no more requests, and closes after its last reply. */
   #leaving = false;
-  /** The client has taken its leave. */
+  /** Whether the client has requested the disconnection. */
   #goodbye = false;
-  /** All is sent; what the client may still send is read and thrown away until it hangs up. */
+  /**
+   * Whether all replies have been sent, and input is discarded until the client closes the
+   * connection.
+   */
   #farewell = false;
   #closed = false;
-  /** STARTTLS was granted: TLS begins when the answer is sent. */
+  /** Whether STARTTLS was accepted, so that TLS starts once the reply has been sent. */
   #tlsDue = false;
-  /** The client is another volume's, and goes there when the answers to its options are sent. */
+  /**
+   * Set if the client has selected another volume. It is handed over once the option replies have
+   * been sent.
+   */
   #passing: { readonly negotiated: NbdNegotiated; readonly reply: Uint8Array } | null = null;
-  /** When it came, or was told to go, milliseconds. */
+  /** When the handshake or the graceful close began, in milliseconds. */
   #phaseSince: number;
 
-  /** `base`: first of {@linkcode CONNECTION_BYTES} bytes of the slab. */
+  /** The connection uses {@linkcode CONNECTION_BYTES} bytes of the slab from offset `base`. */
   constructor(server: ConnectionHost, index: number, fd: number, slab: Slab, base: number) {
     this.#server = server;
     this.index = index;
@@ -91,13 +99,13 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#phaseSince = server.stats.running;
   }
 
-  /** Greets the client and listens to it. */
+  /** Sends the NBD greeting and starts receiving. */
   start(): void {
     this.#session.start();
     this.#receive();
   }
 
-  /** Goes on after a handshake that another one has carried out. */
+  /** Starts in the transmission phase, after a handshake that was performed elsewhere. */
   goOn(negotiated: NbdNegotiated, reply: Uint8Array, rest: Uint8Array): void {
     this.#session = NbdSession.established(this.#server.exports, this, negotiated);
     this.established(negotiated, reply);
@@ -106,19 +114,18 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#server.touch(this);
   }
 
-  /** The export has grown. */
+  /** Applies the new size of the export. */
   resize(entry: NbdExport): void {
     this.#session.resize(entry);
   }
 
-  /** Has the client been told that it is over? */
   get closed(): boolean {
     return this.#closed;
   }
 
-  // The session's calls.
+  // The methods below implement `NbdSink`.
 
-  /** Handshake bytes. A client that leaves a whole ring of them unread is no client. */
+  /** Sends handshake data. A client that lets the send ring fill up with it is disconnected. */
   send(bytes: Uint8Array): void {
     if (!this.#replies.handshake(bytes)) {
       return this.close("the client does not read the replies to its options");
@@ -150,7 +157,8 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (mustBeFast && !this.#server.zeroesFast(offset, length, keep)) {
       return this.reject(request, NBD_ERROR.ENOTSUP);
     }
-    // Where the data are not read, a short read asks whether this replica may answer at all.
+    // A request that does not read its range still makes a short read, to check that this replica
+    // may answer.
     const { gateBytes, memory } = this.#server;
     let part = length;
     let read = 0;
@@ -206,7 +214,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
 
   reject(request: NbdRequest, error: NbdError): boolean {
     if (!this.#replies.hasRoom(REPLY_BYTES)) return false;
-    // It may have waited for its place. The next one has not.
+    // The next request must not inherit the waiting time of the rejected one.
     this.#waitingSince = Infinity;
     this.#replies.reply(request, error);
     this.#server.touch(this);
@@ -223,9 +231,9 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.close(reason);
   }
 
-  // The server's calls.
+  // The methods below are called by the server.
 
-  /** The volume's answer to a request of this connection. */
+  /** Handles the volume's answer to a request of this connection. */
   answered(slot: RequestSlot, errno: number): void {
     if (slot.state !== SlotState.Submitted) {
       throw new Error(`request slot ${slot.index} was answered in state ${slot.state}`);
@@ -238,7 +246,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (slot.type === NBD_CMD.CACHE && errno === 0 && !slot.isLast) return this.#goOnLater(slot);
     if (this.#incoming.has(slot)) return this.#incoming.partWritten(slot, errno);
     const bytes = slot.type === NBD_CMD.BLOCK_STATUS ? 0 : slot.length;
-    // Later parts of a READ wait for the client, too.
+    // Only the first part of a READ is timed, because later parts also wait for the client.
     if (slot.type !== NBD_CMD.READ || slot.progress === 0 || errno !== 0) {
       this.#server.stats.answered(slot.kind, slot.since, bytes, errno !== 0);
     }
@@ -253,7 +261,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#server.touch(this);
   }
 
-  /** Answers what waits for the volume, and what comes from here on, with this error; with OK, goes on. */
+  /** Fails all waiting and future requests with this error. OK resumes normal service. */
   refuse(error: NbdError): void {
     if (this.#closed || this.patient) return;
     if (!this.#leaving) this.#session.refuse(error);
@@ -261,13 +269,16 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#server.touch(this);
   }
 
-  /** Now and then. `crowded`: others wait for buffers. Requests may wait so many milliseconds. */
+  /**
+   * Enforces the timeouts. `crowded` means that other clients are waiting for memory, and `limit`
+   * is the request timeout in milliseconds.
+   */
   tick(crowded: boolean, limit: number): void {
     const now = this.#server.stats.running;
     this.#patience = limit;
     this.#expire(now - limit);
     if (this.#closed) return;
-    // Whoever does not read its answers waits for itself.
+    // A wait that the client causes by not reading its replies does not count towards the timeout.
     if (this.#replies.sends > 0 && this.#session.paused) this.#waitingSince = now;
     if (now - this.#waitingSince >= limit) this.#server.touch(this);
     const since = now - this.#phaseSince;
@@ -283,13 +294,16 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     }
   }
 
-  /** Once a turn, if touched: sends what was gathered, goes on with what waited. */
+  /**
+   * Sends the collected replies and resumes waiting requests. Called after `ConnectionHost.touch`.
+   */
   turn(): void {
     if (this.#parted.length > 0) this.#goOnWithParts();
     if (this.#closed) return this.#settle();
     this.#replies.flush();
     if (this.#tlsDue || this.#passing !== null) this.#handOver();
-    // What came from a client that has broken off, and was not begun, is not: it has sent that again since.
+    // Drop the queued requests of a client that has disconnected. It may have resent them on a new
+    // connection.
     if (this.#session.paused && hasHungUp(this.#replies.fd)) this.close(null);
     else if (this.#session.paused) {
       if (this.#session.resume()) {
@@ -303,8 +317,8 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   /**
-   * Refuses options, takes no more requests, and closes when what is under way is answered. `shared`: who
-   * is still negotiating may yet choose another volume.
+   * Starts a graceful close: accepts no more options or requests, and closes after the last reply.
+   * On a `shared` socket, a client in its handshake stays, because it may select another volume.
    */
   stop(shared: boolean): void {
     if (this.#leaving || shared && this.negotiating) return;
@@ -315,7 +329,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#server.touch(this);
   }
 
-  /** Ends at once; requests under way finish without an answer. */
+  /** Closes the connection immediately. Requests in progress finish without a reply. */
   close(reason: string | null): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -325,7 +339,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#server.touch(this);
   }
 
-  /** Closes the connection by a reset, which reaches a client that reads nothing, too. */
+  /** Closes the connection with a TCP reset, which also reaches a client that is not reading. */
   reset(): void {
     if (!this.#closed) resetAtClose(this.#replies.fd);
     this.close(null);
@@ -342,14 +356,13 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#server.touch(this);
   }
 
-  /** Has the client still to begin with its requests? */
+  /** Whether the connection has not reached the transmission phase yet. */
   get negotiating(): boolean {
     return this.#session.negotiating || this.#tlsDue || this.#passing !== null;
   }
 
   /**
-   * What is sent is sent: TLS begins below this connection, or the client goes to the Worker that
-   * serves it.
+   * Once all sends have finished, starts TLS or hands the client over to another volume's Worker.
    */
   #handOver(): void {
     if (this.#replies.sends > 0) return;
@@ -379,13 +392,16 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   received(result: number): void {
     if (this.#farewell && result > 0) return this.#server.touch(this);
     if (this.#closed || this.#session.closed && !this.#farewell) return this.#server.touch(this);
-    // Without a client nobody is left to hear of what is under way.
+    // The client has disconnected, so there is no point in waiting for its requests.
     if (result <= 0) return this.close(null);
     if (!this.#receiver.handle(this.#session, result)) this.close("the client left during a write");
     this.#server.touch(this);
   }
 
-  /** A slot with a buffer of `bytes` (0: none), or null: not now, or never. */
+  /**
+   * Returns a slot with a buffer of `bytes` bytes, or without one for 0. Returns null if the
+   * request must wait or has been failed.
+   */
   #acquireSlot(
     request: NbdRequest,
     kind: RequestKind,
@@ -406,7 +422,6 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     return slot;
   }
 
-  /** See WriteHost. */
   waits(kind: RequestKind, inVain: boolean): boolean {
     const now = this.#server.stats.running;
     this.#waitingSince = Math.min(this.#waitingSince, now);
@@ -426,13 +441,14 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   /**
-   * Answers what the volume has had since this time or longer with an error. What the volume does with
-   * it later is nobody's business any more: the client may have the place for another request.
+   * Fails the requests on which the volume has made no progress after the time `since`. Their
+   * results are discarded, and the client gets fresh slots in their place.
    */
   #expire(since: number, error?: NbdError): void {
     for (const slot of this.#places.all) {
       if (slot.state !== SlotState.Submitted || slot.movedAt > since) continue;
-      // Who is let go sends it again elsewhere.
+      // Send no error to a client that the server is disconnecting. It will resend the request to
+      // the next Primary.
       if (!this.#closed && (this.#goodbye || !this.#leaving)) {
         this.#server.stats.answered(slot.kind, slot.since, 0, true);
         const answer = error ?? lateError(slot.kind, this.#server.full);
@@ -446,7 +462,6 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     }
   }
 
-  /** See WriteHost. */
   release(slot: RequestSlot): void {
     this.#incoming.end(slot);
     this.#server.memory.release(slot);
@@ -454,7 +469,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#forget(slot);
   }
 
-  /** The room for its reply may be had again, and its place. */
+  /** Frees the send space reserved for a slot's reply, and lets waiting requests retry. */
   #forget(slot: RequestSlot): void {
     this.#replies.reserved -= slot.reserved;
     slot.reserved = 0;
@@ -467,7 +482,10 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#server.touch(this);
   }
 
-  /** The next parts of long requests; not asked for within an answer of the volume. */
+  /**
+   * Submits the next parts of long requests. This is deferred, because the volume must not be
+   * entered while it answers.
+   */
   #goOnWithParts(): void {
     for (let slot = this.#parted.pop(); slot !== undefined; slot = this.#parted.pop()) {
       const refusal = this.patient ? NBD_ERROR.OK : this.#server.refusal;
@@ -481,9 +499,12 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     }
   }
 
-  /** Closes, and tells the server, when nothing is left to be done. */
+  /**
+   * Advances a graceful close, and notifies the server once a closed connection has nothing
+   * outstanding.
+   */
   #settle(): void {
-    // In this order: to look at all places takes its time.
+    // Test the cheap conditions first, because `idle` scans all slots.
     const mayEnd = this.#leaving && !this.#closed && this.#replies.sends === 0;
     if (mayEnd && this.#places.idle) this.#endOfService();
     if (!this.#closed || this.#receiver.busy || this.#replies.sends > 0) return;
@@ -492,8 +513,9 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   /**
-   * All answers are sent. To close with requests of the client unread would reset the connection and
-   * could take the answers with it; so its end is waited for, unless it has said goodbye.
+   * Ends the connection after the last reply. Closing with unread requests would cause a TCP reset,
+   * which could discard replies. So unless the client has asked to disconnect, wait for it to close
+   * first.
    */
   #endOfService(): void {
     if (this.#farewell || this.negotiating) return;

@@ -13,43 +13,46 @@ import { LeftClients } from "./left_clients.ts";
 import type { NbdConnection } from "./nbd_connection.ts";
 import type { Rule } from "../../journal/rules.ts";
 
-/** Who does not hang up so long after it was let go is cut off, milliseconds. */
+/** A connection that has not closed gracefully within this many milliseconds is reset. */
 const PATIENCE = 1000;
 
-/** Of so many clients at most the other node hears: more do not fit into a message. */
+/** The maximum number of clients reported to the peer. More would not fit into one message. */
 const MOST_TOLD = 256;
 
-/** Whom it concerns. */
+/** The callbacks to the data plane. */
 export interface NetworkHost {
-  /** Nobody is left at the address that was to be vacated. */
+  /** Called when all clients of the address passed to `vacate` have been disconnected. */
   vacated(): void;
-  /** These are the clients, for the node of the other replica, if it listens. */
+  /** Sends the list of clients to the other replica's node, if it is connected. */
   tellPeer(clients: readonly ConnectionEnds[]): void;
-  /** One line for the log. */
+  /** Logs an event. */
   note(level: "warning", rule: Rule, text: string): void;
 }
 
-/** Connections of clients over TCP, closed before the address goes. */
+/** Tracks the TCP clients, so that they can be disconnected before their address is removed. */
 export class NetworkClients {
-  /** Whether the last turn left something that waits for a certain time. */
+  /** Whether a short timeout is running, so that the event loop must not sleep for long. */
   isWaiting = false;
   readonly #host: NetworkHost;
   readonly #left: LeftClients;
   readonly #isHere: (address: string) => boolean;
-  /** The other node does not know of the last change. */
+  /** Whether the list of clients must be sent to the peer again. */
   #changed = false;
   readonly #ends = new Map<NbdConnection, ConnectionEnds>();
-  /** The address that is about to go, and when patience ends. */
+  /**
+   * The address that is about to be removed, and the time at which its remaining connections are
+   * reset.
+   */
   #vacating: { readonly host: string; readonly by: number } | null = null;
 
-  /** `isHere`: is this address on this machine? */
+  /** `isHere` tests whether this node currently holds an IP address. */
   constructor(host: NetworkHost, left = new LeftClients(), isHere = hasAddress) {
     this.#host = host;
     this.#left = left;
     this.#isHere = isHere;
   }
 
-  /** A client has come by this descriptor. */
+  /** Registers a new connection, if it uses TCP. */
   add(connection: NbdConnection, fd: number): void {
     const ends = connectionEnds(fd);
     if (ends === undefined) return;
@@ -57,7 +60,10 @@ export class NetworkClients {
     this.#changed = true;
   }
 
-  /** It has gone. */
+  /**
+   * Unregisters a closed connection. If its address is gone, the client cannot have noticed and
+   * needs a tickle ACK later.
+   */
   remove(connection: NbdConnection): void {
     const ends = this.#ends.get(connection);
     if (ends === undefined) return;
@@ -66,17 +72,17 @@ export class NetworkClients {
     if (!this.#isHere(ends.local.host)) this.#left.add(ends);
   }
 
-  /** The other node listens anew. */
+  /** Sends the list of clients again, because the peer has reconnected. */
   tellAnew(): void {
     this.#changed = true;
   }
 
-  /** The Primary of the moment has these clients. */
+  /** Stores the list of clients that the Primary has sent. */
   learn(clients: readonly ConnectionEnds[]): void {
     this.#left.learn(clients);
   }
 
-  /** Once a turn of the loop. */
+  /** Called in each iteration of the event loop. */
   turn(now: number, serving: boolean): void {
     if (this.#vacating !== null) this.#goOnVacating(now);
     if (this.#changed) {
@@ -95,7 +101,9 @@ export class NetworkClients {
     }
   }
 
-  /** Lets those go that came to this address, and says when they have. */
+  /**
+   * Starts disconnecting the clients of this address. `NetworkHost.vacated` reports the completion.
+   */
   vacate(host: string, now: number): void {
     this.#vacating = { host, by: now + PATIENCE };
     for (const connection of this.#at(host)) {

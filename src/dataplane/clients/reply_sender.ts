@@ -18,46 +18,54 @@ import type { Slab } from "../../os/memory.ts";
 import type { SocketHost } from "./connection_host.ts";
 import type { RequestSlot } from "./requests.ts";
 
-/** Extents of one context in a BLOCK_STATUS reply. */
+/** The maximum number of extents per metadata context in a BLOCK_STATUS reply. */
 const STATUS_EXTENTS = 256;
-/** Longest record of the ring, bytes: a chunk of BLOCK_STATUS. */
+/** The size of the largest record in the send ring, which is a BLOCK_STATUS chunk. */
 export const LONGEST_RECORD = blockStatusBytes(STATUS_EXTENTS);
 const RING_BYTES = 32 * 1024;
-/** Extents that `SocketHost.extents` has room for: pairs of length and flags. */
+/** The length of `SocketHost.extents`, which holds a length and flags for each extent. */
 export const EXTENT_WORDS = 2 * STATUS_EXTENTS;
 
-/** Bytes of the server's slab that it takes, for a connection with so many slots. */
+/**
+ * The space that a sender needs in the server's slab, for a connection with this many request
+ * slots.
+ */
 export function senderBytes(slots: number): number {
   return RING_BYTES + slots * REPLY_HEADER_BYTES;
 }
 
-/** Where in `What` the numbers begin: bytes of the ring to free, or the slot whose data went out. */
+/**
+ * The base codes of send operations. The number of bytes to free is added to `Ring`, and the slot
+ * index to `Data`.
+ */
 const enum What {
   Ring = 0,
   Data = 1 << 20,
 }
 
-/** Who is told of sends that ended. */
+/** Receives the completions of sends. */
 export interface SendOwner {
-  /** The data of this request are out, or never will be. */
+  /** Called when the data of a READ has been sent, or sending it has failed. */
   dataSent(slot: number): void;
-  /** A send has ended. */
+  /** Called after every completed or failed send. */
   sent(failed: boolean): void;
 }
 
 /**
- * Gathers replies, and sends them when it is told to. Each request under way has room for its reply
- * reserved, so that an answer never waits.
+ * Collects replies and sends them together in `flush`. Each request reserves the space for its
+ * reply in advance, so a reply never has to wait.
  */
 export class ReplySender implements Completion {
-  /** The socket; another one once TLS has begun; -1 when it is closed or somebody else's. */
+  /**
+   * The socket. It is replaced when TLS starts, and is -1 after it has been closed or handed over.
+   */
   fd: number;
   style = HeaderStyle.Simple;
-  /** Bytes promised to requests under way. */
+  /** The bytes of the ring that are reserved for replies to requests in progress. */
   reserved = 0;
-  /** Sends under way. */
+  /** The number of outstanding sends. */
   sends = 0;
-  /** When the last send ended, or the first of those under way began; milliseconds. */
+  /** When sending last made progress or began after an idle period, in milliseconds. */
   since = 0;
   readonly #server: SocketHost;
   readonly #owner: SendOwner;
@@ -65,7 +73,7 @@ export class ReplySender implements Completion {
   readonly #headersAt: number;
   readonly #ring: SendRing;
 
-  /** `base`: first of its bytes of the slab. */
+  /** The sender uses the slab from offset `base`. */
   constructor(server: SocketHost, owner: SendOwner, fd: number, slab: Slab, base: number) {
     this.#server = server;
     this.#owner = owner;
@@ -75,12 +83,12 @@ export class ReplySender implements Completion {
     this.#ring = new SendRing(slab, base, RING_BYTES, this.#startSend);
   }
 
-  /** Can so many bytes be promised? */
+  /** Whether this many more bytes can be reserved in the ring. */
   hasRoom(bytes: number): boolean {
     return this.#ring.hasRoom(this.reserved + bytes, LONGEST_RECORD);
   }
 
-  /** Bytes of the handshake; false: there is no room, for a client that does not read. */
+  /** Queues handshake data. Returns false if the ring is full because the client is not reading. */
   handshake(bytes: Uint8Array): boolean {
     for (let at = 0; at < bytes.length; at += LONGEST_RECORD) {
       const piece = bytes.subarray(at, at + LONGEST_RECORD);
@@ -92,13 +100,13 @@ export class ReplySender implements Completion {
     return true;
   }
 
-  /** The reply without data to a request. There must be room. */
+  /** Queues a reply without data. The ring must have space for it. */
   reply(to: NbdReplyTo, error: NbdError): void {
     const at = this.#ring.reserve(REPLY_BYTES);
     this.#ring.commit(encodeReply(this.#slab.view, at, to, error, this.style));
   }
 
-  /** The reply to a BLOCK_STATUS: a chunk for each of these contexts that it wants. */
+  /** Queues the reply to a BLOCK_STATUS, with one chunk for each requested metadata context. */
   status(slot: RequestSlot, contexts: readonly NbdContext[]): void {
     const { extents } = this.#server;
     const most = (slot.flags & NBD_CMD_FLAG.REQ_ONE) !== 0 ? 1 : STATUS_EXTENTS;
@@ -115,12 +123,12 @@ export class ReplySender implements Completion {
     }
   }
 
-  /** May the answer to a READ with these flags come in several chunks? */
+  /** Whether the reply to a READ with these flags may be split into several chunks. */
   sendsChunks(flags: number): boolean {
     return this.style !== HeaderStyle.Simple && (flags & NBD_CMD_FLAG.DF) === 0;
   }
 
-  /** The header and the data of a READ, or of the part of it that is under way. */
+  /** Sends the header and the data of the current part of a READ. */
   data(slot: RequestSlot): void {
     const { engine, operations, pool } = this.#server;
     const at = this.#headersAt + slot.index * REPLY_HEADER_BYTES;
@@ -136,13 +144,13 @@ export class ReplySender implements Completion {
     engine.sendTwo(this.fd, this.#slab, at, header, pool.slab, from, part, tag);
   }
 
-  /** Closes the socket. Sends under way still end; none begins any more. */
+  /** Closes the socket. Outstanding sends still complete, but no new ones start. */
   close(): void {
     this.#server.engine.close(this.fd);
     this.fd = -1;
   }
 
-  /** Sends what was gathered. */
+  /** Sends the queued replies. */
   flush(): void {
     this.#ring.flush();
   }
@@ -160,7 +168,7 @@ export class ReplySender implements Completion {
   }
 
   readonly #startSend = (slab: Slab, offset: number, length: number, freed: number): void => {
-    // What was gathered before the end has nobody to go to, and the descriptor may be another's now.
+    // Drop queued replies after the close, because the descriptor number may have been reused.
     if (this.fd < 0) return;
     this.#begin();
     const tag = this.#server.operations.begin(this, What.Ring + freed);

@@ -4,11 +4,16 @@ import type { NbdSession } from "../../nbd/mod.ts";
 import type { Slab } from "../../os/memory.ts";
 import type { SocketHost } from "./connection_host.ts";
 
-/** Bytes that one receive takes, and that a receiver needs of the server's slab. */
+/** The size of each connection's receive buffer in the server's slab. */
 export const RECEIVE_BYTES = 64 * 1024;
-/** From here on a payload is received straight into its buffer. */
+/**
+ * A payload of at least this size is received directly into its request's buffer, without a copy.
+ */
 const DIRECT_BYTES = 8 * 1024;
-/** So much of it at a time: whoever is slow is told from whoever stands still by what comes in. */
+/**
+ * A payload is received in pieces of this many bytes, so that a slow client can be distinguished
+ * from a stalled one.
+ */
 const PAYLOAD_PIECE = 4 << 20;
 
 const enum What {
@@ -16,27 +21,35 @@ const enum What {
   Payload,
 }
 
-/** Who is told that something came. */
+/** Receives the completions of receive operations. */
 export interface ReceiveOwner {
-  /** So many bytes, 0 at the end, or a negative error; `take` passes them on. */
+  /**
+   * `result` is a byte count, 0 at the end of the stream, or a negative errno. Pass a count on to
+   * `RequestReceiver.handle`.
+   */
   received(result: number): void;
 }
 
-/** Receives requests into a buffer of its own, and long payloads straight into theirs. */
+/**
+ * Receives requests into the connection's buffer, and long payloads directly into the buffers of
+ * their requests.
+ */
 export class RequestReceiver implements Completion {
-  /** A receive is under way. */
+  /** Whether a receive is outstanding. */
   busy = false;
   readonly #server: SocketHost;
   readonly #owner: ReceiveOwner;
   readonly #slab: Slab;
   readonly #base: number;
-  /** Received and not yet consumed, while the session is paused. */
+  /** `[#at, #end)` is the received data in the slab that a paused session has not consumed yet. */
   #at = 0;
   #end = 0;
-  /** What came last went straight into its buffer, which was to take so many bytes. */
+  /**
+   * The expected length if the last receive went directly into a payload buffer, and otherwise 0.
+   */
   #payload = 0;
 
-  /** `base`: first of its bytes of the slab. */
+  /** The receiver uses the slab from offset `base`. */
   constructor(server: SocketHost, owner: ReceiveOwner, slab: Slab, base: number) {
     this.#server = server;
     this.#owner = owner;
@@ -44,19 +57,19 @@ export class RequestReceiver implements Completion {
     this.#base = base;
   }
 
-  /** A copy of what the session has not taken. */
+  /** A copy of the received bytes that the session has not consumed. */
   get rest(): Uint8Array {
     return this.#slab.bytes.slice(this.#at, this.#end);
   }
 
-  /** The session is to get this first. */
+  /** Preloads bytes that were received before the connection was handed over. */
   set rest(bytes: Uint8Array) {
     this.#slab.bytes.set(bytes, this.#base);
     this.#at = this.#base;
     this.#end = this.#base + bytes.length;
   }
 
-  /** Asks for more; `straight`: a payload may go into its buffer. */
+  /** Starts a receive. With `straight`, a long payload may go directly into its buffer. */
   receive(fd: number, session: NbdSession, straight: boolean): void {
     this.busy = true;
     const { engine, operations, pool } = this.#server;
@@ -65,12 +78,13 @@ export class RequestReceiver implements Completion {
       const tag = operations.begin(this, What.Payload);
       this.#payload = wanted;
       const { wantedAt, behind } = session;
-      // The header of the next request comes along.
+      // Receive the header of the next request in the same system call.
       const more = wanted === session.wanted ? behind : 0;
       engine.recvTwo(fd, pool.slab, wantedAt, wanted, this.#slab, this.#base, more, tag);
     } else {
       const tag = operations.begin(this, What.Requests);
-      // Behind one long payload comes another one, which then needs no copy.
+      // A long payload is usually followed by another. Read only the header, so that the next
+      // payload needs no copy.
       const most = this.#payload > 0 && wanted === 0 ? session.behind : RECEIVE_BYTES;
       engine.recv(fd, this.#slab, this.#base, most, tag);
     }
@@ -82,7 +96,10 @@ export class RequestReceiver implements Completion {
     this.#owner.received(result);
   }
 
-  /** Passes on what was received. False: the client hung up within a payload. */
+  /**
+   * Passes received bytes to the session. Returns false if the client disconnected in the middle of
+   * a payload.
+   */
   handle(session: NbdSession, count: number): boolean {
     if (count < this.#payload) return false;
     if (this.#payload > 0) session.received(this.#payload);
@@ -92,7 +109,7 @@ export class RequestReceiver implements Completion {
     return true;
   }
 
-  /** The session takes what it has not taken yet. */
+  /** Offers the unconsumed bytes to the session. */
   consume(session: NbdSession): void {
     if (this.#at < this.#end) this.#at = session.consume(this.#slab.bytes, this.#at, this.#end);
   }

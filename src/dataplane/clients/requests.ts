@@ -3,44 +3,43 @@ import { NBD_CMD, NBD_ERROR, type NbdError, type NbdRequest } from "../../nbd/mo
 import { RequestKind } from "../../volume/types.ts";
 import { FrameKind } from "../../wire/link_frames.ts";
 
-/** What a slot is doing. */
 export const enum SlotState {
   Free,
-  /** The payload of a WRITE is coming in. */
+  /** The payload of a WRITE is being received. */
   Receiving,
-  /** The volume has it. */
+  /** The volume is executing the request. */
   Submitted,
-  /** A part of a READ is sent, or of a CACHE read, and the volume is to go on. */
+  /** One part of a long READ or CACHE is finished, and the next has not been submitted yet. */
   Parted,
-  /** The volume has it, and the client has got an error already, or has gone. */
+  /** The request has timed out, but the volume is still executing it. */
   Overdue,
-  /** The data of a READ are going out. */
+  /** The data of a READ is being sent. */
   Sending,
 }
 
-/** Bytes of buffers that a client has. */
+/** The bytes that a client is using of its private memory and of the shared budget. */
 export class ClientShare {
   own = 0;
   borrowed = 0;
 }
 
-/** Whose request it is: a client's connection. */
+/** The client connection to which a request belongs. */
 export interface RequestOwner {
-  /** Kept by `ClientMemory`. */
+  /** Maintained by `ClientMemory`. */
   readonly share: ClientShare;
-  /** The volume's answer to one of its requests. */
+  /** Handles the volume's answer to one of the connection's requests. */
   answered(slot: RequestSlot, errno: number): void;
-  /** Once a turn of the loop, if it asked for that. */
+  /** Called at the end of an iteration of the event loop, after `ConnectionHost.touch`. */
   turn(): void;
 }
 
-/** Parts of a long request end at multiples of this, bytes. */
+/** The parts of a long request end at multiples of this many bytes. */
 const PART_UNIT = 4096;
 
-/** A place for one request. */
+/** The reusable state of one request. */
 export class RequestSlot {
   readonly connection: RequestOwner;
-  /** Place within the connection. */
+  /** The index among the slots of the connection. */
   readonly index: number;
   state: SlotState = SlotState.Free;
   type = 0;
@@ -51,26 +50,26 @@ export class RequestSlot {
   offsetHi = 0;
   offsetLo = 0;
   length = 0;
-  /** Held by this slot while it is 0 or more. */
+  /** The buffer that the slot holds, or -1. */
   buffer = -1;
-  /** The buffer is not of the client's own memory. */
+  /** Whether the buffer is charged to the shared budget instead of the client's private memory. */
   borrowed = false;
-  /** READ: the file whose pages go out; -1: the data are in the buffer. */
+  /** For a READ, the descriptor to use with sendfile(2), or -1 if the data is in the buffer. */
   file = -1;
-  /** Bytes kept free for its reply. */
+  /** The bytes reserved in the send ring for the reply. */
   reserved = 0;
-  /** READ, CACHE: bytes of the range that are done, and of the part under way. */
+  /** The bytes of a long request that are finished. `part` is the length of the current part. */
   progress = 0;
   part = 0;
-  /** BLOCK_STATUS: the contexts that are wanted, bit by bit. */
+  /** For BLOCK_STATUS, a bit mask of the requested metadata contexts. */
   contexts = 0;
-  /** What the volume was asked for. */
+  /** The kind of request that is submitted to the volume. */
   kind: RequestKind = RequestKind.Read;
-  /** When it was whole, milliseconds. */
+  /** When the request was first submitted to the volume, in milliseconds. */
   since = 0;
-  /** When the volume got it, or began with a further part of it, milliseconds. */
+  /** When the request last made progress, in milliseconds. Its timeout counts from then. */
   movedAt = 0;
-  /** The volume has begun with it. */
+  /** Whether the volume has started executing the request. */
   begun = false;
 
   constructor(connection: RequestOwner, index: number) {
@@ -78,7 +77,7 @@ export class RequestSlot {
     this.index = index;
   }
 
-  /** Takes the fields of a request. */
+  /** Initializes the slot from a parsed request. */
   fill(request: NbdRequest, kind: RequestKind, buffer: number, reserved: number): void {
     this.kind = kind;
     this.type = request.type;
@@ -98,24 +97,26 @@ export class RequestSlot {
     this.begun = false;
   }
 
-  /** Does the part under way complete it? */
+  /** Whether the current part is the last one. */
   get isLast(): boolean {
     return this.progress + this.part >= this.length;
   }
 
-  /** The next part, of at most so many bytes. */
+  /** Advances to the next part, of at most `most` bytes. */
   goOn(most: number): void {
     this.progress += this.part;
     this.part = partOf(this.offset + this.progress, this.length - this.progress, most);
   }
 }
 
-/** Length of the first part of a range that is carried out in parts of at most so many bytes. */
+/**
+ * The length of the first part when a range is split into aligned parts of at most `most` bytes.
+ */
 export function partOf(offset: number, length: number, most: number): number {
   return Math.min(length, most - offset % PART_UNIT);
 }
 
-/** The places of one connection. */
+/** The request slots of one connection. */
 export class RequestPlaces {
   readonly #slots: RequestSlot[];
   readonly #free: RequestSlot[];
@@ -125,40 +126,38 @@ export class RequestPlaces {
     this.#free = this.#slots.toReversed();
   }
 
-  /** Requests under way. */
   get inUse(): number {
     return this.#slots.length - this.#free.length;
   }
 
-  /** Nobody waits for an answer. */
+  /** Whether no completely received request is waiting for its reply. */
   get idle(): boolean {
     return this.#slots.every(({ state }) =>
       state === SlotState.Free || state === SlotState.Receiving
     );
   }
 
-  /** All of them, by their numbers. */
   get all(): readonly RequestSlot[] {
     return this.#slots;
   }
 
-  /** The one that {@linkcode RequestPlaces.acquire} gives out next; undefined: all are in use. */
+  /** The slot that `acquire` will return next, or undefined if all are in use. */
   get next(): RequestSlot | undefined {
     return this.#free.at(-1);
   }
 
-  /** There must be one. */
+  /** Takes a free slot. The caller must have checked that there is one. */
   acquire(): RequestSlot {
     return this.#free.pop()!;
   }
 
-  /** It is free again. */
+  /** Returns a slot to the free list. */
   vacate(slot: RequestSlot): void {
     slot.state = SlotState.Free;
     this.#free.push(slot);
   }
 
-  /** The volume keeps this slot, and its place is free again. */
+  /** Replaces the slot of a timed-out request, which the volume still uses, with a new free one. */
   leave({ connection, index }: RequestSlot): void {
     this.#slots[index] = new RequestSlot(connection, index);
     this.#free.push(this.#slots[index]!);
@@ -166,26 +165,26 @@ export class RequestPlaces {
 }
 
 /**
- * Numbers by which the volume knows requests. One is given out again when the volume has answered, and
- * not before, whatever has become of the client.
+ * Assigns the ids by which the volume knows requests. An id is reused only after the volume has
+ * answered, even if the client has gone.
  */
 export class RequestNumbers {
   readonly #slots: (RequestSlot | null)[] = [];
   readonly #free: number[] = [];
 
-  /** The volume is about to get a request. */
+  /** Assigns an id to a request that is about to be submitted. */
   begin(slot: RequestSlot): number {
     const number = this.#free.pop() ?? this.#slots.length;
     this.#slots[number] = slot;
     return number;
   }
 
-  /** The request with this number; null: there is none, as for what the volume does for itself. */
+  /** The request with this id, or null, for example for an internal operation of the volume. */
   at(number: number): RequestSlot | null {
     return this.#slots[number] ?? null;
   }
 
-  /** The volume has answered it. */
+  /** Frees the id of an answered request, and returns its slot. */
   end(number: number): RequestSlot {
     const slot = this.at(number);
     if (slot === null) throw new Error(`a reply to request ${number}, which is not in progress`);
@@ -195,13 +194,16 @@ export class RequestNumbers {
   }
 }
 
-/** What a client is told whose request has waited for too long, of a disk that is `full` or not. */
+/**
+ * The error for a request that has timed out: ENOSPC for a write to a `full` disk, and otherwise
+ * EIO.
+ */
 export function lateError(kind: RequestKind, full: boolean): NbdError {
   const needsRoom = kind !== RequestKind.Read && kind !== RequestKind.Flush;
   return full && needsRoom ? NBD_ERROR.ENOSPC : NBD_ERROR.EIO;
 }
 
-/** What the volume is asked for to carry out a command without a payload. `keep`: of NO_HOLE. */
+/** Maps an NBD command without a payload to a volume request. `keep` is the NO_HOLE flag. */
 export function volumeRequest(command: number, keep: boolean): RequestKind {
   switch (command) {
     case NBD_CMD.READ:
@@ -219,7 +221,7 @@ export function volumeRequest(command: number, keep: boolean): RequestKind {
   }
 }
 
-/** The request that a frame carries out on the replica; null for an answer and for a resync's. */
+/** The kind of client request that a frame replicates, or null for all other frames. */
 export function requestOf(kind: FrameKind): RequestKind | null {
   switch (kind) {
     case FrameKind.Write:

@@ -54,22 +54,22 @@ import { BlockedThread } from "./blocked_thread.ts";
 import type { Roster } from "../../protocol/shared.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
 
-/** What {@linkcode VolumeWorker.start} needs. */
+/** The options of {@linkcode VolumeWorker.start}. */
 export interface VolumeWorkerOptions {
   readonly config: Config;
-  /** A volume of it that has a replica on `node`. */
+  /** A volume in `config` that has a replica on `node`. */
   readonly volume: VolumeConfig;
   readonly node: string;
   readonly keys: ClusterKeys;
   /** Linux boot id. */
   readonly bootId: string;
-  /** Other volumes here have the same socket. Default false. */
+  /** Whether other volumes on this node use the same export socket. The default is false. */
   readonly shared?: boolean;
   /** The module that calls `serveDataPlane` in a Worker. Default: the program's main module. */
   readonly moduleUrl?: string;
   /** The threads that the volume may share. Default: it gets a thread of its own. */
   readonly threads?: SharedThreads | undefined;
-  /** Default: the best that the kernel offers. */
+  /** The I/O engine. The default is the best one that the kernel supports. */
   readonly engine?: EngineName;
 }
 
@@ -79,37 +79,42 @@ export interface VolumeWorkerOptions {
  */
 export const LOOPBACK = "127.0.0.1";
 
-/** How often a Worker is looked after, milliseconds. */
+/** The interval for checking that the Worker's thread is running, in milliseconds. */
 const LOOK = 1000;
-/** An address that a Worker has not let go after so long goes without, in milliseconds. */
+/** How long `vacate` waits for the Worker, in milliseconds. The address is then removed anyway. */
 const VACATE_PATIENCE = 2000;
-/** A Worker that has not ended so long after it was told to is left alone, in milliseconds. */
+/** How long `close` waits for the Worker before abandoning it, in milliseconds. */
 const CLOSE_PATIENCE = 10_000;
 /** The kernel may still hold the snapshot store for an agent that was killed. */
 const STORE_RETRIES = 100;
 
 /**
- * One volume's Worker, seen from the main thread. The callbacks may be set at any time before the
- * next turn of the event loop; after `onFatal` or the end of `close` none is called.
+ * The main thread's handle for the Worker of one volume. The callbacks must be set before control
+ * returns to the event loop. None is called after `onFatal` or after `close` has finished.
  */
 export class VolumeWorker {
-  /** The volume's state changed. */
+  /** Called when the state of the volume changes. */
   onReport: (report: VolumeReport) => void = () => {};
-  /** The volume asks the cluster, or answers an order. */
+  /** Called with the volume's requests to the cluster and its replies to commands. */
   onAsk: (ask: VolumeAsk) => void = () => {};
-  /** One line for log and journal. */
+  /** Called with each event to log. */
   onNote: (note: Note) => void = () => {};
-  /** The Worker could not start or go on: what, where, the mend. It is gone. */
+  /** Called when the Worker has failed to start or cannot continue. It has then been ended. */
   onFatal: (reason: string) => void = () => {};
-  /** The export is served from now on, or has another size; without one, it is served no more. */
+  /** Called when the export starts or changes its size, and with null when it stops. */
   onServing: (entry: NbdExport | null) => void = () => {};
-  /** A client that another volume's Worker is to serve. Its descriptor belongs to the callee. */
+  /**
+   * Called with a client for another volume's Worker. The callee takes ownership of its descriptor.
+   */
   onPass: (client: PassedClient) => void = ({ fd }) => closeQuietly(fd);
-  /** TLS is to begin on `fd`, for `plain`. Both descriptors belong to the callee. */
+  /**
+   * Called to start TLS on `fd` and relay the plaintext through `plain`. The callee takes ownership
+   * of both descriptors.
+   */
   onTls: (fd: number, plain: number) => void = (...both) => both.forEach(closeQuietly);
-  /** The disk is open and the replication port is bound: `ready` says more. */
+  /** Called once the disk is open and the replication port is bound. */
   onReady: (ready: WorkerReady) => void = () => {};
-  /** What the Worker said when it began; null before. */
+  /** The argument of `onReady`, or null before that call. */
   ready: WorkerReady | null = null;
   /** The attachments, while the replica is the Primary of a shared volume. */
   attachments: readonly AttachmentStatus[] = [];
@@ -122,17 +127,20 @@ export class VolumeWorker {
   readonly #silence = new Silence(2 * LOOK);
   readonly #blocked = new BlockedThread(LOOK, (report) => this.onReport(report));
   readonly #stall: StallWatch | undefined;
-  /** How long the kernel may hold the Worker's thread, milliseconds. */
+  /**
+   * How long the Worker's thread may be blocked in the kernel before it is abandoned, in
+   * milliseconds.
+   */
   readonly #patience: number;
   readonly #stopLooking = every(LOOK, () => this.#look());
-  /** Another node could go on with the volume. */
+  /** Whether this replica is a Primary whose peer is up to date and could take over. */
   #replaceable = false;
   #over = false;
   #isClosing = false;
   readonly #store: string | undefined;
   #vacated = () => {};
 
-  /** Starts the Worker; whatever goes wrong in it comes by `onFatal`. */
+  /** Starts the Worker. Its errors are reported through `onFatal`. */
   static start(options: VolumeWorkerOptions): VolumeWorker {
     return new VolumeWorker(options);
   }
@@ -158,23 +166,23 @@ export class VolumeWorker {
     return this.#stats.snapshot();
   }
 
-  /** A listening socket that several volumes share: the Worker takes clients from this descriptor. */
+  /** Gives the Worker a descriptor of a listening socket that several volumes share. */
   listen(fd: number): void {
     if (this.#over) closeQuietly(fd);
     else this.#pipe.send({ type: "listen", fd });
   }
 
-  /** All exports that are served on the shared socket. */
+  /** Tells the Worker which exports the shared socket offers. */
   exports(exports: readonly NbdExport[]): void {
     if (!this.#over) this.#pipe.send({ type: "exports", exports });
   }
 
-  /** Other keys of the cluster. The removal of a key ends the links. */
+  /** Replaces the cluster keys. Removing a key closes the replication links. */
   useKeys(keys: ClusterKeys): void {
     if (!this.#over) this.#pipe.send(keysOrder(keys));
   }
 
-  /** The other replica is on another node, or has other addresses. */
+  /** Applies a change of the other replica's node or addresses. */
   usePeer(replica: ReplicaConfig): void {
     const { node } = replica;
     this.order({ type: "peer", node });
@@ -183,15 +191,15 @@ export class VolumeWorker {
     }
   }
 
-  /** A client from the Worker of another volume. */
+  /** Hands over a client that has already completed its handshake. */
   adopt(client: PassedClient): void {
     if (this.#over) closeQuietly(client.fd);
     else this.#pipe.send({ type: "client", client });
   }
 
   /**
-   * Lets the clients go that came to an address that is about to leave this node. Resolves when they are
-   * gone; nobody comes in before `occupy`.
+   * Disconnects the clients of an IP address that is about to be removed, and waits until they are
+   * gone. No client is accepted until `occupy` is called.
    */
   async vacate(host: string): Promise<void> {
     if (this.#over) return;
@@ -210,25 +218,31 @@ export class VolumeWorker {
     if (!this.#over) this.#pipe.send({ type: "roster", roster });
   }
 
-  /** Clients may come in again. */
+  /** Resumes accepting clients after `vacate`. */
   occupy(): void {
     if (!this.#over) this.#pipe.send({ type: "occupy" });
   }
 
-  /** Passes an order on. It is carried out in order, and answered by `onAsk`. */
+  /**
+   * Sends a command to the volume. Commands are executed in order, and replies arrive through
+   * `onAsk`.
+   */
   order(order: VolumeOrder): void {
     if (!this.#over) this.#pipe.send({ type: "order", order });
   }
 
-  /** The lease of the volume's group, in milliseconds of CLOCK_BOOTTIME, which a suspend does not stop; Infinity: sole. */
+  /**
+   * Sets the lease of the volume's group. `until` is in milliseconds of CLOCK_BOOTTIME, which
+   * includes suspends, or Infinity for a sole replica.
+   */
   lease(epoch: number, until: number): void {
     if (this.#over) return;
     if (this.#lease.write(epoch, until, boottimeMs())) this.#pipe.send({ type: "wake" });
   }
 
   /**
-   * Ends the Worker, with the clean mark. A Primary, which should have been demoted before, lets its
-   * clients go by force. Resolves when it is over; if it does not end in time, by `onFatal`.
+   * Closes the replica cleanly and waits for the Worker to end. A replica that is still Primary is
+   * demoted by force. After a timeout, calls `onFatal` and resolves.
    */
   async close(): Promise<void> {
     if (this.#over) return;
@@ -282,8 +296,8 @@ export class VolumeWorker {
   }
 
   /**
-   * Who writes to the page cache of a disk that hangs may be stopped in the middle, with all clients and
-   * whatever else would notice.
+   * Checks that the Worker's thread is running. A buffered write to a hung disk can block the whole
+   * thread, which then cannot detect the hang itself.
    */
   #look(): void {
     this.#stall?.check(this.#stats.signs);
@@ -303,7 +317,7 @@ export class VolumeWorker {
   #end(): void {
     this.#over = true;
     this.#stopLooking();
-    // A thread that the kernel lets go later must find that its time is over.
+    // Expire the lease, so that a blocked thread serves nothing if it resumes later.
     this.#lease.write(this.#lease.read().epoch, 0, 0);
     this.#abandon();
     this.#pipe.close();
@@ -311,7 +325,7 @@ export class VolumeWorker {
   }
 }
 
-/** Where a replica listens, in order of preference. */
+/** The replication addresses of a replica, in order of preference. */
 export function addressesOf({ host, port, more }: ReplicaConfig): readonly ReplicationAddress[] {
   return [{ host, port }, ...more ?? []];
 }
@@ -381,14 +395,14 @@ export function exportInit(volume: VolumeConfig, shared: boolean): ExportInit {
       allow: tcp.allow,
       tls: tcp.tls !== null,
     },
-    // The kernel's comes before those that the configuration speaks of.
+    // The kernel device does not count towards the configured limit.
     connections: (connections ?? DEFAULT_CONNECTIONS) + (volume.device === undefined ? 0 : 1),
     shared,
     freezeLimit: volume.freezeLimit,
   };
 }
 
-/** The order that gives a Worker these keys. */
+/** The command that gives a Worker these keys. */
 export function keysOrder({ active, keys }: ClusterKeys): WorkerOrder & { type: "keys" } {
   const texts = Object.fromEntries([...keys].map(([id, key]) => [id, key.toHex()]));
   return { type: "keys", active, keys: texts };

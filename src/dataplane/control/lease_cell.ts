@@ -3,7 +3,7 @@
  *
  * No message is needed: if the main thread hangs, the last lease expires and the Worker freezes
  * I/O. The cell has two 64-bit words: the epoch, and the end of the lease in microseconds of
- * CLOCK_MONOTONIC. The end is set to 0 before the epoch changes, and a reader that sees the epoch
+ * CLOCK_BOOTTIME. The end is set to 0 before the epoch changes, and a reader that sees the epoch
  * change treats the lease as expired. An end time is therefore never paired with the wrong epoch.
  *
  * @module
@@ -13,26 +13,31 @@ import { WITHDRAWN } from "../../protocol/events.ts";
 
 const EPOCH = 0;
 const UNTIL = 1;
-/** Stands for Infinity (a sole up-to-date replica): no clock gets there. */
+/** Encodes the infinite lease of a sole replica, as a time that the clock never reaches. */
 const FOREVER = 2n ** 62n;
 
-/** What a reader found: the epoch and the end of the lease, milliseconds of the monotonic clock. */
+/** The epoch of a lease, and its end in milliseconds of CLOCK_BOOTTIME. */
 export interface Lease {
   readonly epoch: number;
-  /** 0: none. Infinity: without end. Or {@linkcode WITHDRAWN}. */
+  /**
+   * The special values are 0 for no lease, Infinity for an unlimited one, and {@linkcode
+   * WITHDRAWN}.
+   */
   readonly until: number;
 }
 
-/** One side's view of the shared memory; both sides make one over the same buffer. */
+/** One thread's view of the shared lease. Both threads create one on the same buffer. */
 export class LeaseCell {
   readonly buffer: SharedArrayBuffer;
   readonly #words: BigInt64Array;
-  /** The words as halves, to see without garbage that none has changed: the Worker looks at every turn. */
+  /**
+   * The same memory as 32-bit words. The Worker checks for changes in every iteration, and reading
+   * a bigint would allocate.
+   */
   readonly #halves: Int32Array;
   readonly #seen = new Int32Array(4);
   #lease: Lease = { epoch: 0, until: 0 };
 
-  /** Over the other side's buffer, or over a new one. */
   constructor(buffer: SharedArrayBuffer = new SharedArrayBuffer(16)) {
     this.buffer = buffer;
     this.#words = new BigInt64Array(buffer);
@@ -40,8 +45,9 @@ export class LeaseCell {
   }
 
   /**
-   * Only one thread may write. `until` in milliseconds; rounded down, so that the lease never gets
-   * longer. Returns true if a reader that slept on an ended lease should be woken.
+   * Stores a lease. Only one thread may call this. `until` is in milliseconds and is rounded down,
+   * so the lease is never extended. Returns true if the Worker must be woken, which a plain renewal
+   * does not require.
    */
   write(epoch: number, until: number, now: number): boolean {
     const before = this.read();
@@ -53,13 +59,15 @@ export class LeaseCell {
     return before.epoch !== epoch || before.until <= now || until <= now;
   }
 
-  /** The lease at this moment. */
   read(): Lease {
     if (this.#changed()) this.#lease = this.#load();
     return this.#lease;
   }
 
-  /** Whatever changes while this looks, or afterwards, is seen the next time. */
+  /**
+   * Whether the cell has changed since the last call. A concurrent write is detected by the next
+   * call at the latest.
+   */
   #changed(): boolean {
     let changed = false;
     for (let i = 0; i < 4; i++) {

@@ -25,14 +25,19 @@ import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
 import type { AttachmentSettings, AttachmentStatus } from "../../attachment/types.ts";
 import type { Roster } from "../../protocol/shared.ts";
 
-/** Where a peer's replica listens. `peer` arguments of the volume index the list of these. */
+/**
+ * The node and the replication addresses of a peer. The volume's `peer` arguments index a list of
+ * these.
+ */
 export interface PeerAddress {
   readonly node: string;
   /** In order of preference. */
   readonly addresses: readonly ReplicationAddress[];
 }
 
-/** Everything a Worker needs to serve its volume; a structured clone of plain data. */
+/**
+ * Everything that a Worker needs to serve its volume. It must be plain data, because it is cloned.
+ */
 export interface WorkerInit {
   readonly type: "bascule-data-plane";
   readonly cluster: string;
@@ -42,7 +47,7 @@ export interface WorkerInit {
   readonly protocol: ReplicationProtocol;
   readonly soleBoot: boolean;
   readonly alExtents: number | "auto";
-  /** Milliseconds, as in the configuration. */
+  /** The configured replication timeout, in milliseconds. */
   readonly timeout: number;
   readonly resync: ResyncSettings;
   readonly verify: VerifySettings;
@@ -67,17 +72,19 @@ export interface WorkerInit {
   readonly export: ExportInit;
   /** Present if the volume is shared. */
   readonly sharing?: AttachmentSettings | undefined;
-  /** The kernel has the volume as a block device. */
+  /** Whether the volume is attached to a kernel block device. */
   readonly device: boolean;
-  /** Counters and latencies, as `io_stats.ts` lays them out. */
+  /** The memory of the counters and latencies in `io_stats.ts`. */
   readonly stats: SharedArrayBuffer;
-  /** Own replication addresses; port 0 takes a free one (the `ready` message tells which). */
+  /**
+   * The local replication addresses. Port 0 selects a free port, which the `ready` message reports.
+   */
   readonly listen: readonly ReplicationAddress[];
   readonly peers: readonly PeerAddress[];
   readonly activeKey: number;
   readonly keys: ReadonlyMap<number, Uint8Array>;
   readonly bootId: string;
-  /** Which engine to prefer; undefined: the best. */
+  /** The preferred I/O engine, or undefined for the best available one. */
   readonly engine: EngineName | undefined;
   /** The Worker's end of the socket pair; the Worker closes it. */
   readonly orders: number;
@@ -91,11 +98,14 @@ export interface ExportInit {
   /** Path of the unix socket; empty for TCP. */
   readonly path: string;
   readonly tcp: TcpExportInit | null;
-  /** Clients at a time. */
+  /** The maximum number of concurrent clients. */
   readonly connections: number;
-  /** Several volumes have this socket: the main thread makes it, and clients may have to be passed on. */
+  /**
+   * Whether several volumes use this socket. The main thread then creates it, and clients may be
+   * handed over between Workers.
+   */
   readonly shared: boolean;
-  /** After so many milliseconds without thawing, clients get errors. */
+  /** Clients get errors once the volume has been frozen for this many milliseconds. */
   readonly freezeLimit: number;
 }
 
@@ -103,31 +113,34 @@ export interface ExportInit {
 export interface TcpExportInit {
   readonly host: string;
   readonly port: number;
-  /** Empty: anybody. */
+  /** The networks from which clients may connect. An empty list allows all. */
   readonly allow: readonly IpNetwork[];
-  /** Everything but STARTTLS is refused before TLS. */
+  /** Whether clients must send STARTTLS before any other option. */
   readonly tls: boolean;
 }
 
 /**
- * A client whose handshake was carried out by the Worker of another volume on the same socket. The
- * descriptor changes hands with it. Byte strings are in base64.
+ * A client that is handed over, with its descriptor, after its handshake was performed by another
+ * volume's Worker on the same socket. Byte strings are in base64.
  */
 export interface PassedClient {
   readonly volume: string;
   readonly fd: number;
   readonly style: HeaderStyle;
-  /** Names of the metadata contexts that it selected. */
+  /** The names of the metadata contexts that the client selected. */
   readonly contexts: readonly string[];
-  /** The last answer of the handshake, still to be sent. */
+  /** The final reply of the handshake, which has not been sent yet. */
   readonly reply: string;
-  /** What it sent after that. */
+  /** Bytes that have already been received from the client after its handshake. */
   readonly rest: string;
-  /** It waits beyond `freeze_limit`: this node's own device, whose file system one error would abort. */
+  /**
+   * Whether requests wait beyond `freeze_limit`. This is set for the local kernel device, whose
+   * file system would abort after one error.
+   */
   readonly patient?: boolean;
 }
 
-/** What goes through the socket pair. `wake` says only that the lease changed. */
+/** The commands that go through the socket pair. `wake` only signals that the lease has changed. */
 export type WorkerOrder =
   | { readonly type: "order"; readonly order: VolumeOrder }
   | { readonly type: "wake" }
@@ -142,46 +155,52 @@ export type WorkerOrder =
     readonly active: number;
     readonly keys: Readonly<Record<string, string>>;
   }
-  /** Where the other replica is from now on. */
+  /** The new node or addresses of the other replica. */
   | { readonly type: "peer"; readonly peer: PeerAddress }
   /** All exports on the shared socket, this one included. */
   | { readonly type: "exports"; readonly exports: readonly NbdExport[] }
   | { readonly type: "client"; readonly client: PassedClient }
-  /** This address leaves the node: its clients are to go, and nobody comes in; answered by `vacated`. */
+  /**
+   * Disconnects the clients of an address that is about to be removed, and accepts no new ones. The
+   * reply is `vacated`.
+   */
   | { readonly type: "vacate"; readonly host: string }
-  /** It is gone, and clients may come in again. */
+  /** Resumes accepting clients after the address has been removed. */
   | { readonly type: "occupy" }
-  /** End, with the clean mark; a Primary is demoted by force. */
+  /** Closes the replica cleanly and ends the Worker. A Primary is demoted by force. */
   | { readonly type: "end" };
 
-/** What the Worker is when it serves. */
+/** The facts that a Worker reports once it has started. */
 export interface WorkerReady {
   readonly engine: EngineName;
-  /** Why it is this engine. */
+  /** Why this engine was chosen. */
   readonly reason: string;
-  /** The replication port that it listens on. */
+  /** The replication port on which the Worker listens. */
   readonly port: number;
-  /** Bytes that reads and writes of its disk are multiples of; 1 through the page cache. */
+  /** The alignment that the disk requires, in bytes. It is 1 for buffered I/O. */
   readonly sector: number;
 }
 
-/** What the Worker posts. */
+/** The messages that the Worker posts to the main thread. */
 export type WorkerMessage =
   | { readonly type: "ready"; readonly ready: WorkerReady }
   | { readonly type: "report"; readonly report: VolumeReport }
   | { readonly type: "ask"; readonly ask: VolumeAsk }
   | { readonly type: "note"; readonly note: Note }
-  /** The export is served from now on, or has another size; without one, it is served no more. */
+  /** The export has started or changed its size or, with null, has stopped. */
   | { readonly type: "serving"; readonly export: NbdExport | null }
   | { readonly type: "vacated" }
   | { readonly type: "attachments"; readonly attachments: readonly AttachmentStatus[] }
-  /** For the Worker of another volume. */
+  /** A client to hand over to the Worker of another volume. */
   | { readonly type: "pass"; readonly client: PassedClient }
-  /** TLS is to begin on `fd`; what it carries goes to and comes from `plain`. Both change hands. */
+  /**
+   * Asks the main thread to start TLS on `fd` and relay the plaintext through `plain`. It takes
+   * ownership of both.
+   */
   | { readonly type: "tls"; readonly fd: number; readonly plain: number }
-  /** Nothing follows; everything is closed. */
+  /** The last message after a normal end. All descriptors have been closed. */
   | { readonly type: "ended" }
-  /** It could not start or go on. Nothing follows. */
+  /** The last message of a Worker that has failed to start or cannot continue. */
   | { readonly type: "fatal"; readonly reason: string };
 
 /** A task that may wait for a disk, and is therefore kept out of the threads that volumes share. */
@@ -218,10 +237,10 @@ export interface SharedMessage {
 /** The first message of every Worker. What is posted to it earlier would be lost. */
 export const LOADED = "loaded";
 
-/** Longest order, in bytes of JSON: far above any record. */
+/** The maximum size of a command's JSON, which is far larger than any real command. */
 export const MAX_ORDER_BYTES = 1 << 20;
 
-/** An order on the socket pair: 4 bytes length (big-endian), then JSON. */
+/** Encodes a command for the socket pair: a 4-byte big-endian length, followed by JSON. */
 export function encodeOrder(order: unknown): Uint8Array<ArrayBuffer> {
   const json = new TextEncoder().encode(JSON.stringify(order));
   if (json.length > MAX_ORDER_BYTES) {
@@ -233,11 +252,11 @@ export function encodeOrder(order: unknown): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-/** Puts received pieces together to orders. */
+/** Reassembles commands from the byte stream of the socket pair. */
 export class OrderReader<Order = WorkerOrder> {
   #pending = new Uint8Array(0);
 
-  /** Takes bytes (copied) and calls `handle` for every whole order. */
+  /** Appends a copy of the received bytes, and calls `handle` for each complete command. */
   push(bytes: Uint8Array, handle: (order: Order) => void): void {
     const joined = new Uint8Array(this.#pending.length + bytes.length);
     joined.set(this.#pending);

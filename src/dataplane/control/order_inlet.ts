@@ -1,4 +1,4 @@
-/** The Worker's end of the socket pair, which receives orders from the main thread. */
+/** The Worker's end of the socket pair, which receives commands from the main thread. */
 import type { Completion, Operations } from "../memory/operations.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { Slab } from "../../os/memory.ts";
@@ -6,15 +6,13 @@ import { OrderReader, type WorkerOrder } from "./messages.ts";
 
 const RECEIVE_BYTES = 64 * 1024;
 
-/** What it calls. */
 export interface OrderHandler<Order> {
-  /** The next order, in the order of their sending. */
+  /** Called for each command, in the order in which they were sent. */
   order(order: Order): void;
-  /** The main thread closed its end. */
+  /** Called when the main thread has closed its end. */
   closed(): void;
 }
 
-/** Receives orders for as long as the Worker runs. */
 export class OrderInlet<Order = WorkerOrder> implements Completion {
   readonly #engine: Engine;
   readonly #operations: Operations;
@@ -24,7 +22,7 @@ export class OrderInlet<Order = WorkerOrder> implements Completion {
   readonly #reader = new OrderReader<Order>();
   #open = true;
 
-  /** Takes over the descriptor. */
+  /** Takes ownership of the descriptor. */
   constructor(engine: Engine, operations: Operations, fd: number, handler: OrderHandler<Order>) {
     this.#engine = engine;
     this.#operations = operations;
@@ -32,7 +30,7 @@ export class OrderInlet<Order = WorkerOrder> implements Completion {
     this.#handler = handler;
   }
 
-  /** Waits for the next bytes. */
+  /** Starts receiving the next bytes. */
   receive(): void {
     const tag = this.#operations.begin(this, 0);
     this.#engine.recv(this.#fd, this.#slab, 0, RECEIVE_BYTES, tag);
@@ -50,7 +48,7 @@ export class OrderInlet<Order = WorkerOrder> implements Completion {
     if (this.#open) this.receive();
   }
 
-  /** Ends it; the memory goes when the pending receive has ended. */
+  /** Closes the socket. The buffer is freed when the outstanding receive completes. */
   close(): void {
     if (!this.#open) return;
     this.#open = false;

@@ -1,4 +1,4 @@
-/** The main thread's end of the socket pair that carries orders to a Worker. */
+/** The main thread's end of the socket pair that carries commands to a Worker. */
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { closeQuietly, libc, negErrno } from "../../os/libc.ts";
 import { setNonblocking, socketPair } from "../../os/net/sockets.ts";
@@ -6,14 +6,14 @@ import { encodeOrder, type WorkerOrder } from "./messages.ts";
 
 const MSG_NOSIGNAL = 0x4000;
 
-/** How soon a full pipe is tried again, in milliseconds. */
+/** The delay before a send to a full socket is retried, in milliseconds. */
 const RETRY = 20;
-/** Orders that a Worker may leave unread, in bytes, before that counts as broken. */
+/** A Worker with a larger backlog of unread commands is considered failed. */
 const BACKLOG_BYTES = 8 << 20;
 
 /**
- * Sends without ever blocking the main thread: what the kernel does not take waits here, in order.
- * A Worker that reads nothing (a stuck disk) therefore cannot stop heartbeats.
+ * Sends commands without blocking, and queues those that the socket cannot take. A Worker that is
+ * stuck on its disk therefore cannot stop the main thread's heartbeats.
  */
 export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
   /** Descriptor for the Worker, which closes it. */
@@ -26,8 +26,8 @@ export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
   readonly #broken: (reason: string) => void;
 
   /**
-   * Makes the pair. Throws an OsError when the kernel has no descriptor left. `broken` is called,
-   * later, when the Worker cannot be reached any more.
+   * Creates the socket pair, or throws an OsError. `broken` is called asynchronously if the Worker
+   * becomes unreachable.
    */
   constructor(broken: (reason: string) => void) {
     this.#broken = broken;
@@ -35,10 +35,12 @@ export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
     setNonblocking(this.#end, true);
   }
 
-  /** Queues an order. A Worker that has ended already gets nothing; its end is told otherwise. */
+  /**
+   * Queues a command. It is silently dropped if the Worker has ended, which is reported separately.
+   */
   send(order: Order): void {
     if (this.#closed) return;
-    // A sleeper that is to be woken already needs no second wake.
+    // The queued commands will wake the Worker anyway.
     if (order.type === "wake" && this.#waiting.length > 0) return;
     const bytes = encodeOrder(order);
     this.#backlog += bytes.length;
@@ -70,7 +72,7 @@ export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
         this.#timer = setTimeout(() => this.#flush(), RETRY);
         return;
       }
-      // It closed its end: it is about to say why by a message.
+      // The Worker has closed its end, and will report the reason in a message.
       if (sent === -ERRNO.EPIPE || sent === -ERRNO.ECONNRESET) return this.close();
       if (sent < 0) return this.#fail(`cannot send commands to it: ${errnoText(sent)}`);
       this.#backlog -= sent;

@@ -2,47 +2,47 @@
 import { Slab } from "../../os/memory.ts";
 import { Views } from "../../wire/views.ts";
 
-/** Smallest piece, bytes: a page, which also suits O_DIRECT. */
+/** The size of the smallest buffer. One page also satisfies the alignment of O_DIRECT. */
 export const PIECE_BYTES = 4096;
 
 const NONE = -1;
-/** State of a page that is not the first of a piece. */
+/** Marks a page that is not the first page of a buffer. */
 const INNER = -1;
 
 /**
- * A buddy allocator (Knuth, The Art of Computer Programming, volume 1, section 2.5): pieces of
- * 4 KiB times a power of two, at multiples of their size. A handle is the number of the piece's
- * first page. Each piece has a count of holders (a request, a disk operation, a send) and is free
- * again when the last lets go. Nothing is allocated after the constructor.
+ * A buddy allocator (Knuth, The Art of Computer Programming, volume 1, section 2.5). A buffer of
+ * order n has 2^n pages of 4 KiB, and is aligned to its size. Its handle is the number of its first
+ * page. Requests, disk operations and sends each hold a reference, and the buffer is freed with the
+ * last one. No JavaScript objects are allocated per buffer.
  */
 export class BufferPool {
   readonly slab: Slab;
-  /** Parts of the slab. */
+  /** Provides views of ranges of the slab. */
   readonly views: Views;
-  /** Bytes in all. */
+  /** The size of the slab in bytes. */
   readonly capacity: number;
-  /** Called when a piece became free, while somebody may be waiting. */
+  /** Called when memory has become free, so that waiting callers can retry. */
   onFree: () => void = () => {};
 
   readonly #top: number;
-  /** Most bytes that are given out, and may still come back. */
+  /** The maximum number of bytes in use, not counting buffers that were written off. */
   readonly #limit: number;
-  /** By page: the order of the piece that begins there, or INNER. */
+  /** For each page, the order of the buffer that begins there, or INNER. */
   readonly #order: Int8Array;
-  /** By page: holders of the piece that begins there; 0: free. */
+  /** For each page, the reference count of the buffer that begins there. 0 means free. */
   readonly #holders: Int32Array;
   /** Doubly linked free lists, one for each order. */
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #heads: Int32Array;
   #used = 0;
-  /** Pieces that the kernel has, perhaps for ever. */
+  /** The buffers that were written off, because a hung disk may never return them. */
   readonly #lost = new Set<number>();
 
   /**
-   * @param capacity bytes, a multiple of `largest`
-   * @param largest bytes of the largest piece: 4096 times a power of two
-   * @param limit most bytes in use; the rest stands in for what is lost
+   * @param capacity the size of the slab, a multiple of `largest`
+   * @param largest the size of the largest buffer, 4096 times a power of two
+   * @param limit the maximum number of bytes in use. The rest replaces written-off buffers.
    */
   constructor(capacity: number, largest: number, limit = capacity) {
     this.#limit = limit;
@@ -60,18 +60,21 @@ export class BufferPool {
     this.#next = new Int32Array(pages);
     this.#previous = new Int32Array(pages);
     this.#heads = new Int32Array(this.#top + 1).fill(NONE);
-    // Highest first, so that low addresses are used, and touched, first.
+    // Push the highest pages first, so that low addresses are allocated first and the rest stays
+    // untouched.
     for (let page = pages - (1 << this.#top); page >= 0; page -= 1 << this.#top) {
       this.#push(page, this.#top);
     }
   }
 
-  /** Bytes in pieces that somebody holds, but for those that were given up. */
+  /** The bytes in use, not counting buffers that were written off. */
   get used(): number {
     return this.#used;
   }
 
-  /** A piece that may never come back counts no more, so that others are to be had in its place. */
+  /**
+   * Writes off a buffer that may never be released, so that it no longer counts towards the limit.
+   */
   lose(handle: number): void {
     this.#check(handle);
     if (this.#lost.has(handle)) return;
@@ -80,7 +83,9 @@ export class BufferPool {
     this.onFree();
   }
 
-  /** A piece of at least `length` bytes with one holder, or -1 when none is free now. */
+  /**
+   * Allocates a buffer of at least `length` bytes with one reference. Returns -1 if none is free.
+   */
   acquire(length: number): number {
     const order = orderOf(length);
     if (order > this.#top) {
@@ -102,13 +107,13 @@ export class BufferPool {
     return page;
   }
 
-  /** One holder more. */
+  /** Adds a reference to a buffer. */
   retain(handle: number): void {
     this.#check(handle);
     this.#holders[handle]!++;
   }
 
-  /** One holder less; the last one frees the piece. */
+  /** Drops a reference, and frees the buffer if it was the last one. */
   release(handle: number): void {
     this.#check(handle);
     const holders = --this.#holders[handle]!;
@@ -128,30 +133,30 @@ export class BufferPool {
     this.onFree();
   }
 
-  /** Where the piece begins in the slab. */
+  /** The byte offset of a buffer in the slab. */
   offset(handle: number): number {
     this.#check(handle);
     return handle * PIECE_BYTES;
   }
 
-  /** Bytes of the piece. */
+  /** The size of a buffer in bytes. */
   size(handle: number): number {
     this.#check(handle);
     return PIECE_BYTES << this.#order[handle]!;
   }
 
-  /** Copies bytes from one piece to another. */
+  /** Copies bytes from one buffer to another. */
   copy(from: number, fromOffset: number, to: number, toOffset: number, length: number): void {
     const at = this.offset(from) + fromOffset;
     this.slab.bytes.copyWithin(this.offset(to) + toOffset, at, at + length);
   }
 
-  /** Holders of the piece. */
+  /** The reference count of a buffer. */
   holders(handle: number): number {
     return this.#holders[handle] ?? 0;
   }
 
-  /** Gives the memory back; only when the kernel has nothing of it. */
+  /** Frees the slab. The kernel must no longer be using any buffer. */
   free(): void {
     this.slab.free();
   }
@@ -178,12 +183,12 @@ export class BufferPool {
   }
 }
 
-/** Bytes of the piece that `length` bytes take. */
+/** The size of the buffer that is allocated for `length` bytes. */
 export function pieceSize(length: number): number {
   return PIECE_BYTES << orderOf(length);
 }
 
-/** The least order whose pieces hold `length` bytes. */
+/** The smallest order whose buffers hold `length` bytes. */
 function orderOf(length: number): number {
   if (!(length >= 0)) throw new RangeError(`a buffer of ${length} bytes`);
   const pages = Math.ceil(length / PIECE_BYTES);

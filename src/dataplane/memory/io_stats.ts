@@ -14,74 +14,86 @@
  */
 import { RequestKind } from "../../volume/types.ts";
 
-/** The kinds of requests that are told apart. */
+/** The kinds of requests that have separate statistics. */
 export const IO_KINDS = ["read", "write", "flush", "trim", "zero"] as const;
-/** One of them. */
+/** One of {@linkcode IO_KINDS}. */
 export type IoKind = typeof IO_KINDS[number];
 
-/** What is timed. */
+/** The phases of a request whose latencies are measured. See {@linkcode IoPhase}. */
 export const IO_PHASES = ["total", "queue", "disk", "replica"] as const;
 /**
- * `total`: from the whole request in memory to its answer. `queue`: the part of it before the disk
- * was asked, because of frozen I/O, overlapping requests or the activity log. `disk`: each operation
- * of the local disk, a resync's included. `replica`: from a frame sent to its acknowledgement.
+ * `total` lasts from the complete arrival of a request to its answer. `queue` is the part before it
+ * reaches the disk, spent waiting for the lease, overlapping requests or the activity log. `disk`
+ * times each local disk operation, including those of a resync. `replica` lasts from sending a
+ * frame to its acknowledgement.
  */
 export type IoPhase = typeof IO_PHASES[number];
 
 const BUCKETS = 28;
 const KIND = { read: 0, write: 1, flush: 2, trim: 3, zero: 4 } as const;
 const PHASE = { total: 0, queue: 1, disk: 2, replica: 3 } as const;
-/** Requests, errors and bytes of each kind, then of each phase the histogram and the sum. */
+/**
+ * Each kind has three counters (requests, errors and bytes), followed by a histogram and a sum for
+ * each phase.
+ */
 const COUNTERS = 3;
 const WORDS_PER_PHASE = BUCKETS + 1;
 const WORDS_PER_KIND = COUNTERS + IO_PHASES.length * WORDS_PER_PHASE;
 const WORDS = IO_KINDS.length * WORDS_PER_KIND + 2;
 const CLIENTS = WORDS - 1;
 const SIGNS = WORDS - 2;
-/** Frames whose acknowledgement is timed at a time, a power of two. */
+/** The number of frames that can be timed concurrently. It must be a power of two. */
 const FRAMES = 4096;
 /** A turn that is late by more than these milliseconds follows a pause of the thread. */
 const LONGEST_DELAY = 250;
 
-/** What {@linkcode IoStats.snapshot} gives. */
+/** A copy of the statistics of one volume. */
 export interface IoSnapshot {
-  /** Clients connected. */
+  /** The number of connected clients. */
   readonly clients: number;
   readonly requests: Readonly<Record<IoKind, KindSnapshot>>;
 }
 
-/** Of one kind of request, since the Worker started. */
+/** The statistics for one kind of request since the Worker started. */
 export interface KindSnapshot {
   readonly requests: number;
-  /** Answered with an error. */
+  /** The number of requests that failed. */
   readonly errors: number;
-  /** Asked for by requests without an error. */
+  /** The total length of the successful requests. */
   readonly bytes: number;
-  /** Counts by bucket, without the empty ones at the end: powers of two. */
+  /**
+   * The latency histogram of each phase, with power-of-two buckets. Trailing empty buckets are
+   * omitted.
+   */
   readonly microseconds: Readonly<Record<IoPhase, readonly number[]>>;
-  /** Microseconds in all. */
+  /** The total time spent in each phase, in microseconds. */
   readonly sums: Readonly<Record<IoPhase, number>>;
 }
 
-/** One side's view of the shared memory. */
+/** One thread's view of the statistics in shared memory. */
 export class IoStats {
   readonly buffer: SharedArrayBuffer;
-  /** The time as the Worker's event loop last read it, milliseconds; kept by the Worker. */
+  /**
+   * The time that the Worker's event loop last read, in milliseconds. It is valid only in the
+   * Worker.
+   */
   now = 0;
-  /** The same without pauses of the thread, for timeouts whose expiry counts as a failure. */
+  /**
+   * Like `now`, but excludes pauses of the thread. Used for timeouts whose expiry counts as a
+   * failure.
+   */
   running = 0;
   readonly #words: Float64Array;
   #last: { sum: number; requests: IoSnapshot["requests"] } | undefined;
   readonly #sentAt = new Float64Array(FRAMES);
   readonly #sentKind = new Uint8Array(FRAMES);
 
-  /** Over the other side's buffer, or over a new one. */
   constructor(buffer: SharedArrayBuffer = new SharedArrayBuffer(8 * WORDS)) {
     this.buffer = buffer;
     this.#words = new Float64Array(buffer);
   }
 
-  /** A request is answered. `since`: when it was whole. */
+  /** Counts an answered request that had arrived completely at the time `since`. */
   answered(kind: RequestKind, since: number, bytes: number, failed: boolean): void {
     const at = kindIndex(kind) * WORDS_PER_KIND;
     this.#words[at]! += 1;
@@ -90,23 +102,25 @@ export class IoStats {
     this.#time(kindIndex(kind), PHASE.total, since);
   }
 
-  /** The disk is asked for the first time for a request that was whole at `since`. */
+  /**
+   * Records the queue time of a request that arrived at `since` and is now submitted to the disk.
+   */
   started(kind: RequestKind, since: number): void {
     this.#time(kindIndex(kind), PHASE.queue, since);
   }
 
-  /** An operation of the disk, begun at `since`, has ended. */
+  /** Records the latency of a disk operation that began at `since`. */
   disk(kind: RequestKind, since: number): void {
     this.#time(kindIndex(kind), PHASE.disk, since);
   }
 
-  /** A frame with this number leaves for the replica. */
+  /** Starts timing a frame that is being sent to the peer. */
   sent(kind: RequestKind, seq: number): void {
     this.#sentAt[seq & (FRAMES - 1)] = this.now;
     this.#sentKind[seq & (FRAMES - 1)] = kindIndex(kind);
   }
 
-  /** The replica has acknowledged the frame with this number. */
+  /** Records the latency of a frame that the peer has acknowledged. */
   acknowledged(seq: number): void {
     const at = seq & (FRAMES - 1);
     const since = this.#sentAt[at]!;
@@ -121,22 +135,24 @@ export class IoStats {
     this.now = now;
   }
 
-  /** The Worker's event loop has come round; told now and then. */
+  /**
+   * Counts an iteration of the Worker's event loop, which shows the main thread that it is not
+   * blocked.
+   */
   giveSign(): void {
     this.#words[SIGNS]! += 1;
   }
 
-  /** How often it was told. */
+  /** The number of iterations of the Worker's event loop. */
   get signs(): number {
     return this.#words[SIGNS]!;
   }
 
-  /** So many clients are connected. */
   set clients(count: number) {
     this.#words[CLIENTS] = count;
   }
 
-  /** The numbers at this moment. */
+  /** Returns a copy of the current statistics. */
   snapshot(): IoSnapshot {
     // The counters only increase, so their sum shows whether an idle volume's last result still holds.
     let sum = 0;
@@ -169,7 +185,7 @@ export class IoStats {
   }
 
   #time(kind: number, phase: number, since: number): void {
-    // Of what takes longer than half an hour only that is of interest.
+    // Cap the latency at 2^31 microseconds, about 36 minutes, so that it fits a 32-bit integer.
     const microseconds = Math.min((this.now - since) * 1000, 0x7fffffff) | 0;
     const bucket = Math.min(32 - Math.clz32(microseconds), BUCKETS - 1);
     const at = placeOf(kind, phase);
@@ -179,8 +195,8 @@ export class IoStats {
 }
 
 /**
- * The time, in microseconds, that a share of what a histogram counted did not exceed: the upper end of
- * its bucket; null if nothing was counted.
+ * Estimates the quantile `share` (0 to 1) of a histogram as the upper bound of its bucket, in
+ * microseconds. Returns null if the histogram is empty.
  */
 export function quantile(histogram: readonly number[], share: number): number | null {
   const total = histogram.reduce((sum, count) => sum + count, 0);
@@ -193,7 +209,7 @@ export function quantile(histogram: readonly number[], share: number): number | 
   return 2 ** (histogram.length - 1);
 }
 
-/** Where the histogram begins. */
+/** The index of the first word of a histogram. */
 function placeOf(kind: number, phase: number): number {
   return kind * WORDS_PER_KIND + COUNTERS + phase * WORDS_PER_PHASE;
 }

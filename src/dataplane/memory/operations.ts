@@ -1,8 +1,11 @@
 /** Maps each operation of the engine to the handler of its completion. */
 
-/** Takes the end of an operation that it started. */
+/** The handler for the completions of the operations that it has started. */
 export interface Completion {
-  /** `what` as given to {@linkcode Operations.begin}; `result` as the engine reports it. */
+  /**
+   * `what` is the code that was passed to {@linkcode Operations.begin}, and `result` comes from the
+   * engine.
+   */
   completed(what: number, result: number): void;
 }
 
@@ -13,8 +16,8 @@ const NOBODY: Completion = {
 };
 
 /**
- * Gives out the engine's tags: each stands for a receiver and a number of its own. Tags are reused;
- * the arrays grow to the most operations that were ever under way, and stay.
+ * Assigns the tags of engine operations. Each tag maps to a handler and a code that the handler
+ * chooses. Tags are reused, so the arrays grow only to the peak number of concurrent operations.
  */
 export class Operations {
   #owners: Completion[] = [];
@@ -22,12 +25,12 @@ export class Operations {
   #free: number[] = [];
   #pending = 0;
 
-  /** Operations under way. */
+  /** The number of outstanding operations. */
   get pending(): number {
     return this.#pending;
   }
 
-  /** A tag for an operation that is about to start. */
+  /** Returns the tag for an operation that is about to start. */
   begin(owner: Completion, what: number): number {
     this.#pending++;
     const tag = this.#free.pop();
@@ -41,7 +44,7 @@ export class Operations {
     return tag;
   }
 
-  /** To be passed to `Engine.wait`. */
+  /** Dispatches a completion to its handler. Pass this to `Engine.wait`. */
   readonly done = (tag: number, result: number): void => {
     const owner = this.#owners[tag]!;
     const what = this.#whats[tag]!;

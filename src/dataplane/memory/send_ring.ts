@@ -1,13 +1,12 @@
 /** Collects short records for one socket, so that one send carries many of them. */
 import type { Slab } from "../../os/memory.ts";
 
-/** Starts a send; its end is to be told to {@linkcode SendRing.release} with `freed`. */
+/** Starts a send. When it completes, `freed` must be passed to {@linkcode SendRing.release}. */
 export type StartSend = (slab: Slab, offset: number, length: number, freed: number) => void;
 
 /**
- * A ring of bytes in a slab. Records are appended whole (never split at the end of the ring), and
- * leave in batches by {@linkcode SendRing.flush}. Sends on one descriptor end in order, so bytes
- * become free in order.
+ * A ring buffer in a slab. A record never wraps around the end, and {@linkcode SendRing.flush}
+ * sends records in batches. Sends on one descriptor complete in order, so space is freed in order.
  */
 export class SendRing {
   readonly slab: Slab;
@@ -15,14 +14,14 @@ export class SendRing {
   readonly #size: number;
   readonly #start: StartSend;
   #tail = 0;
-  /** Where what was not yet handed to the engine begins. */
+  /** The offset of the first byte that has not been passed to the engine. */
   #unsent = 0;
-  /** Bytes that are not free, what is lost at the end of the ring included. */
+  /** The bytes in use, including those skipped at the end of the ring. */
   #used = 0;
-  /** Lost at the end of the ring, to be freed by the next send. */
+  /** The bytes skipped at the end of the ring, which are freed with the next send. */
   #lost = 0;
 
-  /** The bytes `[base, base + size)` of the slab. */
+  /** The ring uses the bytes `[base, base + size)` of the slab. */
   constructor(slab: Slab, base: number, size: number, start: StartSend) {
     this.slab = slab;
     this.#base = base;
@@ -30,12 +29,15 @@ export class SendRing {
     this.#start = start;
   }
 
-  /** Is there room for `bytes` in records of at most `longest` each? */
+  /** Whether `bytes` more bytes fit, in records of at most `longest` bytes each. */
   hasRoom(bytes: number, longest: number): boolean {
     return this.#used + bytes + longest <= this.#size;
   }
 
-  /** Room for one record of up to `longest` bytes: its offset in the slab, until `commit`. */
+  /**
+   * Returns the slab offset at which to write a record of up to `longest` bytes. Call `commit`
+   * afterwards.
+   */
   reserve(longest: number): number {
     if (!this.hasRoom(longest, this.#tail + longest > this.#size ? this.#size - this.#tail : 0)) {
       throw new Error(`no room for ${longest} bytes in a send ring of ${this.#size}`);
@@ -50,13 +52,13 @@ export class SendRing {
     return this.#base + this.#tail;
   }
 
-  /** The record at the reserved offset has so many bytes. */
+  /** Appends the `length` bytes that were written at the reserved offset. */
   commit(length: number): void {
     this.#tail += length;
     this.#used += length;
   }
 
-  /** Sends what was gathered, if anything. */
+  /** Sends all records that have not been sent yet. */
   flush(): void {
     const length = this.#tail - this.#unsent;
     if (length === 0) return;
@@ -67,7 +69,7 @@ export class SendRing {
     this.#start(this.slab, from, length, freed);
   }
 
-  /** A send has ended. */
+  /** Frees the space of a completed send. */
   release(freed: number): void {
     this.#used -= freed;
   }

@@ -18,10 +18,10 @@ import {
   REPLICATION_HEADER_BYTES,
 } from "../../wire/replication.ts";
 
-/** Longest record in the ring: what is longer goes in pieces. */
+/** The maximum size of a record in the send ring. Longer data is split. */
 const RECORD_BYTES = 4096;
 
-/** What frames are sent with. */
+/** The parts of the data plane that the sender uses. */
 export interface SenderHost {
   readonly engine: Engine;
   readonly operations: Operations;
@@ -33,19 +33,19 @@ interface Send {
   buffer: number;
 }
 
-/** What did not fit into the ring, in order. */
+/** A record that is waiting for space in the ring. */
 interface Waiting {
   readonly bytes: Uint8Array;
-  /** Payload that follows, or -1. */
+  /** The buffer of the payload that follows the record, or -1. */
   readonly buffer: number;
   readonly from: number;
   readonly length: number;
 }
 
 /**
- * Headers and control frames are gathered in a ring; a payload is sent from its buffer, which is held
- * until then. What the ring cannot take waits here: how much that can be is bounded by the requests
- * under way, not by this class.
+ * Collects headers and control frames in a ring. A payload is sent directly from its buffer, which
+ * is retained until the send completes. Records that do not fit are queued, and only the number of
+ * requests in progress bounds that queue.
  */
 export class FrameSender implements Completion {
   readonly #host: SenderHost;
@@ -62,12 +62,12 @@ export class FrameSender implements Completion {
   #proofs: FrameProofs | null = null;
   #busy = 0;
   #closed = false;
-  /** Payload of the flush under way. */
+  /** The payload that the current call of `#ring.flush` must send after the ring's data. */
   #buffer = -1;
   #from = 0;
   #length = 0;
 
-  /** `ended` hears the result of every send, after its memory was given back. */
+  /** `ended` receives the result of each send, after its memory has been released. */
   constructor(
     host: SenderHost,
     fd: number,
@@ -82,28 +82,28 @@ export class FrameSender implements Completion {
     this.#ring = new SendRing(slab, base, size, this.#start);
   }
 
-  /** The engine still has sends of this link. */
+  /** Whether any send is outstanding. */
   get busy(): boolean {
     return this.#busy > 0;
   }
 
-  /** From now on everything is sealed. */
+  /** Encrypts everything that is sent from now on. */
   encrypt(sealer: Sealer): void {
     this.#sealer = sealer;
   }
 
-  /** From now on each frame has a proof. */
+  /** Adds an authentication code to each frame that is sent from now on. */
   authenticate(proofs: FrameProofs): void {
     this.#proofs = proofs;
   }
 
-  /** A data frame; if its kind carries data, they are at `at` of this buffer. */
+  /** Queues a data frame. If it has a payload, that starts at offset `at` in the buffer. */
   frame(header: DataHeader, buffer: number, at: number, head: Uint8Array): void {
     const { pool } = this.#host;
     const hasData = carriesData(header.kind);
     const from = hasData ? pool.offset(buffer) + at : 0;
     const data = hasData ? pool.views.at(from, header.length) : NO_HEAD;
-    // A proof shows all that a checksum would.
+    // The authentication code also detects corruption, so no checksum is needed with it.
     const crc = this.#proofs === null ? payloadChecksum(data, head) : 0;
     encodeHeader(this.#scratchView, 0, header, head.length + data.length, crc);
     this.#proofs?.prove(this.#scratch, head, data);
@@ -115,7 +115,7 @@ export class FrameSender implements Completion {
     this.#append(this.#headed(head), hasData ? buffer : -1, from, data.length);
   }
 
-  /** A control frame. */
+  /** Queues a control frame. */
   control(message: ControlMessage): void {
     const frame = encodeControl(message);
     this.#proofs?.prove(frame, frame.subarray(REPLICATION_HEADER_BYTES), NO_HEAD);
@@ -128,7 +128,7 @@ export class FrameSender implements Completion {
     return this.#scratch.subarray(0, REPLICATION_HEADER_BYTES + head.length);
   }
 
-  /** Any bytes, such as the challenge. */
+  /** Queues raw bytes, such as those of the authentication handshake. */
   bytes(bytes: Uint8Array): void {
     const sealer = this.#sealer;
     if (sealer === null) return this.#pieces(bytes);
@@ -144,12 +144,12 @@ export class FrameSender implements Completion {
     }
   }
 
-  /** Hands what was gathered to the kernel. */
+  /** Sends the queued frames. */
   flush(): void {
     this.#ring.flush();
   }
 
-  /** The descriptor is closed: nothing more is started, what waits is dropped. */
+  /** Drops the waiting records and all later ones, because the socket is being closed. */
   close(): void {
     this.#closed = true;
     for (const { buffer } of this.#waiting) if (buffer >= 0) this.#host.pool.release(buffer);
@@ -171,7 +171,7 @@ export class FrameSender implements Completion {
     if (this.#closed) {
       if (buffer >= 0) this.#host.pool.release(buffer);
     } else if (this.#waiting.length > 0 || !this.#ring.hasRoom(bytes.length, RECORD_BYTES)) {
-      // What was gathered must be under way, or nothing would ever make room.
+      // Start sending the ring's content, because only a completed send frees space.
       this.#ring.flush();
       this.#waiting.push({ bytes: bytes.slice(), buffer, from, length });
     } else {

@@ -7,39 +7,44 @@ import type { Operations } from "../memory/operations.ts";
 import type { BufferPool } from "../memory/buffers.ts";
 import type { LinkKeys, LinkNames } from "../../wire/link_auth.ts";
 
-/** What a volume is told about its links. Never called from within a call of the volume. */
+/**
+ * The link events that a volume receives. They are never delivered during a call from the volume.
+ */
 export interface ReplicationEvents {
-  /** What `dial` asked for is there; both ends speak this version of the link's protocol. */
+  /** The connection that `dial` requested is established, with this protocol version. */
   connected(peer: number, version: number): void;
-  /** The peer connected by itself. */
+  /** The peer has opened a connection to this node. */
   accepted(peer: number): void;
-  /** The connection that counted is lost, or could not be made. */
+  /** The current connection was lost or could not be established. */
   disconnected(peer: number, why: string): void;
-  /** A data frame; the buffer (-1: none) goes over to the receiver. */
+  /**
+   * Delivers a data frame. The receiver takes ownership of the buffer, which is -1 without a
+   * payload.
+   */
   frame(peer: number, header: DataHeader, buffer: number, head: Uint8Array): void;
-  /** A control frame. */
+  /** Delivers a control frame. */
   control(peer: number, message: ControlMessage): void;
-  /** One line for the log. */
+  /** Logs an event. */
   note(level: "debug" | "info" | "warning", rule: Rule, text: string, peer: string): void;
 }
 
-/** What a link has of the links, and tells them. */
+/** The interface between one link and the manager of all links. */
 export interface LinkHost<Link> {
   readonly engine: Engine;
   readonly operations: Operations;
   readonly pool: BufferPool;
   readonly keys: LinkKeys;
   readonly names: LinkNames;
-  /** Both ends have proved who they are. */
+  /** Both ends of the link have authenticated each other. */
   opened(link: Link): void;
-  /** The link ended by itself; `wasOpen`: frames could have come. */
+  /** The link has failed. `wasOpen` means that it had completed its authentication. */
   failed(link: Link, why: string, wasOpen: boolean): void;
-  /** Nothing of the link is left. */
+  /** A closed link has released all its resources. */
   removed(link: Link): void;
-  /** The link waits for a buffer. */
+  /** The link cannot receive a payload until a buffer is free. */
   starved(link: Link): void;
   frame: ReplicationEvents["frame"];
   control: ReplicationEvents["control"];
-  /** The words for a negative result. */
+  /** Describes a negative result of the engine. */
   errorText(result: number): string;
 }

@@ -4,10 +4,13 @@ import type { ReplicationAddress } from "../../config/types.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { encodeInetSockaddr, tcpSocket, type TcpTuning } from "../../os/net/sockets.ts";
 
-/** An address that does not answer for so long is asked anew, milliseconds: the kernel asks ever more rarely. */
+/**
+ * A probe is cancelled after this many milliseconds, because a new one reacts faster than the
+ * kernel's exponential backoff.
+ */
 const PATIENCE = 1000;
 
-/** Tries one address at a time. */
+/** Probes several addresses in parallel, and reports the first that is reachable. */
 export class PathProbe {
   readonly #engine: Engine;
   readonly #operations: Operations;
@@ -20,12 +23,12 @@ export class PathProbe {
     this.#operations = operations;
   }
 
-  /** Whether one is under way. */
+  /** Whether a probe is in progress. */
   get running(): boolean {
     return this.#sockets.size > 0;
   }
 
-  /** `answered` hears of the first of them that does, if any. */
+  /** Connects to all the addresses. `answered` is called with the first that accepts, if any. */
   start(
     addresses: readonly ReplicationAddress[],
     tuning: TcpTuning,
@@ -37,12 +40,12 @@ export class PathProbe {
     for (const address of addresses) this.#connect(address, tuning);
   }
 
-  /** Now and then: gives up what does not answer. */
+  /** Cancels a probe that has timed out. Called periodically. */
   tick(now: number): void {
     if (now - this.#since >= PATIENCE) this.stop();
   }
 
-  /** Nobody is to be told any more. */
+  /** Cancels the probe without calling its callback. */
   stop(): void {
     this.#answered = () => {};
     for (const socket of this.#sockets) this.#engine.cancel(socket);
@@ -55,7 +58,7 @@ export class PathProbe {
       sockaddr = encodeInetSockaddr(address.host, address.port);
       socket = tcpSocket(sockaddr, tuning);
     } catch {
-      // As good as unanswered.
+      // An address for which no socket can be created counts as unreachable.
       return;
     }
     this.#sockets.add(socket);

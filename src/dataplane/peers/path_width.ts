@@ -4,16 +4,20 @@
  */
 import { EchoSocket, familyOf } from "../../os/net/ping.ts";
 
-/** So many rounds in which only the short request was answered tell a narrow path. */
+/** A mismatch is reported after this many rounds in which only the short request was answered. */
 const MISSES = 2;
-/** Where no request at all is answered, so many connections in a row that stood still tell it. */
+/**
+ * If no echo request is answered at all, a mismatch is assumed after this many stalled connections.
+ */
 const STALLS = 2;
-/** Without any sign of a narrow path it is asked for no longer. */
+/** Probing stops after this many rounds without evidence of a mismatch. */
 const ROUNDS = 10;
-/** What was told without an answer is believed for so long. */
+/** A mismatch that was assumed without any echo reply expires after this many rounds. */
 const BLIND_ROUNDS = 3600;
 
-/** Compares short and long echo requests to one address; a round is a `tick`, once a second. */
+/**
+ * Sends short and long ICMP echo requests to one address. Each `tick`, once a second, is one round.
+ */
 export class PathWidth {
   readonly #host: string;
   #socket: EchoSocket | null = null;
@@ -21,16 +25,16 @@ export class PathWidth {
   #round = 0;
   #stalls = 0;
   #missed = 0;
-  /** Any request was answered. */
+  /** Whether any echo request has been answered. */
   #heard = false;
-  /** Whether only short packets get through, as far as is known. */
+  /** Whether the path is believed to drop long packets. */
   narrow = false;
 
   constructor(host: string) {
     this.#host = host;
   }
 
-  /** What the path does not take, in words. */
+  /** Describes the mismatch and its fix. */
   get text(): string {
     const problem = this.#heard ? "MTU mismatch" : "probable MTU mismatch";
     return `${problem}: small packets reach ${this.#host}, but packets of ` +
@@ -38,7 +42,10 @@ export class PathWidth {
       "on the path";
   }
 
-  /** A connection stood still that could send packets of `longest` bytes: asks, unless it does already. */
+  /**
+   * Counts a stalled connection whose path MTU was `longest`, and starts probing if that is not
+   * running yet.
+   */
   ask(longest: number): void {
     this.#stalls++;
     if (this.#socket !== null || longest === 0) return;
@@ -48,7 +55,7 @@ export class PathWidth {
         crypto.getRandomValues(new Uint8Array(8)),
       );
     } catch {
-      // This machine may not ask: nothing is known.
+      // The process is not permitted to send ICMP, so the path cannot be probed.
       return;
     }
     this.#longest = longest;
@@ -59,7 +66,7 @@ export class PathWidth {
     this.#send(this.#socket);
   }
 
-  /** Hears and asks. True when it has changed what gets through. */
+  /** Evaluates the replies and sends the next requests. Returns true if the verdict has changed. */
   tick(): boolean {
     const socket = this.#socket;
     if (socket === null) return false;
@@ -81,7 +88,7 @@ export class PathWidth {
     return this.narrow !== before;
   }
 
-  /** Asks no more. */
+  /** Stops probing. */
   close(): void {
     this.#socket?.close();
     this.#socket = null;
@@ -89,7 +96,8 @@ export class PathWidth {
 
   #send(socket: EchoSocket): void {
     socket.send(this.#host, 2 * this.#round);
-    // What the kernel knows to be too long is no riddle: connections keep to it.
+    // If the kernel rejects the packet as too long, it knows the real path MTU, and TCP adapts by
+    // itself.
     if (!socket.send(this.#host, 2 * this.#round + 1, this.#longest)) this.#missed = 0;
   }
 }

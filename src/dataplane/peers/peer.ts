@@ -6,28 +6,30 @@ import { PathWidth } from "./path_width.ts";
 import { PeerPaths } from "./peer_paths.ts";
 import type { ReplicaLink } from "./replica_link.ts";
 
-/** A peer as seen from here. */
 export interface Peer {
   node: string;
   paths: PeerPaths;
-  /** The connection that counts: dialing or open. */
+  /** The current link, which is open or still connecting. */
   link: ReplicaLink | null;
-  /** The volume asked for a connection that was not started yet. */
+  /** Whether the volume has requested a connection that has not been started yet. */
   wanted: boolean;
-  /** The next address is to be tried for a connection that is wanted. */
+  /** Whether one address has failed, and the next one must be tried. */
   another: boolean;
   readonly probe: PathProbe;
   probedAt: number;
-  /** By address. */
+  /** The MTU probe of each address. */
   widths: ReadonlyMap<ReplicationAddress, PathWidth>;
-  /** What is to be told to the volume, outside of its calls. */
+  /**
+   * The reason for a lost connection, until `attend` reports it. The volume must not be entered
+   * from its own calls.
+   */
   lost: string | null;
   openedAt: number;
-  /** Why connections were lost since one lasted. */
+  /** The reasons for lost connections that have been logged since the last stable connection. */
   readonly reasons: Set<string>;
 }
 
-/** One without a connection. */
+/** Creates the state of a disconnected peer. */
 export function createPeer({ node, addresses }: PeerAddress, probe: PathProbe, now: number): Peer {
   return {
     node,
@@ -44,7 +46,7 @@ export function createPeer({ node, addresses }: PeerAddress, probe: PathProbe, n
   };
 }
 
-/** Gives it another name, or other addresses. A link that is open to the same node stays. */
+/** Changes the name or the addresses of a peer. An open link is kept if the name is unchanged. */
 export function movePeer(peer: Peer, { node, addresses }: PeerAddress): void {
   if (peer.another || peer.link !== null && !(peer.link.open && peer.node === node)) {
     peer.link?.close();

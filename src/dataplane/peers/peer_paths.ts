@@ -1,29 +1,34 @@
 /** The addresses of a peer in order of preference, and the choice of the next one to try. */
 import type { ReplicationAddress } from "../../config/types.ts";
 
-/** An address over which a connection was lost or not made is tried last for so long, milliseconds. */
+/** After a failure, an address is tried last for this many milliseconds. */
 const TROUBLE = 20_000;
 /**
- * While another address is in use, the most wanted one is tried so often, milliseconds: twice as long with
- * each time that a connection over it stood still, since it may answer and yet not carry what is long.
+ * While a fallback address is in use, the preferred one is probed at this interval, in
+ * milliseconds. The interval doubles with each stall on that address, because it may accept
+ * connections but drop long packets.
  */
 const PAUSE = 5000;
 const LONGEST_PAUSE = 600_000;
-/** That it stood still is forgotten after so long, milliseconds. */
+/** The stall count of an address is reset after this many milliseconds without a stall. */
 const FORGOTTEN = 3_600_000;
 
-/** The addresses of one peer, and how each has done. */
+/** The addresses of one peer, with their recent failures. */
 export class PeerPaths {
   readonly #addresses: readonly ReplicationAddress[];
-  /** When each was last in trouble, milliseconds. */
+  /** For each address, the time of its last failure in milliseconds. */
   readonly #trouble: number[];
-  /** How often connections over each stood still, and when they did last. */
+  /**
+   * For each address, the number of stalled connections. `#stalledAt` has the time of the last one.
+   */
   readonly #stalls: number[];
   readonly #stalledAt: number[];
   #left: number[] = [];
   #current: number;
 
-  /** Most wanted first; at least one. `used`: the one that a link is made over already. */
+  /**
+   * `addresses` is in order of preference and not empty. `used` is the address of an existing link.
+   */
   constructor(addresses: readonly ReplicationAddress[], used?: ReplicationAddress) {
     const at = addresses.findIndex(({ host, port }) => host === used?.host && port === used.port);
     this.#current = Math.max(0, at);
@@ -33,39 +38,37 @@ export class PeerPaths {
     this.#stalledAt = addresses.map(() => -Infinity);
   }
 
-  /** All of them. */
   get all(): readonly ReplicationAddress[] {
     return this.#addresses;
   }
 
-  /** How many there are. */
   get count(): number {
     return this.#addresses.length;
   }
 
-  /** The one in use, or tried last. */
+  /** The address that is in use or was tried last. */
   get current(): ReplicationAddress {
     return this.#addresses[this.#current]!;
   }
 
-  /** In words, for the log. */
+  /** Describes the current address for the log. */
   get text(): string {
     const { host, port } = this.current;
     const place = this.count > 1 ? `, address ${this.#current + 1} of ${this.count}` : "";
     return `${host}:${port}${place}`;
   }
 
-  /** A more wanted one than that in use; null: there is none. */
+  /** The preferred address if a different one is in use, and otherwise null. */
   get better(): ReplicationAddress | null {
     return this.#current > 0 ? this.#addresses[0]! : null;
   }
 
-  /** How long to wait before the better one is tried again, milliseconds. */
+  /** The interval between probes of the preferred address, in milliseconds. */
   get pause(): number {
     return Math.min(PAUSE * 2 ** Math.max(0, this.#stalls[0]! - 1), LONGEST_PAUSE);
   }
 
-  /** A new attempt over all of them: those that were in trouble of late come last. */
+  /** Starts a round of connection attempts, in which addresses with a recent failure come last. */
   begin(now: number): void {
     const late = (index: number) => now - this.#trouble[index]! < TROUBLE ? 1 : 0;
     this.#left = this.#addresses.map((_, index) => index).sort((a, b) =>
@@ -73,7 +76,10 @@ export class PeerPaths {
     );
   }
 
-  /** The next one of the attempt, from now on the current one; null: all have been tried. */
+  /**
+   * Makes the next address of the round the current one and returns it. Returns null if all have
+   * been tried.
+   */
   next(): ReplicationAddress | null {
     const index = this.#left.shift();
     if (index === undefined) return null;
@@ -81,17 +87,17 @@ export class PeerPaths {
     return this.current;
   }
 
-  /** Whether some of the attempt are left. */
+  /** Whether the round has addresses that have not been tried. */
   get hasNext(): boolean {
     return this.#left.length > 0;
   }
 
-  /** The current one did not do. */
+  /** Records a failure of the current address. */
   troubled(now: number): void {
     this.#trouble[this.#current] = now;
   }
 
-  /** The connection over the current one carries nothing any more. */
+  /** Records that the connection on the current address has stalled. */
   stoodStill(now: number): void {
     const index = this.#current;
     if (now - this.#stalledAt[index]! > FORGOTTEN) this.#stalls[index] = 0;
@@ -100,7 +106,7 @@ export class PeerPaths {
     this.troubled(now);
   }
 
-  /** This one does, whatever was known of it. */
+  /** Forgets the last failure of an address that has proved to be reachable. */
   answers(address: ReplicationAddress): void {
     this.#trouble[this.#addresses.indexOf(address)] = -Infinity;
   }

@@ -25,15 +25,18 @@ import type { Completion } from "../memory/operations.ts";
 import { FrameSender } from "./frame_sender.ts";
 import type { LinkHost } from "./link_events.ts";
 
-/** Bytes that one receive takes. */
+/** The size of the receive buffer. */
 const RECEIVE_BYTES = 32 * 1024;
 const RING_BYTES = 256 * 1024;
-/** From here on a payload is received straight into its buffer. */
+/** A payload of at least this size is received directly into its own buffer, without a copy. */
 const DIRECT_BYTES = 8 * 1024;
-/** Retransmissions in a row, after 0.2, 0.6 and 1.4 s between neighbours. */
+/**
+ * A link has stalled after this many consecutive TCP retransmissions. On a LAN, they occur after
+ * 0.2, 0.6 and 1.4 s.
+ */
 const STALLED = 3;
 
-/** Bytes of the slab that one link takes. */
+/** The space that each link needs in the slab. */
 export const LINK_BYTES = 2 * RECEIVE_BYTES + RING_BYTES;
 
 const enum What {
@@ -45,12 +48,12 @@ const enum What {
 const enum Phase {
   Connecting,
   Challenge,
-  /** Gathering a header. */
+  /** Receiving a frame header. */
   Header,
-  /** A header is parsed, its payload has no buffer yet. */
+  /** A header has been parsed, and its payload is waiting for a free buffer. */
   Starved,
   Payload,
-  /** Gathering a control message, or the head of a frame about scattered blocks. */
+  /** Receiving a control message, or the block list of a resync or verification frame. */
   Control,
   Closed,
 }
@@ -58,21 +61,23 @@ const enum Phase {
 /** The owner of all links. */
 export type ReplicationHost = LinkHost<ReplicaLink>;
 
-/** Only `Replication` makes these. */
 export class ReplicaLink implements Completion {
-  /** Place in the slab. */
+  /** The index in the table of links, which also determines the link's part of the slab. */
   readonly index: number;
-  /** True on the side that connected. */
+  /** Whether this node opened the connection. */
   readonly initiator: boolean;
-  /** Index of the peer; -1 until an accepted connection has proved who it is. */
+  /**
+   * The index of the peer. For an accepted connection, it is -1 until the peer has authenticated
+   * itself.
+   */
   peer: number;
-  /** The name that the other end has proved. */
+  /** The authenticated name of the other end. */
   name = "";
   /** Receives the frames and the failure. The link of a relay is given a different one. */
   listener: Pick<ReplicationHost, "frame" | "control" | "failed">;
-  /** Of the link's protocol; 0 until the challenge is over. */
+  /** The negotiated protocol version, or 0 before the authentication has finished. */
   version = 0;
-  /** Monotonic milliseconds by which the challenge must be over. */
+  /** The monotonic time, in milliseconds, by which the authentication must finish. */
   readonly deadline: number;
   readonly #host: ReplicationHost;
   readonly #fd: number;
@@ -83,24 +88,27 @@ export class ReplicaLink implements Completion {
   readonly #header = new FrameHeader();
   #phase: Phase;
   #challenge: LinkChallenge | null = null;
-  /** Received bytes `[at, end)` of the receive area, counted from its start. */
+  /** `[#at, #end)` is the unparsed data, relative to the start of the receive buffer. */
   #at = 0;
   #end = 0;
-  /** Of an encrypted link: it opens what lies in an area of its own, so many bytes. */
+  /**
+   * Decrypts an encrypted link. The ciphertext is received into a separate buffer, which holds
+   * `#sealedEnd` bytes.
+   */
   #opener: Opener | null = null;
   #sealedEnd = 0;
   #proofs: FrameProofs | null = null;
   #buffer = -1;
   #control: Uint8Array = NO_HEAD;
-  /** Bytes of the payload that are there. */
+  /** The bytes of the current payload that have been received. */
   #got = 0;
   #operations = 0;
   #receiving = false;
-  /** What came last went straight into its buffer. */
+  /** Whether the last receive went directly into a payload buffer. */
   #payloads = false;
   #gone = false;
 
-  /** `base`: first of {@linkcode LINK_BYTES} bytes of the slab. */
+  /** The link uses {@linkcode LINK_BYTES} bytes of the slab from offset `base`. */
   constructor(
     host: ReplicationHost,
     index: number,
@@ -133,7 +141,7 @@ export class ReplicaLink implements Completion {
     this.#host.engine.connect(this.#fd, sockaddr, tag);
   }
 
-  /** Says what this side has to say first, and listens. */
+  /** Starts the authentication handshake on a connected socket. */
   begin(): void {
     this.#phase = Phase.Challenge;
     doNotPace(this.#fd);
@@ -147,42 +155,44 @@ export class ReplicaLink implements Completion {
     this.#receive();
   }
 
-  /** Both ends know each other, and frames may go. */
+  /** Whether the link is authenticated and can carry frames. */
   get open(): boolean {
     return this.#phase > Phase.Challenge && this.#phase < Phase.Closed;
   }
 
-  /** The peer's kernel has not answered for a second or more, though it was asked again and again. */
+  /**
+   * Whether repeated TCP retransmissions have gone unacknowledged, which takes at least a second.
+   */
   get stalled(): boolean {
     return this.open && retransmissions(this.#fd) >= STALLED;
   }
 
-  /** Something got lost on the way, or nothing has come for so long, milliseconds. */
+  /** Whether TCP is retransmitting, or nothing has been received for `since` milliseconds. */
   isMute(since: number): boolean {
     return retransmissions(this.#fd) > 0 || silence(this.#fd) >= since;
   }
 
-  /** The longest packet that it may send, bytes. */
+  /** The path MTU that the kernel assumes, in bytes. */
   get longestPacket(): number {
     return pathMtu(this.#fd);
   }
 
-  /** Frames wait for {@linkcode flush}. */
+  /** Queues a data frame, which is sent by the next {@linkcode flush} at the latest. */
   sendData(header: DataHeader, buffer: number, at: number, head: Uint8Array): void {
     if (this.open) this.#sender.frame(header, buffer, at, head);
   }
 
-  /** In order with data frames. */
+  /** Queues a control frame, in order with data frames. */
   sendControl(message: ControlMessage): void {
     if (this.open) this.#sender.control(message);
   }
 
-  /** Hands gathered frames to the kernel. */
+  /** Sends the queued frames. */
   flush(): void {
     if (this.#phase !== Phase.Closed) this.#sender.flush();
   }
 
-  /** A buffer may be free for the payload that waits. */
+  /** Tries again to get a buffer for the waiting payload. */
   retry(): void {
     if (this.#phase !== Phase.Starved) return;
     if (this.#provide()) {
@@ -192,7 +202,7 @@ export class ReplicaLink implements Completion {
     this.#receive();
   }
 
-  /** Ends the connection; nobody is told. */
+  /** Closes the connection without reporting a failure. */
   close(): void {
     if (this.#phase === Phase.Closed) return;
     this.#phase = Phase.Closed;
@@ -228,13 +238,14 @@ export class ReplicaLink implements Completion {
     } else if (this.#phase === Phase.Payload && left >= DIRECT_BYTES) {
       const tag = operations.begin(this, What.ReceivePayload);
       const to = pool.offset(this.#buffer) + this.#got;
-      // The header of the next frame comes along.
+      // Receive the header of the next frame in the same system call.
       const more = REPLICATION_HEADER_BYTES;
       engine.recvTwo(this.#fd, pool.slab, to, left, this.#slab, this.#base, more, tag);
     } else {
       const tag = operations.begin(this, What.Receive);
       const at = this.#base + this.#end;
-      // Behind one long payload comes another one, which then needs no copy.
+      // A long payload is usually followed by another. Read only the header, so that the next
+      // payload needs no copy.
       const most = this.#payloads ? REPLICATION_HEADER_BYTES : RECEIVE_BYTES;
       engine.recv(this.#fd, this.#slab, at, most - this.#end, tag);
     }
@@ -264,12 +275,12 @@ export class ReplicaLink implements Completion {
     this.#receive();
   }
 
-  /** First byte of what came sealed. */
+  /** The slab offset of the buffer for ciphertext. */
   get #sealed(): number {
     return this.#base + RECEIVE_BYTES + RING_BYTES;
   }
 
-  /** Opens the records that are whole and hands their content to the parser, as far as it goes. */
+  /** Decrypts and parses the complete records, until the link must wait for a buffer. */
   #unseal(): void {
     const opener = this.#opener;
     if (opener === null) return;
@@ -291,7 +302,7 @@ export class ReplicaLink implements Completion {
     this.#sealedEnd -= at;
   }
 
-  /** Takes what is in the receive area, as far as it goes. */
+  /** Parses as much of the receive buffer as possible, and moves the rest to its start. */
   #parse(): void {
     while (this.#at < this.#end && this.#step());
     if (this.#at === this.#end) {
@@ -304,7 +315,7 @@ export class ReplicaLink implements Completion {
     }
   }
 
-  /** One step; false when more bytes, or a buffer, are needed first. */
+  /** Performs one parsing step. Returns false if more input or a buffer is needed first. */
   #step(): boolean {
     switch (this.#phase) {
       case Phase.Challenge:
@@ -396,7 +407,7 @@ export class ReplicaLink implements Completion {
     return this.#headComplete();
   }
 
-  /** What stands before the data is there. */
+  /** Continues once everything before a frame's payload has been received. */
   #headComplete(): boolean {
     this.#got = 0;
     if (carriesData(this.#header.kind)) return this.#provide();
@@ -406,7 +417,10 @@ export class ReplicaLink implements Completion {
     return true;
   }
 
-  /** A buffer for the payload; without one the peer has to wait. */
+  /**
+   * Acquires a buffer for the payload. If none is free, the link stops receiving, which makes the
+   * peer wait.
+   */
   #provide(): boolean {
     this.#buffer = this.#host.pool.acquire(this.#header.length);
     this.#phase = this.#buffer < 0 ? Phase.Starved : Phase.Payload;
@@ -424,7 +438,10 @@ export class ReplicaLink implements Completion {
     this.#deliver(buffer);
   }
 
-  /** Whether the frame that ends with these data is as it was sent; the link ends if not. */
+  /**
+   * Verifies the checksum or authentication code of the frame with this payload, and fails the link
+   * if it is wrong.
+   */
   #check(data: Uint8Array): boolean {
     const proofs = this.#proofs;
     const intact = proofs?.holds(this.#control, data) ??

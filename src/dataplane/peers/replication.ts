@@ -18,15 +18,21 @@ import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
 import type { ReplicationSettings } from "./settings.ts";
 
-/** Connections at a time, those that are ending and those that have not proved anything included. */
+/** The maximum number of connections, including those that are closing or not yet authenticated. */
 const MAX_LINKS = 16;
-/** Of those so many are kept free for whoever comes next. */
+/** The number of link slots that are kept free for new connections. */
 const SPARE_LINKS = 4;
-/** A connection and its challenge may take so long, milliseconds. */
+/** The time limit for connecting and authenticating, in milliseconds. */
 const CHALLENGE_PATIENCE = 5000;
-/** Bytes of a segment where long packets are lost: every network takes packets of 1280 bytes (RFC 8200). */
+/**
+ * The TCP segment size for a path that drops long packets. It fits the minimum IPv6 MTU of 1280
+ * bytes (RFC 8200).
+ */
 const SHORT_SEGMENT = 1220;
-/** A connection that lasted so long was a good one: why it was lost is news, milliseconds. */
+/**
+ * A connection that lasts this many milliseconds counts as stable, so its loss is logged even if
+ * the reason is not new.
+ */
 const CALM = 10_000;
 
 /** All links of one volume. */
@@ -43,7 +49,7 @@ export class Replication implements Completion, ReplicationHost {
   readonly #peers: Peer[];
   readonly #starved = new Set<ReplicaLink>();
   readonly #listeners: number[];
-  /** By listener. */
+  /** For each listener, whether an accept is outstanding. */
   readonly #accepting: boolean[];
   #now: number;
 
@@ -75,12 +81,15 @@ export class Replication implements Completion, ReplicationHost {
     this.#accepting = this.#listeners.map(() => false);
   }
 
-  /** The port that is bound. */
+  /** The port of the first listener. */
   get port(): number {
     return localEndpoint(this.#listeners[0]!)!.port;
   }
 
-  /** Other keys, in hex by id: if one was removed, links end, since they may rest on it. */
+  /**
+   * Replaces the cluster keys, given in hexadecimal by id. If a key was removed, all links are
+   * closed, because they may have been authenticated with it.
+   */
   useKeys(active: number, keys: Readonly<Record<string, string>>): void {
     const bytes = Object.entries(keys).map(([id, hex]) =>
       [Number(id), Uint8Array.fromHex(hex)] as const
@@ -94,20 +103,20 @@ export class Replication implements Completion, ReplicationHost {
     }
   }
 
-  /** A peer is another node from now on, or has other addresses. */
+  /** Changes the name or the addresses of a peer. */
   usePeer(peer: number, place: PeerAddress): void {
     movePeer(this.#peers[peer]!, place);
     this.names = { ...this.names, peers: this.#peers.map(({ node }) => node) };
-    // A challenge that is under way would still let the former node in.
+    // A handshake in progress would still accept the former node.
     for (const link of this.#links) if (link !== null && !link.open) link.close();
   }
 
-  /** Takes connections from now on. */
+  /** Starts accepting connections. */
   listen(): void {
     this.#listeners.forEach((_, index) => this.#accept(index));
   }
 
-  /** See `VolumeIo.dial`: once, without delay; when to try again is for the volume. */
+  /** See `VolumeIo.dial`. Each address is tried once, and the volume decides when to retry. */
   dial(peer: number): void {
     const entry = this.#peers[peer]!;
     this.hangUp(peer);
@@ -120,24 +129,31 @@ export class Replication implements Completion, ReplicationHost {
     entry.wanted = false;
     entry.another = false;
     entry.lost = null;
-    // Whoever hangs up and dials again has found the link wanting: another address may do better.
+    // The volume closes a link that does not respond, so prefer another address for the next
+    // attempt.
     if (entry.link?.open && entry.link.initiator) this.#stoodStill(entry, entry.link);
     entry.link?.close();
     entry.link = null;
   }
 
-  /** See `VolumeIo.sendData`. Without a connection the frame is dropped: `disconnected` is on its way. */
+  /**
+   * See `VolumeIo.sendData`. Without a connection, the frame is dropped, and the volume will
+   * receive `disconnected`.
+   */
   sendData(peer: number, header: DataHeader, buffer: number, at: number, head: Uint8Array): void {
     this.#peers[peer]!.link?.sendData(header, buffer, at, head);
   }
 
-  /** See `VolumeIo.sendControl`. Without a link that speaks version `since` of the protocol nothing is sent. */
+  /**
+   * See `VolumeIo.sendControl`. The message is dropped unless the link has at least protocol
+   * version `since`.
+   */
   sendControl(peer: number, message: ControlMessage, since = 0): void {
     const link = this.#peers[peer]?.link;
     if (link && link.version >= since) link.sendControl(message);
   }
 
-  /** A report, with what is known of the ways to the peers. */
+  /** Adds any detected MTU mismatch to a volume's report. */
   described(report: VolumeReport): VolumeReport {
     if (report.role !== "Primary") return report;
     const peers = report.peers.map((peer, index) => {
@@ -148,7 +164,7 @@ export class Replication implements Completion, ReplicationHost {
     return { ...report, peers };
   }
 
-  /** A buffer became free. */
+  /** Resumes the links that were waiting for a buffer. */
   bufferFree(): void {
     if (this.#starved.size === 0) return;
     for (const link of this.#starved) {
@@ -157,7 +173,10 @@ export class Replication implements Completion, ReplicationHost {
     }
   }
 
-  /** Once a turn of the loop: connections are started, losses are told. */
+  /**
+   * Times out handshakes, reports lost links and starts requested connections. Called in each
+   * iteration of the event loop.
+   */
   attend(now: number): void {
     this.#now = now;
     for (const link of this.#links) {
@@ -178,12 +197,12 @@ export class Replication implements Completion, ReplicationHost {
     }
   }
 
-  /** Once a turn of the loop: frames leave. */
+  /** Sends the queued frames. Called in each iteration of the event loop. */
   flush(): void {
     for (const { link } of this.#peers) link?.flush();
   }
 
-  /** Now and then: looks for better addresses, listens again after a failed accept. */
+  /** Probes for better addresses and retries failed accepts. Called periodically. */
   tick(): void {
     for (const entry of this.#peers) {
       this.#measure(entry);
@@ -200,7 +219,7 @@ export class Replication implements Completion, ReplicationHost {
     });
   }
 
-  /** Ends everything. */
+  /** Closes all listeners, probes and links. */
   close(): void {
     this.#listeners.forEach((fd, index) => {
       if (fd >= 0) this.engine.close(fd);
@@ -214,12 +233,12 @@ export class Replication implements Completion, ReplicationHost {
     for (const link of this.#links) link?.close();
   }
 
-  /** Gives the memory back; only when nothing is pending. */
+  /** Frees the memory. No operation may be outstanding. */
   free(): void {
     this.#slab.free();
   }
 
-  // The listener.
+  // Handles the completion of an accept.
 
   completed(index: number, result: number): void {
     this.#accepting[index] = false;
@@ -233,7 +252,7 @@ export class Replication implements Completion, ReplicationHost {
     }
   }
 
-  // What links call.
+  // The methods below implement `LinkHost`.
 
   opened(link: ReplicaLink): void {
     if (link.name.startsWith(RELAY_PREFIX)) return this.#settings.relay!(link);
@@ -262,7 +281,7 @@ export class Replication implements Completion, ReplicationHost {
     }
     entry.link = null;
     const { node, paths } = entry;
-    // A peer whose disk is away is called again every second: that is told once.
+    // A peer without a disk is redialled every second, so warn only once about each reason.
     if (this.#now - entry.openedAt >= CALM) entry.reasons.clear();
     const level = wasOpen && !entry.reasons.has(why) ? "warning" : "debug";
     if (wasOpen) entry.reasons.add(why);
@@ -270,7 +289,7 @@ export class Replication implements Completion, ReplicationHost {
       ? `the replication link to ${node} (${paths.text}) is down: ${why}`
       : `the replication link from ${node} is down: ${why}`;
     this.#events.note(level, "link-lost", text, node);
-    // A peer that ends a connection is there: what it was made over is good.
+    // If the peer closed the connection itself, the address is reachable and is not penalized.
     if (link.initiator && (!wasOpen || why.includes("ETIMEDOUT"))) paths.troubled(this.#now);
     if (link.initiator && !wasOpen && paths.hasNext) entry.another = true;
     else entry.lost = why;
@@ -308,14 +327,17 @@ export class Replication implements Completion, ReplicationHost {
     try {
       tuneTcp(fd, this.#tuning());
     } catch {
-      // The other end has hung up already.
+      // The other end has already closed the connection.
       return this.engine.close(fd);
     }
     this.#make(index, fd, -1, CHALLENGE_PATIENCE).begin();
     this.#keepRoom();
   }
 
-  /** Strangers who say nothing keep no replica out: whoever has proved nothing for longest makes room. */
+  /**
+   * Closes the oldest unauthenticated connection when slots run short, so that idle connections
+   * cannot lock the peer out.
+   */
   #keepRoom(): void {
     if (this.#links.filter((link) => link === null).length >= SPARE_LINKS) return;
     const unproven = this.#links.filter((link) => link !== null && !link.initiator && !link.open);
@@ -325,12 +347,12 @@ export class Replication implements Completion, ReplicationHost {
 
   #connect(peer: number, entry: Peer): void {
     const index = this.#links.indexOf(null);
-    // Those that are ending make room; they do so soon.
+    // Try again in a later iteration, when closing links have freed their slots.
     if (index < 0) return;
     entry.wanted = false;
     entry.another = false;
     const address = entry.paths.next()!;
-    // All addresses have their turn before the volume loses patience.
+    // Divide the time so that all addresses are tried within the volume's timeout.
     const patience = Math.min(
       CHALLENGE_PATIENCE,
       entry.paths.count > 1 ? this.#settings.timeout / (entry.paths.count + 1) : Infinity,
@@ -350,8 +372,8 @@ export class Replication implements Completion, ReplicationHost {
   }
 
   /**
-   * If one of these addresses can be had, the link begins anew there. One that stands still would do so for
-   * as long again when its cable is back: the kernel asks ever more rarely.
+   * Reconnects if one of these addresses is reachable. This helps even on the same address, because
+   * after an outage TCP's backoff can keep a link stalled for as long again.
    */
   #probe(entry: Peer, link: ReplicaLink, addresses: readonly ReplicationAddress[]): void {
     const { paths, probe } = entry;
@@ -359,7 +381,8 @@ export class Replication implements Completion, ReplicationHost {
     entry.probedAt = this.#now;
     probe.start(addresses, this.#tuning(), this.#now, (address) => {
       if (entry.link !== link || !link.open || (stalled && !link.stalled)) return;
-      // Where it stood still it may do so again, though a greeting gets through: the others come first.
+      // An address that has just stalled may do so again although it accepts connections, so the
+      // others stay preferred.
       if (!stalled || address !== paths.current) paths.answers(address);
       if (stalled) this.#stoodStill(entry, link);
       entry.link = null;
@@ -372,15 +395,18 @@ export class Replication implements Completion, ReplicationHost {
     });
   }
 
-  /** The connection over the current address carries nothing any more. */
+  /** Records a stall of the current address, and checks the path for an MTU mismatch. */
   #stoodStill(entry: Peer, link: ReplicaLink): void {
     entry.paths.stoodStill(this.#now);
-    // A peer whose disk hangs says at least that it is there.
+    // If the peer is still sending, the cause is probably its disk and not the network.
     if (!link.isMute(this.#settings.timeout / 2)) return;
     entry.widths.get(entry.paths.current)!.ask(link.longestPacket);
   }
 
-  /** Segments are as long as the path takes: a link that has others begins anew. */
+  /**
+   * Runs the MTU probes. If the verdict for the current address changes, reconnects with the
+   * matching segment size.
+   */
   #measure(entry: Peer): void {
     for (const [address, width] of entry.widths) {
       if (!width.tick()) continue;

@@ -23,15 +23,15 @@ import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/o
 import { makeTag, TagKind } from "../tags.ts";
 import type { WalkProgress } from "../types.ts";
 
-/** What a walk needs of the link. */
+/** The parts of the replication link that a block walk uses. */
 export interface WalkHost {
-  /** Sends a frame of the operation in the present session; sets `peer` and `sentAt`. */
+  /** Sends a frame for the operation in the current session, and sets `op.peer` and `op.sentAt`. */
   sendFrame(op: Op, kind: FrameKind, flags: number, head: Uint8Array): void;
-  /** Takes its turn among the operations: `start` follows when it comes. */
+  /** Starts an operation that no longer has to wait for overlapping ones. */
   unblocked(op: Op): void;
 }
 
-/** One walk over blocks of the volume, in batches: what resync and verify have in common. */
+/** The base class of the resync and the verification, which both process blocks in batches. */
 export abstract class BlockWalk {
   protected readonly context: VolumeContext;
   protected readonly table: OpTable;
@@ -40,16 +40,15 @@ export abstract class BlockWalk {
   readonly #kind: OpKind.Resync | OpKind.Verify;
   #active = false;
   #underWay = 0;
-  /** A free buffer is awaited. */
+  /** Whether the next batch is waiting for a free buffer. */
   #starved = false;
-  /** Distinguishes the batches of this session from those of earlier ones. */
+  /** Numbers the passes, so that a batch left over from an earlier pass is recognized. */
   #run = 0;
   #progressAt = 0;
-  /** Blocks in all and done, in this run. */
+  /** The number of blocks in this pass, of which `done` are finished. */
   protected total = 0;
   protected done = 0;
 
-  /** Of one volume. */
   constructor(
     context: VolumeContext,
     table: OpTable,
@@ -64,17 +63,16 @@ export abstract class BlockWalk {
     this.#kind = kind;
   }
 
-  /** Whether blocks are still to be looked at in this session. */
+  /** Whether a pass is in progress. */
   get active(): boolean {
     return this.#active;
   }
 
-  /** Batches under way. */
+  /** The number of batches in progress. */
   get underWay(): number {
     return this.#underWay;
   }
 
-  /** For status. */
   get progress(): WalkProgress {
     return {
       doneBytes: this.done * BLOCK_BYTES,
@@ -83,12 +81,15 @@ export abstract class BlockWalk {
     };
   }
 
-  /** Milliseconds without progress while there should be some. */
+  /**
+   * The milliseconds since the last progress. Waiting for the rate limit or for the lease does not
+   * count.
+   */
   get stalledFor(): number {
     return this.#active ? this.context.running - this.#progressAt : 0;
   }
 
-  /** Time passed: starts what the pace allows. */
+  /** Starts as many batches as the rate limit allows. */
   tick(): void {
     if (!this.#active) return;
     const waits = this.#underWay === 0 && !this.#starved && !this.pace.allows(this.context.now);
@@ -96,13 +97,13 @@ export abstract class BlockWalk {
     this.pump();
   }
 
-  /** A buffer may be had again. */
+  /** Resumes after a buffer has become available. */
   bufferFree(): void {
     this.#starved = false;
     this.pump();
   }
 
-  /** The turn of a batch has come. */
+  /** Reads the blocks of a batch, once no overlapping write is in progress. */
   start(op: Op): void {
     if (!this.#isCurrent(op)) {
       this.end(op);
@@ -111,7 +112,7 @@ export abstract class BlockWalk {
     op.state = OpState.Running;
     op.reads = op.runs.length / 2;
     let at = 0;
-    // A failed disk may end the batch from within.
+    // Copy these fields first, because a failed disk may end the batch from within `io.read`.
     const { runs, buffer } = op;
     for (let i = 0; i < runs.length; i += 2) {
       const length = runs[i + 1]! * BLOCK_BYTES;
@@ -122,7 +123,7 @@ export abstract class BlockWalk {
     }
   }
 
-  /** Some of the blocks were read. */
+  /** Handles the completion of one of the batch's local reads. */
   localDone(op: Op, errno: number): void {
     op.reads--;
     if (errno !== 0) op.errno = errno;
@@ -133,7 +134,7 @@ export abstract class BlockWalk {
     else this.read(op, this.context.io.sums(op.buffer, op.blocks));
   }
 
-  /** The peer answered a frame of the batch. */
+  /** Handles the peer's reply for a batch. Returns false if the reply violates the protocol. */
   acknowledged(op: Op, kind: FrameKind, head: Uint8Array): boolean {
     if (op.peer !== PeerState.Sent) return true;
     this.#progressAt = this.context.running;
@@ -152,13 +153,13 @@ export abstract class BlockWalk {
     return true;
   }
 
-  /** The session in which it was sent is lost. */
+  /** Ends a batch whose session has been lost. */
   lost(op: Op): void {
     if (op.state === OpState.Running && op.localDone) this.end(op);
-    // One that is being read or waits for its turn ends when that is over.
+    // A batch that is still blocked or being read is ended later, by `start` or `localDone`.
   }
 
-  /** Forgets what was under way: the role has ended by force, and nothing is in flight any more. */
+  /** Drops all batches at the end of a demotion. No I/O may be outstanding. */
   abandon(): void {
     this.halt();
     this.#underWay = 0;
@@ -169,22 +170,28 @@ export abstract class BlockWalk {
     }
   }
 
-  /** Whether blocks are left to look at. */
+  /** Whether there are blocks for another batch. */
   protected abstract more(): boolean;
-  /** The next of them, at most so many. */
+  /** Returns the blocks of the next batch, at most `most` of them. */
   protected abstract next(most: number): Runs;
-  /** Some blocks of a batch cannot be read here. */
+  /** Called when a local read of the batch has failed. */
   protected abstract unreadable(op: Op, errno: number): void;
-  /** A batch was read. */
+  /** Called with the checksums when the batch has been read from the local disk. */
   protected abstract read(op: Op, sums: BlockSums): void;
-  /** The peer compared: 1 for each block that differs. `equal`: how many do not. */
+  /**
+   * Called with the peer's comparison. `differs` has a 1 for each differing block, and `equal`
+   * counts the others.
+   */
   protected abstract compared(op: Op, differs: Uint8Array, equal: number): void;
-  /** The peer has written what differed. */
+  /** Called when the peer has written the blocks that were sent to it. */
   protected abstract copied(op: Op): void;
-  /** Nothing more can be started now. */
+  /**
+   * Called when no further batch can be started for now, so that the subclass can check whether it
+   * has finished.
+   */
   protected abstract settle(): void;
 
-  /** Begins over `total` blocks. */
+  /** Starts a pass over `total` blocks. */
   protected go(total: number): void {
     this.#active = true;
     this.#run++;
@@ -194,13 +201,13 @@ export abstract class BlockWalk {
     this.pace.begin(this.context.now);
   }
 
-  /** Begins nothing more in this session. */
+  /** Stops starting new batches. */
   protected halt(): void {
     this.#active = false;
     this.#starved = false;
   }
 
-  /** Starts what pace and memory allow. */
+  /** Starts as many batches as the rate limit and the free buffers allow. */
   protected pump(): void {
     const { now, io } = this.context;
     while (this.#active && !this.#starved && this.more() && this.pace.allows(now)) {
@@ -221,7 +228,9 @@ export abstract class BlockWalk {
     this.settle();
   }
 
-  /** Asks the peer to compare; `only`: to change nothing. */
+  /**
+   * Sends the checksums for the peer to compare. With `only`, the peer must not modify its disk.
+   */
   protected ask(op: Op, sums: BlockSums, only: boolean): void {
     op.sums = sums;
     this.#host.sendFrame(op, FrameKind.Sums, only ? FLAG_COMPARE : 0, encodeSums(op.runs, sums));
@@ -238,7 +247,7 @@ export abstract class BlockWalk {
     op.buffer = -1;
   }
 
-  /** The batch is over: clients may have its blocks. */
+  /** Frees a batch, and starts the operations that were waiting for its blocks. */
   protected end(op: Op): void {
     if (op.buffer >= 0) this.context.io.release(op.buffer);
     op.buffer = -1;
@@ -272,13 +281,14 @@ export abstract class BlockWalk {
     for (let i = 0; i < same.length; i++) {
       if (differs[i] !== 0) continue;
       equal++;
-      // Zeroes are compared as such, not by a sum.
+      // Zeroed blocks are compared exactly, so the digest does not need to cover them.
       if (sums.zeroes[i] !== 0) continue;
       same[i] = 1;
       claimed = true;
     }
     if (claimed && !equals(this.context.io.digest(op.buffer, same), digest)) {
-      // A CRC agreed by chance: nobody knows where.
+      // The digest reveals a CRC collision but not its block, so all matching blocks count as
+      // different.
       for (let i = 0; i < same.length; i++) {
         if (same[i] === 0) continue;
         differs[i] = 1;

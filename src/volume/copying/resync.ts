@@ -20,58 +20,58 @@ import type { WalkProgress } from "../types.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
 
 /**
- * Blocks copied before the peer is asked to flush: 8 MiB. Its disk is at work from the beginning,
- * not when all has come, and an interruption repeats little. One flush at a time: a slow disk has
- * fewer.
+ * The peer is asked to flush after this many blocks (8 MiB), so that its disk writes continuously
+ * and little is repeated after an interruption. Only one such checkpoint runs at a time, so a slow
+ * disk gets fewer of them.
  */
 const CHECKPOINT_BLOCKS = 2048;
-/** Below this share of equal blocks asking costs more than it saves… */
+/** If a smaller fraction of the blocks is equal, comparing checksums costs more than it saves. */
 const WORTH_ASKING = 0.02;
-/** …but every so many batches a small one is asked about, as at the beginning. */
+/** While blocks are sent without a comparison, one in this many batches is compared as a sample. */
 const SAMPLE_EVERY = 8;
-/** Blocks of such a sample. */
 const SAMPLE_BLOCKS = 16;
-/** From so many blocks on that cannot be read, the disk is not worth being served from. */
+/** If more blocks than this are unreadable, the disk is considered failed. */
 const MOST_UNREADABLE = 256;
-/** Blocks that could not be read are tried again every so many milliseconds. */
+/** The interval at which unreadable blocks are retried, in milliseconds. */
 const RETRY_EVERY = 10_000;
 
-/** What a resync needs of the link. */
+/** The parts of the replication link that a resync uses. */
 export interface ResyncHost extends WalkHost {
-  /** Sends a FLUSH; sets `peer`, `frames` and `sentAt`. */
+  /** Sends a FLUSH, and sets `op.peer`, `op.frames` and `op.sentAt`. */
   send(op: Op): void;
-  /** Every bit is cleared: the peer has it all, stable. */
+  /** Called when the peer has flushed all copied blocks and none is dirty any more. */
   resynced(): void;
 }
 
-/** Copies dirty blocks to the peer: one walk over the disk at a time. */
+/** Copies the dirty blocks to the peer. */
 export class Resync extends BlockWalk {
   readonly #host: ResyncHost;
-  /** Next block to look at. */
+  /** The block from which the search for dirty blocks continues. */
   #cursor = 0;
-  /** Done since the last checkpoint began: pairs (first block, blocks). */
+  /** The blocks copied since the last checkpoint began, as pairs of a first block and a count. */
   #copied: number[] = [];
   #copiedBlocks = 0;
-  /** Covered by the checkpoint that is under way; null: none is. */
+  /** The blocks that the running checkpoint covers, or null if no checkpoint is running. */
   #checked: number[] | null = null;
-  /** Share of equal blocks in the last batches that were compared; null: none was. */
+  /** A moving average of the fraction of equal blocks, or null before the first comparison. */
   #equal: number | null = null;
   /** Batches since the last sample. */
   #unasked = 0;
-  /** To be read one by one: a batch with them could not be read. */
+  /** Blocks to read one at a time, because reading their batch failed. */
   #singly: number[] = [];
-  /** Dirty blocks that cannot be read here. */
+  /** Dirty blocks that the local disk cannot read. */
   readonly #unreadable = new Set<number>();
-  /** When they were tried last, where nothing else is left; null: something is. */
+  /**
+   * When the unreadable blocks were last tried. Null as long as other blocks remain to be copied.
+   */
   #stuckAt: number | null = null;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, table: OpTable, pace: Pace, host: ResyncHost) {
     super(context, table, pace, host, OpKind.Resync);
     this.#host = host;
   }
 
-  /** Starts over the whole bitmap; the peer is ready. */
+  /** Starts a pass over the whole bitmap. The peer must be ready for the resync. */
   begin(): void {
     if (this.context.hung) return;
     this.#cursor = 0;
@@ -87,12 +87,12 @@ export class Resync extends BlockWalk {
     this.pump();
   }
 
-  /** Whether nothing is left to copy but what cannot be read here. */
+  /** Whether only unreadable blocks remain to be copied. */
   get stuck(): boolean {
     return this.active && this.#stuckAt !== null;
   }
 
-  /** What is stuck is told, not broken off. */
+  /** Unreadable blocks are reported separately, and must not make the session time out. */
   override get stalledFor(): number {
     return this.stuck ? 0 : super.stalledFor;
   }
@@ -102,10 +102,11 @@ export class Resync extends BlockWalk {
     return { ...super.progress, ...(size > 0 && { unreadableBytes: size * BLOCK_BYTES }) };
   }
 
-  /** Time passed: what could not be read is tried again now and then. */
+  /** Also retries the unreadable blocks periodically. */
   override tick(): void {
     const { now } = this.context;
-    // Each may take its disk seconds: one round after the other, and clients in between.
+    // A failing read can take seconds. Count the interval from the end of a round, so that clients
+    // can use the disk in between.
     const busy = this.#singly.length > 0 || this.underWay > 0;
     if (this.stuck && busy) this.#stuckAt = now;
     else if (this.stuck && now - this.#stuckAt! >= RETRY_EVERY) {
@@ -115,14 +116,14 @@ export class Resync extends BlockWalk {
     super.tick();
   }
 
-  /** The session is lost: bits of what was not flushed there stay. */
+  /** Stops after the session was lost. Blocks that the peer has not flushed stay dirty. */
   stop(): void {
     this.halt();
     this.#copied = [];
     this.#checked = null;
   }
 
-  /** FLUSHED for a checkpoint came. */
+  /** Handles FLUSHED for a checkpoint by clearing the dirty bits of the blocks that it covers. */
   checkpointed(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
     this.table.free(op);
@@ -137,7 +138,6 @@ export class Resync extends BlockWalk {
     this.pump();
   }
 
-  /** The session in which it was sent is lost. */
   override lost(op: Op): void {
     if (op.kind === OpKind.Checkpoint) this.table.free(op);
     else super.lost(op);
@@ -149,7 +149,7 @@ export class Resync extends BlockWalk {
   }
 
   protected more(): boolean {
-    // What the first one shows is worth the wait.
+    // Wait for the first sample, which shows whether comparing checksums is worthwhile.
     if (this.#equal === null && this.underWay > 0) return false;
     return this.#singly.length > 0 || this.#nextBlock() >= 0;
   }
@@ -173,12 +173,12 @@ export class Resync extends BlockWalk {
     const { context } = this;
     const what = `reading ${op.length} bytes at offset ${op.offset} failed`;
     if (op.blocks > 1) {
-      // Which of them it was, the error does not say.
+      // The error does not identify the bad block, so read each block of the batch separately.
       for (let i = 0; i < op.runs.length; i += 2) {
         for (let n = 0; n < op.runs[i + 1]!; n++) this.#singly.push(op.runs[i]! + n);
       }
     } else if (this.#unreadable.has(op.runs[0]!)) {
-      // As before.
+      // This block has already been reported.
     } else if (this.#unreadable.size < MOST_UNREADABLE) {
       this.#unreadable.add(op.runs[0]!);
       const text = `${context.node} cannot read block ${op.runs[0]}, so that block remains out ` +
@@ -194,7 +194,7 @@ export class Resync extends BlockWalk {
 
   protected read(op: Op, sums: BlockSums): void {
     if (op.blocks === 1) this.#unreadable.delete(op.runs[0]!);
-    // So few are a sample, or cost nothing.
+    // A small batch is always compared, because it is either a sample or cheap to compare.
     const ask = op.blocks <= SAMPLE_BLOCKS || !this.#differing || sums.zeroes.includes(1);
     if (ask) this.ask(op, sums, false);
     else this.send(op, new Uint8Array(op.blocks).fill(1));
@@ -240,7 +240,7 @@ export class Resync extends BlockWalk {
     return this.#equal !== null && this.#equal < WORTH_ASKING;
   }
 
-  /** Whether the next batch is to be a sample. */
+  /** Decides whether the next batch is a small sample. */
   #samples(): boolean {
     if (this.#equal === null) return true;
     if (!this.#differing || ++this.#unasked < SAMPLE_EVERY) return false;
@@ -257,11 +257,12 @@ export class Resync extends BlockWalk {
   #finish(): void {
     const { bitmap } = this.context;
     for (const block of this.#unreadable) {
-      // A client has written it anew.
+      // A client has overwritten the unreadable block, so it is in sync.
       if (!bitmap.has(block)) this.#unreadable.delete(block);
     }
     if (bitmap.count > this.#unreadable.size) {
-      // A flush that began before this session found the peer wanting, and set bits behind.
+      // A flush from before this session did not reach the peer, and has set dirty bits behind the
+      // cursor. Make another pass.
       this.#cursor = 0;
       this.#stuckAt = null;
       this.total = this.done + bitmap.count;
@@ -277,7 +278,7 @@ export class Resync extends BlockWalk {
     this.#host.resynced();
   }
 
-  /** Everything is copied that can be read. */
+  /** Reports once that the resync cannot finish because only unreadable blocks remain. */
   #stick(): void {
     if (this.#stuckAt !== null) return;
     const { context } = this;
@@ -290,7 +291,7 @@ export class Resync extends BlockWalk {
     context.note("error", "resync-incomplete", text, { blocks });
   }
 
-  /** The next dirty block that may be readable; -1: there is none. */
+  /** The next dirty block that is not known to be unreadable, or -1. */
   #nextBlock(): number {
     const { bitmap } = this.context;
     let block = bitmap.next(this.#cursor);
@@ -298,7 +299,7 @@ export class Resync extends BlockWalk {
     return block;
   }
 
-  /** Dirty blocks from `first` on, at most so many, that may be readable. */
+  /** Counts up to `most` consecutive dirty blocks from `first`, stopping at an unreadable one. */
   #runLength(first: number, most: number): number {
     const blocks = this.context.bitmap.runLength(first, most);
     if (this.#unreadable.size === 0) return blocks;

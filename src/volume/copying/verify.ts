@@ -18,41 +18,40 @@ import type { Pace } from "../pace.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";
 import { BlockWalk, pick, type WalkHost } from "./block_walk.ts";
 
-/** How often it is noted how far it is, milliseconds. */
+/** The interval at which progress is saved in the superblock, in milliseconds. */
 const NOTED_EVERY = 10_000;
 
-/** What a verify needs of the link. */
+/** The parts of the replication link that a verification uses. */
 export interface VerifyHost extends WalkHost {
-  /** The peer is a connected member that nothing is copied to. */
+  /** Whether the peer is connected, is in the in-sync set and is not being resynchronized. */
   readonly verifiable: boolean;
-  /** Copies what is dirty to the peer. */
+  /** Starts a resync of the dirty blocks. */
   repair(): void;
   /** Sends the audit to the peer, together with the record. */
   recordChanged(): void;
-  /** Reads a range, with the peer's help, and writes back what was unreadable. */
+  /** Reads a range. Unreadable data is fetched from the peer and rewritten locally. */
   refresh(offset: number, length: number): void;
 }
 
-/** Compares all blocks with the peer's: one walk over the disk at a time. */
+/** Compares all blocks with those of the peer. */
 export class Verify extends BlockWalk {
   readonly #host: VerifyHost;
-  /** Next block to look at. */
+  /** The first block of the next batch. */
   #cursor = 0;
   #notedAt = 0;
-  /** What differs is being made durable, and the result. */
+  /** Whether the pass has ended and its dirty bits are being written to disk. */
   #finishing = false;
-  /** The replica could not read some blocks: they are dirty, and the resync of them is due. */
+  /** Whether the Secondary could not read some blocks, which must therefore be resynchronized. */
   #unread = false;
   /** The period in which this verification began, or 0 if an earlier agent began it. */
   #begunIn = 0;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, table: OpTable, pace: Pace, host: VerifyHost) {
     super(context, table, pace, host, OpKind.Verify);
     this.#host = host;
   }
 
-  /** Begins anew. Gives why it cannot, or null. */
+  /** Starts a verification from block 0. Returns null, or the reason why it cannot start. */
   begin(repair: boolean): string | null {
     const { superblock, init, node, peerNode } = this.context;
     if (this.active || this.#finishing) return "a verification is already running";
@@ -69,7 +68,7 @@ export class Verify extends BlockWalk {
     return null;
   }
 
-  /** Ends it. Gives why it cannot, or null. */
+  /** Cancels the verification. Returns null, or an error if none is running. */
   cancel(): string | null {
     if ((this.context.superblock.value.verify ?? null) === null) {
       return "no verification is running";
@@ -81,7 +80,10 @@ export class Verify extends BlockWalk {
     return null;
   }
 
-  /** The session is lost, or the role: it goes on from here later. */
+  /**
+   * Saves the progress when the session or the Primary role ends, so that the pass can resume
+   * later.
+   */
   stop(): void {
     if (!this.active) return;
     this.#note();
@@ -89,7 +91,10 @@ export class Verify extends BlockWalk {
     this.context.changed = true;
   }
 
-  /** UNREADABLE: the replica cannot read some blocks of a batch. DIFFERS names them all. */
+  /**
+   * Handles UNREADABLE: the Secondary cannot read some blocks of a batch. Its DIFFERS reply lists
+   * them.
+   */
   unreadableThere(seq: number): void {
     if (this.table.bySeq(seq)?.kind === OpKind.Verify) this.#unread = true;
   }
@@ -99,7 +104,7 @@ export class Verify extends BlockWalk {
     super.abandon();
   }
 
-  /** Time passed: goes on where it was interrupted, begins when it is due. */
+  /** Saves the progress, resumes an interrupted verification, or starts a scheduled one. */
   override tick(): void {
     const { context } = this;
     if (this.#finishing || context.role !== "Primary" || context.failure !== null) return;
@@ -110,7 +115,8 @@ export class Verify extends BlockWalk {
     }
     if (!this.#host.verifiable) return;
     if (this.#unread && this.underWay === 0) {
-      // It was stopped in the middle. After a lost session the meeting has seen to it.
+      // The pass was stopped early, so repair the Secondary's unreadable blocks now. If the session
+      // was lost, the resync of the new session has already done that.
       this.#unread = false;
       if (context.bitmap.count > 0) return this.#host.repair();
     }
@@ -134,7 +140,7 @@ export class Verify extends BlockWalk {
     return [first, this.#cursor - first];
   }
 
-  /** The replica may hold what cannot be read here: it is fetched and written back. */
+  /** Counts the batch as unverified, and tries to repair it with the peer's data. */
   protected unreadable(op: Op, errno: number): void {
     const text = `${this.context.node} cannot read ${op.blocks} blocks starting at block ` +
       `${op.whole[0]}, so they were not verified`;
@@ -209,7 +215,9 @@ export class Verify extends BlockWalk {
     this.pump();
   }
 
-  /** All blocks below what is noted have been compared, and what differed is dirty, durably. */
+  /**
+   * Saves the block from which to resume, after the dirty bits of all earlier blocks are durable.
+   */
   #note(): void {
     const { superblock, bitmapWriter } = this.context;
     this.#notedAt = this.context.now;

@@ -35,7 +35,7 @@ export class DirtyBitmap {
   #layout: Geometry;
   readonly #peer: number;
   #words: Uint32Array;
-  /** Pages that differ from the disk's. */
+  /** A 1 for each page that has changed since it was last written to disk. */
   #changed: Uint8Array;
   #changedPages = 0;
   #count = 0;
@@ -48,7 +48,10 @@ export class DirtyBitmap {
     this.#changed = new Uint8Array(layout.bitmapPages);
   }
 
-  /** The volume has grown to this layout. What is new is clean, and its pages stand on the disk already. */
+  /**
+   * Extends the bitmap after the volume has grown. The new blocks are clean, and their pages must
+   * already be on disk.
+   */
   grow(layout: Geometry): void {
     const words = new Uint32Array(layout.bitmapPages * PAGE_WORDS);
     words.set(this.#words);
@@ -59,17 +62,17 @@ export class DirtyBitmap {
     this.#layout = layout;
   }
 
-  /** Memory that it takes, bytes. */
+  /** The memory usage in bytes. */
   get memory(): number {
     return this.#words.byteLength + this.#changed.byteLength;
   }
 
-  /** Dirty blocks. */
+  /** The number of dirty blocks. */
   get count(): number {
     return this.#count;
   }
 
-  /** Pages that are to be written. */
+  /** The number of pages that must be written to disk. */
   get changedPages(): number {
     return this.#changedPages;
   }
@@ -79,17 +82,20 @@ export class DirtyBitmap {
     return ((this.#words[wordOf(block)]! >>> (block & 31)) & 1) === 1;
   }
 
-  /** Marks `blocks` blocks from `first`. */
+  /** Marks `blocks` blocks as dirty, starting at `first`. */
   set(first: number, blocks: number): void {
     this.#change(first, blocks, true);
   }
 
-  /** Clears `blocks` blocks from `first`. */
+  /** Marks `blocks` blocks as clean, starting at `first`. */
   clear(first: number, blocks: number): void {
     this.#change(first, blocks, false);
   }
 
-  /** Marks the blocks whose bits are set in `map`, 32 to a word, from block `first` (a multiple of 32). */
+  /**
+   * Merges `words` words of `map`, starting at index `from`, into the bitmap at block `first`,
+   * which must be a multiple of 32.
+   */
   setMap(first: number, map: Uint32Array, from: number, words: number): void {
     for (let i = 0; i < words; i++) {
       const bits = map[from + i]!;
@@ -103,7 +109,7 @@ export class DirtyBitmap {
     }
   }
 
-  /** Marks the whole volume. */
+  /** Marks the whole volume as dirty. */
   fill(): void {
     this.#change(0, this.#layout.blocks, true);
   }
@@ -135,7 +141,10 @@ export class DirtyBitmap {
     return end - first;
   }
 
-  /** The next page to be written, as its number; -1 if none. The page counts as written from now. */
+  /**
+   * Returns the number of a changed page, or -1. The page then counts as unchanged, so the caller
+   * must write it.
+   */
   takeChangedPage(): number {
     if (this.#changedPages === 0) return -1;
     const page = this.#changed.indexOf(1);
@@ -149,7 +158,7 @@ export class DirtyBitmap {
     return bitmapPageOffset(this.#layout, this.#peer, page);
   }
 
-  /** The bytes of a page as they are to stand on the disk. */
+  /** Encodes a page in its disk format. */
   encodePage(page: number, into: Uint8Array): void {
     const view = new DataView(into.buffer, into.byteOffset, META_PAGE_BYTES);
     into.fill(0, 0, BITMAP_PAGE_HEADER);
@@ -163,7 +172,10 @@ export class DirtyBitmap {
     view.setUint32(4, crc32(into.subarray(0, META_PAGE_BYTES)));
   }
 
-  /** Takes a page's bits from the disk; a page that cannot be trusted becomes wholly dirty: false. */
+  /**
+   * Loads a page that was read from disk. If it is damaged, marks all its blocks dirty and returns
+   * false.
+   */
   loadPage(page: number, bytes: Uint8Array): boolean {
     const copy = bytes.slice(0, META_PAGE_BYTES);
     const view = new DataView(copy.buffer);
@@ -220,7 +232,10 @@ export class DirtyBitmap {
   }
 }
 
-/** Word of a block. A shift would wrap at 2^32, which is one past the last block of 16 TiB. */
+/**
+ * The index of a block's word. A bit shift would overflow for block 2^32, the end of a 16 TiB
+ * volume.
+ */
 function wordOf(block: number): number {
   return Math.floor(block / 32);
 }

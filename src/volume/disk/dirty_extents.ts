@@ -3,12 +3,13 @@
 import type { DirtyBitmap } from "./bitmap.ts";
 import { BLOCK_BYTES } from "./layout.ts";
 
-/** Longest extent, bytes: its length has 32 bits. */
+/** The length of an extent in bytes must fit in 32 bits. */
 const LONGEST = 2 ** 32 - BLOCK_BYTES;
 
 /**
- * Pairs (bytes, 1 for dirty or 0) that cover `[offset, offset + length)` from its start on without
- * gaps, at most `most`. Returns how many. Extents end at blocks or at the range's end.
+ * Maps the dirty blocks in `[offset, offset + length)`. Fills `extents` with up to `most`
+ * consecutive pairs of a length in bytes and a flag (1 if dirty), and returns the number of pairs.
+ * Each extent ends at a block boundary or at the end of the range.
  */
 export function dirtyExtents(
   bitmap: DirtyBitmap,

@@ -15,7 +15,7 @@ import {
 import { encodeTransaction, LOG_EMPTY, readLog } from "./log_format.ts";
 import { encodeSuperblock, readSuperblocks, type Superblock } from "./superblock.ts";
 
-/** What a new replica is made of. The ids are random hex digits, drawn by the caller. */
+/** The parameters of a new replica. The caller generates the ids as random hexadecimal digits. */
 export interface FormatInit {
   readonly volume: string;
   /** Bytes, a multiple of 4096. */
@@ -23,19 +23,19 @@ export interface FormatInit {
   readonly alExtents: number | "auto";
   readonly replicaId: string;
   readonly storage: string;
-  /** First generation if the disk's content is not known to be zero. */
+  /** The first generation. It is not used if `blank` is `zero`. */
   readonly generation: string;
   /**
-   * `zero`: the disk is known to read as zeroes throughout, e.g. a new sparse file. `unknown`: its
-   * content means nothing. `no`: its content is what the volume begins with.
+   * `zero` if the disk is known to contain only zeroes, like a new sparse file. `unknown` if its
+   * content is arbitrary. `no` if its content is the initial data of the volume.
    */
   readonly blank: "zero" | "unknown" | "no";
-  /** The content is a copy that may be behind: it counts only when a resync has gone over it. */
+  /** Whether the content is a possibly outdated copy, which is usable only after a resync. */
   readonly inconsistent?: boolean;
   readonly bootId: string;
-  /** The node that it is made on; absent: the first one that opens it. */
+  /** The node that owns the replica. By default, this is the first node that opens it. */
   readonly node?: string;
-  /** Bitmaps to leave room for; default 1. */
+  /** The number of bitmaps for which space is reserved. The default is 1. */
   readonly maxPeers?: number;
 }
 
@@ -52,14 +52,13 @@ function recreateText(volume: string): string {
 }
 
 /**
- * The generation that all replicas share which were made for this volume and never written: two new
- * sparse files need no initial resync.
+ * The generation of every zeroed replica of this volume that has never been written. Because they
+ * share it, two new sparse files need no initial resync.
  */
 export function dayZeroGeneration(volume: string, size: number): string {
   return createHash("sha256").update(`day zero\0${volume}\0${size}`).digest("hex").slice(0, 16);
 }
 
-/** The first superblock of a replica. */
 function firstSuperblock(init: FormatInit, layout: Geometry): Superblock {
   return {
     replicaId: init.replicaId,
@@ -90,8 +89,8 @@ function firstSuperblock(init: FormatInit, layout: Geometry): Superblock {
 }
 
 /**
- * The whole region of a new replica, piece by piece, so that 33 MiB per TiB need not be held at once.
- * The superblocks come last: a creation that was cut short leaves nothing that looks finished.
+ * Yields the metadata region of a new replica in chunks, because it takes 33 MiB per TiB. The
+ * superblocks come last, so an interrupted creation does not leave a valid replica.
  */
 export function* formatMetadata(init: FormatInit): Generator<MetadataChunk> {
   const slots = init.alExtents === "auto" ? autoLogExtents(init.size) : init.alExtents;
@@ -118,34 +117,35 @@ export function* formatMetadata(init: FormatInit): Generator<MetadataChunk> {
   }
 }
 
-/** A replica's metadata as they were read. */
+/** A replica's metadata as it was read from disk. */
 export interface Metadata {
   readonly layout: Geometry;
   readonly superblock: Superblock;
   /** Sequence number of the superblock. */
   readonly sequence: number;
-  /** Offsets of its copies, in the order in which they may be overwritten. */
+  /** The offsets of the superblock's two copies, in the order in which they must be overwritten. */
   readonly overwriteOrder: readonly [number, number];
   /** Sequence number of the newest activity-log transaction. */
   readonly logSequence: number;
-  /** Extents that may hold writes which are not stable everywhere. */
+  /** The extents that may hold writes which are not durable on every replica. */
   readonly logExtents: readonly number[];
   readonly bitmaps: readonly DirtyBitmap[];
-  /** Parts that were unreadable and are taken as wholly dirty; empty if all was well. */
+  /**
+   * Descriptions of the damaged parts. All blocks that those parts cover have been marked dirty.
+   */
   readonly damage: readonly string[];
 }
 
-/** What the configuration says the region should be for. */
+/** The configured volume that the metadata must match. */
 export interface Expected {
   readonly volume: string;
-  /** Bytes; a replica may have fewer: it was not there when the volume grew. */
+  /** In bytes. The replica may be smaller if it was disconnected when the volume grew. */
   readonly size: number;
 }
 
 /**
- * Reads a whole region. Throws an Error that says what is wrong and the way out, if there is no
- * superblock to go by or it is another volume's. Damage elsewhere is made good by taking what cannot
- * be read as dirty.
+ * Decodes a metadata region. Throws an error with instructions if there is no valid superblock or
+ * if it does not match the volume. Damage to the log or a bitmap only marks blocks as dirty.
  */
 export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
   const { newest, overwriteOrder } = readSuperblocks(region);

@@ -21,7 +21,6 @@
 export const BLOCK_BYTES = 4096;
 /** Unit of the activity log. */
 export const EXTENT_BYTES = 4 * 1024 * 1024;
-/** Blocks of one extent. */
 export const EXTENT_BLOCKS = EXTENT_BYTES / BLOCK_BYTES;
 /** Version of the whole region's layout. */
 export const LAYOUT_VERSION = 1;
@@ -32,54 +31,57 @@ export const SUPERBLOCK_OFFSETS: readonly [number, number] = [0, 32 * 1024];
 /** Where the activity log starts. */
 export const LOG_OFFSET = 64 * 1024;
 
-/** Slots named by one transaction's turning window; see activity_log.ts. */
+/** The number of slots that each activity log transaction repeats. See `log_format.ts`. */
 export const LOG_CONTEXT_SLOTS = 760;
-/** Fewest and most extents that an activity log can hold at once. */
+/** The minimum size of an activity log, in extents. */
 export const LOG_SLOTS_MIN = 12;
-/** See {@linkcode LOG_SLOTS_MIN}. */
+/** The maximum size of an activity log, in extents. */
 export const LOG_SLOTS_MAX = 65_536;
 
-/** Bytes of a bitmap page before its bits. */
+/** The size of a bitmap page's header in bytes. */
 export const BITMAP_PAGE_HEADER = 128;
-/** Blocks of one bitmap page: a whole number of extents (31), so an extent's bits share a page. */
+/**
+ * The blocks that one bitmap page covers. This is exactly 31 extents, so no extent spans two pages.
+ */
 export const BITMAP_PAGE_BLOCKS = (META_PAGE_BYTES - BITMAP_PAGE_HEADER) * 8;
 
-/** Where everything is in one replica's region. */
+/** The sizes and offsets of the parts of a metadata region. */
 export interface Geometry {
-  /** Volume size, bytes. */
+  /** The size of the volume in bytes. */
   readonly size: number;
-  /** Blocks of the volume. */
   readonly blocks: number;
-  /** Extents of the volume, the last one perhaps short. */
+  /** The number of extents in the volume. The last one may be incomplete. */
   readonly extents: number;
-  /** Slots of the activity log. */
+  /** The number of slots in the activity log. */
   readonly logSlots: number;
-  /** Transactions of the activity log's ring. */
+  /** The number of transactions in the activity log's ring buffer. */
   readonly logRing: number;
-  /** Bitmaps with room in the region. */
+  /** The number of bitmaps for which the region has space. */
   readonly maxPeers: number;
   /** Offset of the first bitmap. */
   readonly bitmapOffset: number;
-  /** Pages of one bitmap. */
+  /** The number of pages in each bitmap. */
   readonly bitmapPages: number;
-  /** Bytes of the region. */
+  /** The size of the whole region. */
   readonly bytes: number;
 }
 
-/** What a crashed Primary's log names is to be compared again within so many seconds. */
+/**
+ * The target time for resynchronizing all extents in the activity log after a Primary has crashed.
+ */
 const CRASH_RESYNC_SECONDS = 120;
 
 /**
- * Slots of the activity log for `al_extents = "auto"`: every extent of a small volume, so that it
- * never evicts; at most 6433 (25 GiB hot), and no more than a resync of `rateMax` bytes a second (null: no
- * limit) goes over in two minutes; at least 67.
+ * The size of the activity log for `al_extents = "auto"`. A small volume gets a slot for every
+ * extent, so none is ever evicted. The size is limited to 6433 slots (25 GiB), and to what a resync
+ * at `rateMax` bytes per second covers in two minutes, but is at least 67.
  */
 export function autoLogExtents(size: number, rateMax: number | null = null): number {
   const compared = (rateMax ?? Infinity) * CRASH_RESYNC_SECONDS / EXTENT_BYTES;
   return Math.max(67, Math.min(Math.ceil(size / EXTENT_BYTES), 6433, Math.floor(compared)));
 }
 
-/** Largest volume, bytes: block numbers have 32 bits. */
+/** The maximum size of a volume, which follows from 32-bit block numbers. */
 export const VOLUME_BYTES_MAX = 16 * 2 ** 40;
 
 /** Computes the layout. Throws if a number is out of range. */

@@ -4,10 +4,11 @@ import { internalMetadataOffset } from "./layout.ts";
 import { newestSuperblock } from "./superblock.ts";
 
 /**
- * Offset of the region on the disk: behind the first of these `sizes` at which a replica of this volume
- * ends, or where that one says that it was moved to when the volume grew; null: nowhere.
+ * Returns the offset of the metadata region on the disk, or null. Each of the possible volume
+ * `sizes` is tried in turn. If the region found there has since been moved by a resize, its new
+ * offset is returned.
  *
- * @param read gives what stands before the activity log of a region that begins at this offset
+ * @param read returns the superblock area of a region that starts at the given offset
  */
 export function locateRegion(
   volume: string,

@@ -38,7 +38,7 @@ import {
   META_PAGE_BYTES,
 } from "./layout.ts";
 
-/** Most updates of one transaction. */
+/** The maximum number of slots that one transaction can update. */
 export const LOG_UPDATES_MAX = 120;
 /** Content of an empty slot. */
 export const LOG_EMPTY = 0xffff_ffff;
@@ -50,7 +50,7 @@ const SECTORS = META_PAGE_BYTES / SECTOR;
 const CRC_WORD = 1;
 const UPDATES_WORD = 8;
 
-/** What all sectors of one transaction bear, so that a torn one shows. */
+/** The stamp at the start of each sector of a transaction, by which a torn write is detected. */
 function stampOf(sequence: number): number {
   return Math.imul(sequence % 0x1_0000_0000, 0x9e3779b1) >>> 0;
 }
@@ -60,7 +60,7 @@ function at(word: number): number {
   return Math.floor(word / SECTOR_WORDS) * SECTOR + 4 + (word % SECTOR_WORDS) * 4;
 }
 
-/** Slots of the window of the transaction with this number: `first` and how many. */
+/** The range of slots that the transaction with this sequence number repeats. */
 function windowOf(layout: Geometry, sequence: number): { first: number; slots: number } {
   const turns = Math.ceil(layout.logSlots / LOG_CONTEXT_SLOTS);
   const first = (sequence % turns) * LOG_CONTEXT_SLOTS;
@@ -108,13 +108,16 @@ export function encodeTransaction(
   view.setUint32(at(CRC_WORD), crc32(page.subarray(0, META_PAGE_BYTES)));
 }
 
-/** The log as it was read. */
+/** The activity log as it was read from disk. */
 export interface LogContent {
   /** Sequence number of the newest transaction. */
   readonly sequence: number;
-  /** Extents that may hold unstable writes. */
+  /** The extents that may hold writes which are not durable on every replica. */
   readonly extents: readonly number[];
-  /** Why the log cannot be trusted: everything counts as written then. */
+  /**
+   * Describes the damage to the log, or is null. If the log is damaged, every block must count as
+   * dirty.
+   */
   readonly damage: string | null;
 }
 
@@ -125,7 +128,7 @@ interface Transaction {
   readonly window: readonly number[];
 }
 
-/** Reads the log of a region. `logFrom` is the superblock's. */
+/** Reads the activity log from a metadata region, ignoring transactions before `logFrom`. */
 export function readLog(layout: Geometry, region: Uint8Array, logFrom: number): LogContent {
   const ring = layout.logRing;
   const found: (Transaction | null)[] = [];
@@ -172,8 +175,9 @@ function pageAt(layout: Geometry, region: Uint8Array, position: number): Uint8Ar
 }
 
 /**
- * Whether the page holds sectors of the transaction that this one was to overwrite: then its write
- * was torn, hence never answered, or never begun. Otherwise it was whole once and rotted.
+ * Whether a page with a wrong checksum still has sectors of the older transaction in its position.
+ * If so, writing the new transaction never completed, and nothing relied on it. Otherwise it was
+ * corrupted after it had been written.
  */
 function isUnanswered(page: Uint8Array, sequence: number, ring: number): boolean {
   const view = new DataView(page.buffer, page.byteOffset, META_PAGE_BYTES);

@@ -4,7 +4,7 @@
  */
 export class RegionLock {
   #sharers = 0;
-  /** Wants the lock, or has it. */
+  /** The callback that holds or is waiting for the exclusive lock. */
   #mover: (() => void) | null = null;
   #waiting: (() => void)[] = [];
 
@@ -13,7 +13,10 @@ export class RegionLock {
     return this.#mover !== null;
   }
 
-  /** `begin` is called at once, or after the region has moved; {@linkcode unshare} ends what it began. */
+  /**
+   * Calls `begin` with a shared lock, after any move has finished. The caller must then call
+   * {@linkcode unshare}.
+   */
   share(begin: () => void): void {
     if (this.#mover !== null) {
       this.#waiting.push(begin);
@@ -23,20 +26,20 @@ export class RegionLock {
     begin();
   }
 
-  /** What `share` began is durable. */
+  /** Releases a shared lock. */
   unshare(): void {
     this.#sharers--;
     if (this.#sharers === 0) this.#mover?.();
   }
 
-  /** `move` is called once nothing is being written, and nothing is until {@linkcode release}. */
+  /** Calls `move` with the exclusive lock, once all shared locks have been released. */
   exclude(move: () => void): void {
     if (this.#mover !== null) throw new Error("the metadata region is moving already");
     this.#mover = move;
     if (this.#sharers === 0) move();
   }
 
-  /** The region has moved: what waited is written where it is now. */
+  /** Releases the exclusive lock after the move, and starts the writes that were waiting. */
   release(): void {
     this.#mover = null;
     const waiting = this.#waiting;

@@ -35,62 +35,89 @@ import { type Copied, copiedShape } from "../../wire/snapshot_frames.ts";
 import type { Verified } from "../types.ts";
 import { LAYOUT_VERSION, META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "./layout.ts";
 
-/** What a replica remembers of itself. Durable before it is relied upon. */
+/** The persistent state of a replica. A change must be durable before anything relies on it. */
 export interface Superblock {
   readonly replicaId: string;
   readonly volume: string;
-  /** Bytes. */
+  /** The size of the data in bytes. */
   readonly size: number;
   readonly alExtents: number;
   readonly maxPeers: number;
-  /** Highest epoch served or seen in a HELLO; lower ones are refused. */
+  /**
+   * The highest epoch that the replica has served or learned of. A Primary of a lower epoch is
+   * refused.
+   */
   readonly epoch: number;
   /** Empty until the first epoch. */
   readonly lineage: string;
   readonly generations: Generations;
-  /** A generation minted for a proposal whose outcome is not known yet. */
+  /** A new generation that was prepared for a proposal whose outcome is not known yet. */
   readonly pending: string | null;
-  /** The in-sync set when last told: replica ids. Empty: never told. */
+  /** The replica ids of the last known in-sync set. Empty if the replica has never received one. */
   readonly upToDate: readonly string[];
-  /** The data are a mixture: a resync was begun and is not finished. */
+  /** Whether the data is a mixture of old and new blocks, because a resync has not finished. */
   readonly inconsistent: boolean;
   /** Writes that this replica acknowledged before a power loss may be missing. */
   readonly unclean: boolean;
-  /** Stands while this replica is known to be the only up-to-date one, and may serve alone. */
+  /**
+   * Set while this replica is known to be the only up-to-date one, so that it may serve without a
+   * lease.
+   */
   readonly sole: { readonly epoch: number; readonly bootId: string } | null;
-  /** Closed in order: nothing was lost since. */
+  /** Whether the replica was flushed and closed cleanly, so that no write can have been lost. */
   readonly clean: boolean;
-  /** Storage incarnation: renewed when completed writes may have been lost. */
+  /**
+   * The storage incarnation, a random id that changes whenever completed writes may have been lost.
+   */
   readonly storage: string;
   readonly blank: "no" | "zero" | "unknown";
-  /** Boot in which it was last opened. */
+  /** The id of the boot in which the replica was last opened. */
   readonly bootId: string;
   /** Activity-log transactions before this sequence number no longer count. */
   readonly logFrom: number;
-  /** The replica, by id, that each bitmap is about; empty: not yet known. */
+  /**
+   * For each bitmap, the id of the replica whose missing blocks it tracks. Empty until that is
+   * known.
+   */
   readonly peers: readonly string[];
-  /** Wall clock of the newest write served here as Primary, to half a minute; absent: none yet. */
+  /**
+   * The wall-clock time, accurate to 30 s, of the last write that this replica served as Primary.
+   */
   readonly lastWrite?: number;
-  /** Wall clock of the last promotion; absent: never. */
+  /** The wall-clock time of the last promotion, if there was one. */
   readonly primarySince?: number;
-  /** A person said that the data here may be given up for the other replica's. */
+  /**
+   * Whether an operator has allowed this replica to be overwritten with the other replica's data.
+   */
   readonly discard?: boolean;
   /**
-   * Both replicas write down the same growing number now and then, while they are in sync and written
-   * to: an old copy of a disk shows by an older one.
+   * A counter that both replicas increase periodically while they are in sync and being written. A
+   * lower value reveals that a disk was restored from an old copy.
    */
   readonly mark?: number;
-  /** It has served without a peer, and no bitmap names what was written then. */
+  /**
+   * Whether the replica has been Primary without a configured peer, so that no bitmap tracked its
+   * writes.
+   */
   readonly untracked?: boolean;
-  /** A verify that is not finished: all blocks below `block` are compared. */
+  /** The progress of an unfinished verification. All blocks below `block` have been compared. */
   readonly verify?: VerifyState | null;
-  /** The last finished one. */
+  /** The result of the last finished verification. */
   readonly verified?: Verified;
-  /** The region is on its way behind so many bytes of data: a superblock there counts, not this one. */
+  /**
+   * The new size during a resize that moves the metadata. A superblock at that offset supersedes
+   * this one.
+   */
   readonly growing?: number | undefined;
-  /** Where the region was before the volume grew: data now, which is still to be zeroed. */
+  /**
+   * The location of the metadata before a resize. It is now part of the data, and must still be
+   * zeroed.
+   */
   readonly vacated?: VacatedRegion | undefined;
-  /** The node that the replica belongs to, see `belonging.ts`; absent: the next one that opens it. */
+  /**
+   * The node that owns the replica (see `belonging.ts`). If absent, the next node to open it
+   * becomes the owner.
+   */
   readonly node?: string;
   /** No write was acknowledged since this shared generation, see `own_writes.ts`; absent: one may have been. */
   readonly unwrittenSince?: string | undefined;
@@ -102,7 +129,10 @@ export interface Superblock {
   readonly store?: string | undefined;
   /** The snapshot to which a rollback has begun but not finished. */
   readonly rollback?: string | undefined;
-  /** Of a shared volume: stays the same as long as no acknowledged write can have been lost. */
+  /**
+   * For a shared volume, an id that stays the same as long as no acknowledged write can have been
+   * lost.
+   */
   readonly continuity?: string | undefined;
   /** What verifications have found, see `differences.ts`. */
   readonly audit?: Audit | undefined;
@@ -112,22 +142,22 @@ export interface Superblock {
   readonly copied?: Copied | undefined;
 }
 
-/** Most characters in {@linkcode Superblock.changed}. */
+/** The maximum length of {@linkcode Superblock.changed}. */
 export const CHANGE_REASON_MAX = 200;
 
-/** A range of the data area, bytes. */
+/** A byte range of the data area. */
 export interface VacatedRegion {
   readonly offset: number;
   readonly bytes: number;
 }
 
-/** How far a verify is. */
+/** The progress of a verification. */
 export interface VerifyState {
   readonly block: number;
-  /** Blocks that differed so far. */
+  /** The number of differing blocks found so far. */
   readonly differing: number;
   readonly repair: boolean;
-  /** Blocks that could not be read here. */
+  /** The number of blocks that the local disk could not read. */
   readonly unread?: number;
 }
 
@@ -185,7 +215,10 @@ const ADDITIONS = {
 };
 const additionsShape = object(ADDITIONS, "drop");
 
-/** The 4 KiB of one copy. Throws if the content does not fit, which bounded fields prevent. */
+/**
+ * Encodes one 4 KiB copy. Throws if the content does not fit, which the limits on the fields
+ * prevent.
+ */
 export function encodeSuperblock(superblock: Superblock, sequence: number): Uint8Array {
   const first: Record<string, unknown> = {};
   const added: Record<string, unknown> = {};
@@ -211,12 +244,12 @@ export function encodeSuperblock(superblock: Superblock, sequence: number): Uint
   return page;
 }
 
-/** One copy read back, or why it cannot be used. */
+/** A decoded copy of the superblock, or the reason why it is invalid. */
 export type SuperblockCopy =
   | { readonly superblock: Superblock; readonly sequence: number; readonly error?: never }
   | { readonly superblock?: never; readonly error: string; readonly version?: number };
 
-/** Checks one copy. */
+/** Decodes and validates one copy of the superblock. */
 export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
   if (page.length < META_PAGE_BYTES) return { error: "truncated" };
   for (let i = 0; i < 8; i++) {
@@ -250,18 +283,18 @@ export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
   }
 }
 
-/** Both copies of a region. */
 export interface SuperblockCopies {
-  /** The newest good one, or why there is none. */
+  /** The newest valid copy, or the reason why neither is valid. */
   readonly newest: SuperblockCopy;
   /**
-   * Offsets of both in the order in which they may be overwritten: last the one that is relied upon. A
-   * write that fails or is torn spoils its copy, and the other may be spoilt or behind already.
+   * The offsets of the copies in the order in which they must be overwritten. The newest copy comes
+   * last, because a failed or torn write destroys its copy, and the other one may be damaged or
+   * outdated.
    */
   readonly overwriteOrder: readonly [number, number];
 }
 
-/** Reads both copies of a region. */
+/** Decodes both copies of the superblock in a metadata region. */
 export function readSuperblocks(region: Uint8Array): SuperblockCopies {
   const [one, other] = SUPERBLOCK_OFFSETS;
   const copy = (at: number) => decodeSuperblock(region.subarray(at, at + META_PAGE_BYTES));
@@ -271,7 +304,7 @@ export function readSuperblocks(region: Uint8Array): SuperblockCopies {
     : { newest: first, overwriteOrder: [other, one] };
 }
 
-/** The newest good copy of a region, or why there is none. */
+/** Returns the newest valid superblock in a metadata region, or the reason why there is none. */
 export function newestSuperblock(region: Uint8Array): SuperblockCopy {
   return readSuperblocks(region).newest;
 }

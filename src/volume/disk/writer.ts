@@ -12,7 +12,7 @@ import { encodeSuperblock, type Superblock } from "./superblock.ts";
 /** Writes metadata; `done` is called once it is durable, and never if it failed. */
 export type WriteMetadata = (offset: number, bytes: Uint8Array, done: () => void) => void;
 
-/** The superblock in memory and on the disk. */
+/** Holds the superblock in memory and writes its changes to disk. */
 export class SuperblockWriter {
   readonly #write: WriteMetadata;
   readonly #lock: RegionLock;
@@ -25,8 +25,8 @@ export class SuperblockWriter {
   #waiting: (() => void)[] = [];
 
   /**
-   * The metadata are what stands on the disk. `onDurable`: called whenever what would be found after a
-   * crash has changed, before those who waited for it.
+   * Starts from the metadata that is on disk. `onDurable` is called after each completed write of
+   * both copies, before the callbacks of the updates.
    */
   constructor(
     write: WriteMetadata,
@@ -43,24 +43,29 @@ export class SuperblockWriter {
     this.#sequence = sequence;
   }
 
-  /** With all changes asked for. */
+  /** The superblock including changes that are not durable yet. */
   get value(): Superblock {
     return this.#value;
   }
 
-  /** What would be found after a crash now, or something newer. */
+  /**
+   * The last superblock that was written completely. A crash would leave this one or a newer one.
+   */
   get durable(): Superblock {
     return this.#durable;
   }
 
-  /** Changes some fields; `done` once both copies hold them. */
+  /** Changes some fields, and calls `done` when both copies on disk have the change. */
   update(change: Partial<Superblock>, done?: () => void): void {
     this.#value = { ...this.#value, ...change };
     this.#waiting.push(done ?? (() => {}));
     if (!this.#writing) this.#next();
   }
 
-  /** Writes both copies with this change while the region moves, before all updates that wait. */
+  /**
+   * Like `update`, for a caller that holds the exclusive region lock. It bypasses the waiting
+   * updates.
+   */
   rewrite(change: Partial<Superblock>, done: () => void): void {
     this.#value = { ...this.#value, ...change };
     this.#writeBoth(done);
@@ -94,31 +99,33 @@ export class SuperblockWriter {
   }
 }
 
-/** Pages of a bitmap that are written at once. */
+/** The maximum number of concurrent writes of bitmap pages. */
 const PAGES_AT_ONCE = 8;
 
-/** Brings a bitmap's changed pages to the disk. */
+/** Writes the changed pages of a bitmap to disk, in rounds. */
 export class BitmapWriter {
   readonly #write: WriteMetadata;
   readonly #lock: RegionLock;
   readonly #bitmap: DirtyBitmap;
   readonly #page = new Uint8Array(META_PAGE_BYTES);
-  /** Pages of this round that are still to be written: each once, so no page is under way twice. */
+  /**
+   * The pages still to be written in this round. Each occurs once, so writes to a page never
+   * overlap.
+   */
   readonly #left: number[] = [];
   #underWay = 0;
-  /** A round is under way, or waits for the region. */
+  /** Whether a round is running or is waiting for the region lock. */
   #busy = false;
   #round: (() => void)[] = [];
   #waiting: (() => void)[] = [];
 
-  /** For one peer's bitmap. */
   constructor(write: WriteMetadata, lock: RegionLock, bitmap: DirtyBitmap) {
     this.#write = write;
     this.#lock = lock;
     this.#bitmap = bitmap;
   }
 
-  /** Writes every page that differs from the disk's; `done` once they are durable. */
+  /** Writes all changed pages, and calls `done` when they are durable. */
   flush(done: () => void): void {
     this.#waiting.push(done);
     this.#next();

@@ -13,8 +13,9 @@ import type { Superblock } from "../disk/superblock.ts";
 import type { VolumeInit } from "../types.ts";
 
 /**
- * Why the replica is not this node's own, with the way out; null: it is. A node that the volume does not
- * name any more was renamed, or gave its disk away.
+ * Returns an error message if the replica belongs to another node, and otherwise null. An owner
+ * that is no longer configured for the volume is ignored, because it was renamed or its disk was
+ * moved here.
  */
 export function foreignReplica(
   { node: owner }: Pick<Superblock, "node">,
@@ -34,7 +35,9 @@ export function foreignReplica(
     `volume promote ${name} --force" on ${node}`;
 }
 
-/** Writes down whose replica it is, and uses the disk no more. Ends the tasks of the volume. */
+/**
+ * Records that the replica belongs to `node`, then stops using the disk and drops all queued tasks.
+ */
 export function disown(context: VolumeContext, node: string): void {
   const { init, superblock } = context;
   superblock.update({ node }, () => {

@@ -2,16 +2,17 @@
 import type { Generations } from "../../wire/link_frames.ts";
 
 /**
- * Past generations that are remembered. Each takeover of a lone replica adds one, and a peer whose
- * generation is forgotten passes for a split brain when it comes back: so those from about when it left stay.
+ * The number of past generations that are kept. Each promotion without the peer adds one. If the
+ * peer's generation were dropped, its return would look like a split brain, so the generations from
+ * around its departure are always kept.
  */
 export const HISTORY_LENGTH = 24;
-/** Of these, from before the peer left. */
+/** How many of the kept generations may date from before the peer left. */
 const OLDER = 4;
 
 /**
- * A new present generation. Bits are kept since `bitmap`: the generation that the peer last shared,
- * so an older one stays until the peer has joined again.
+ * Makes `current` the current generation. `bitmap` names the last generation shared with the peer,
+ * since which dirty bits have been kept, so it does not change again until the peer has rejoined.
  */
 export function adopt(tuple: Generations, current: string): Generations {
   if (tuple.current === current) return tuple;
@@ -23,27 +24,32 @@ export function adopt(tuple: Generations, current: string): Generations {
 }
 
 /**
- * The tuple once every peer shares the present generation: what a joining target adopts whole.
- * `bitmap` does not enter the history, because after a full resync it may name discarded data.
+ * Returns the tuple for when both replicas have the current generation. A joining Secondary adopts
+ * it unchanged. `bitmap` does not enter the history, because after a full resync it may name
+ * discarded data.
  */
 export function shared(tuple: Generations): Generations {
   return tuple.bitmap === "" ? tuple : { ...tuple, bitmap: "" };
 }
 
-/** Bits are complete with regard to a peer that has this generation: all of them have been set. */
+/**
+ * Records that the bitmap lists all differences from a peer with this generation. The caller must
+ * have marked all blocks dirty.
+ */
 export function trackedFrom(tuple: Generations, peerCurrent: string): Generations {
   return { ...tuple, bitmap: peerCurrent };
 }
 
-/** The past generations that an absent peer may bear: the last shared one, and the one after it. */
+/** The generations that a disconnected peer may have: the last shared one, and the one after it. */
 export function leftBehind({ bitmap, history }: Generations): readonly string[] {
   const next = history[history.indexOf(bitmap) - 1];
   return next === undefined ? [bitmap] : [bitmap, next];
 }
 
 /**
- * `since`: the generation that an absent peer last shared. It may bear the next one, too, if it heard of its
- * own exclusion, so what is forgotten lies in the middle between then and now.
+ * Adds `latest` to the history, and drops one entry if it is full. A disconnected peer has the
+ * generation `since`, or the next one if it learned of its own removal. When those near the end of
+ * the history, an entry halfway between them and the present is dropped instead of the oldest.
  */
 function remember(history: readonly string[], latest: string, since: string): readonly string[] {
   const all = [latest, ...history.filter((one) => one !== latest)];

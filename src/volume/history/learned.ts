@@ -4,7 +4,7 @@ import type { VolumeContext } from "../context.ts";
 import type { Superblock } from "../disk/superblock.ts";
 import { adoption } from "./own_writes.ts";
 
-/** The change of the superblock by a known-chosen record; null: it holds all of it already. */
+/** Returns the superblock update that a known-chosen record requires, or null if none is needed. */
 export function learned(
   context: VolumeContext,
   { epoch, mine }: { readonly epoch: number; readonly mine: boolean },
@@ -12,21 +12,23 @@ export function learned(
 ): Partial<Superblock> | null {
   const own = context.superblock.value;
   const newer = epoch > own.epoch;
-  // Before another is minted: the superblock has room for one, and the record would name nobody.
+  // Adopt a chosen pending generation now. The next proposal would overwrite it, and no replica
+  // would then have the record's generation.
   const chosen = own.pending === generation && upToDate.includes(own.replicaId);
   if (!newer && !chosen && sameList(upToDate, own.upToDate)) return null;
   return {
     upToDate,
-    // Voters that are restored from a backup would let it be taken in an epoch that has passed.
+    // Store the epoch, because voters that are restored from a backup could grant a past epoch
+    // again.
     ...(newer && !mine ? { epoch } : {}),
-    // A pending generation that differs stays: its proposal may be under way, and one that was
-    // not chosen equals no record, so nobody is misled by it.
+    // A pending generation other than the record's is kept, because its proposal may still be
+    // running. If it is never chosen, it matches no record and is harmless.
     ...(newer ? { sole: null } : {}),
     ...(chosen ? { pending: null, ...adoption(context, generation) } : {}),
   };
 }
 
-/** Whether both hold the same, in the same order. */
+/** Whether two lists have the same elements in the same order. */
 export function sameList(one: readonly string[], other: readonly string[]): boolean {
   return one.length === other.length && one.every((id, index) => id === other[index]);
 }

@@ -4,19 +4,19 @@ import type { VolumeContext } from "../context.ts";
 import type { VolumeOrder } from "../types.ts";
 import type { Superblock } from "../disk/superblock.ts";
 
-/** The order to become Primary. */
+/** The command to become Primary. */
 export type Promote = Extract<VolumeOrder, { type: "promote" }>;
 
 /**
- * The order under the newest record of its epoch. A group starts its resources one after the other,
- * so the record may have changed since the take that the order quotes.
+ * Updates a promotion with the newest record of its epoch. A group starts its resources one after
+ * the other, so the record may have changed since the group was taken.
  */
 export function underNewestRecord({ ownRecord }: VolumeContext, order: Promote): Promote {
   if (ownRecord?.epoch !== order.epoch || ownRecord.version <= order.version) return order;
   return { ...order, version: ownRecord.version, record: ownRecord.record };
 }
 
-/** Why this replica may not be Primary of that epoch; null if it may. */
+/** Returns the reason why this replica must not be promoted, or null. */
 export function unfitFor(context: VolumeContext, order: Promote): string | null {
   const { superblock, replicaId, init } = context;
   const own = superblock.value;
@@ -37,8 +37,9 @@ export function unfitFor(context: VolumeContext, order: Promote): string | null 
 }
 
 /**
- * The lineage under which its data go on. An epoch that is resumed under the `sole` mark keeps its own: the order
- * rests on no record then, and knows of no forced promotion.
+ * The lineage after the promotion. An epoch that is resumed under the `sole` mark keeps its stored
+ * lineage, because the command is then not based on a record and would miss an earlier forced
+ * promotion.
  */
 export function lineageAfter({ superblock }: VolumeContext, { epoch, lineage }: Promote): string {
   const own = superblock.value;

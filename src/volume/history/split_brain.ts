@@ -8,21 +8,20 @@
 
 import type { SplitBrainPolicy } from "../../config/types.ts";
 
-/** What a policy looks at on one side. */
+/** The facts about one replica that the policies compare. */
 export interface SplitSide {
-  /** Blocks written since both were the same. */
+  /** The number of blocks written since the replicas diverged. */
   readonly dirtyBlocks: number;
-  /** Wall clock of its promotion; 0: unknown. */
+  /** The wall-clock time of the replica's promotion, or 0 if it is unknown. */
   readonly primarySince: number;
 }
 
-/** Whether the target's data are given up, and why or why not. */
+/** Whether the Secondary's data is discarded, and the reason for that decision. */
 export interface SplitChoice {
   readonly discard: boolean;
   readonly reason: string;
 }
 
-/** Applies a policy. */
 export function afterSplitBrain(
   policy: SplitBrainPolicy,
   source: SplitSide,

@@ -7,33 +7,38 @@
  */
 import type { Generations } from "../../wire/link_frames.ts";
 
-/** What the decision looks at on one side. */
+/** The facts about one replica on which the decision is based. */
 export interface SyncSide {
   readonly generations: Generations;
-  /** Dirty blocks in its bitmap about the other, activity logs of crashed Primaries included. */
+  /**
+   * The number of dirty blocks in the replica's bitmap, including those recovered from its activity
+   * log.
+   */
   readonly dirtyBlocks: number;
-  /** Its data are a mixture left by a resync that did not finish. */
+  /** Whether an unfinished resync has left a mixture of old and new blocks. */
   readonly inconsistent: boolean;
-  /** Never written by this program. */
+  /** Whether the replica is new and has never been written. */
   readonly blank: boolean;
 }
 
-/** What is to be done, and why, in words for the journal. */
+/** The decision, with a reason for the event log. */
 export interface SyncDecision {
   /**
-   * `none`: nothing to copy. `bitmap`: the union of both sides' dirty blocks. `full`: everything.
-   * `split-brain`: both have data of their own. `unrelated`: nothing in common. The last two connect
-   * only after a person has said whose data are to be discarded.
+   * `none` copies nothing, `bitmap` copies the blocks that are dirty on either replica, and `full`
+   * copies everything. With `split-brain` both replicas have their own writes, and with `unrelated`
+   * they share no history. In those two cases they connect only after one side's data has been
+   * discarded.
    */
   readonly verdict: "none" | "bitmap" | "full" | "split-brain" | "unrelated";
   readonly reason: string;
-  /** With `split-brain`: the dirty blocks of both name every difference. */
+  /** For `split-brain`: whether the two bitmaps together list every difference. */
   readonly tracked?: boolean;
 }
 
 /**
- * Decides. `bound`: the source's bitmap is about this very target (or about none yet); a bitmap kept
- * for another replica, or for a newer state of this one's disk, says nothing of its data.
+ * Decides what to copy. `bound` means that the source's bitmap tracks this target, or no replica
+ * yet. A bitmap that was kept for another replica, or for a newer state of the target's disk,
+ * cannot be used.
  */
 export function decideSync(source: SyncSide, target: SyncSide, bound: boolean): SyncDecision {
   const s = source.generations;
@@ -78,7 +83,7 @@ export function decideSync(source: SyncSide, target: SyncSide, bound: boolean): 
   return { verdict: "unrelated", reason: "they share no history" };
 }
 
-/** The bits decide; a single one on either side forbids "nothing to do". */
+/** A resync is needed if either replica has at least one dirty block. */
 function byBitmap(source: SyncSide, target: SyncSide, reason: string): SyncDecision {
   const dirty = source.dirtyBlocks > 0 || target.dirtyBlocks > 0;
   return { verdict: dirty ? "bitmap" : "none", reason };

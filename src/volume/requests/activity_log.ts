@@ -26,25 +26,28 @@ import type { Op } from "./operations.ts";
 
 const enum SlotState {
   Free = 0,
-  /** Its transaction is not durable yet. */
+  /** The transaction that adds the extent is not durable yet. */
   Entering = 1,
-  /** May hold writes that are not stable everywhere. */
+  /** The extent may hold writes that are not durable on every replica. */
   Unstable = 2,
-  /** Replaceable. */
+  /** The extent has been flushed and may be evicted. */
   Stable = 3,
 }
 
 const MAP_WORDS = EXTENT_BLOCKS / 32;
 
-/** What the log needs of its surroundings. */
+/** The callbacks from the activity log to the rest of the volume. */
 export interface LogHost {
-  /** Starts an operation that flushes here and on the connected peer; `flushed` follows. */
+  /**
+   * Starts a flush of the local disk and the connected peer, which ends with a call of
+   * `logFlushed`.
+   */
   startLogFlush(asOf: number): void;
-  /** The operation's extents are durable in the log. */
+  /** Called when the log entries for the operation's extents are durable. */
   logged(op: Op): void;
 }
 
-/** The extents that may be written now, and the writes that wait for others. */
+/** Tracks the extents that may be written now, and queues the writes to other extents. */
 export class ActivityLog {
   #layout: Geometry;
   readonly #write: WriteMetadata;
@@ -58,11 +61,11 @@ export class ActivityLog {
   readonly #state: Uint8Array;
   readonly #inFlight: Uint16Array;
   readonly #ticket: Float64Array;
-  /** The log's clock at the end of the slot's last write. */
+  /** For each slot, the value of `clock` when its last write finished. */
   readonly #lastDone: Float64Array;
-  /** Per slot, the blocks written since all was stable: 1024 bits. */
+  /** For each slot, 1024 bits that mark the blocks written since the extent was last flushed. */
   readonly #written: Uint32Array;
-  /** Slots in state Unstable, dense, and each one's place in that list. */
+  /** The slots in the state `Unstable`. `#unstableAt` holds the index of each slot in this list. */
   readonly #unstable: number[] = [];
   readonly #unstableAt: Int32Array;
   readonly #free: number[];
@@ -71,7 +74,10 @@ export class ActivityLog {
   #clock = 0;
   #sequence: number;
   readonly #page = new Uint8Array(META_PAGE_BYTES);
-  /** Slots to be written, and how many of them each coming transaction takes. */
+  /**
+   * The changed slots that no transaction has written yet. A *ticket* numbers the transaction that
+   * will write a slot.
+   */
   #updates: number[] = [];
   #openTicket = 1;
   #openCount = 0;
@@ -103,26 +109,26 @@ export class ActivityLog {
     this.#free = Array.from({ length: slots }, (_, i) => slots - 1 - i);
   }
 
-  /** Memory that it takes, bytes. */
+  /** The memory usage in bytes. */
   get memory(): number {
     const slots = [this.#table, this.#state, this.#inFlight, this.#ticket, this.#lastDone];
     const all = [...slots, this.#written, this.#unstableAt, this.#slotOf];
     return all.reduce((sum, { byteLength }) => sum + byteLength, 0);
   }
 
-  /** Value of the log's clock: what a flush that starts now covers. */
+  /** Counts finished writes. A flush covers the writes up to the value at its start. */
   get clock(): number {
     return this.#clock;
   }
 
-  /** Sequence number from which transactions count, once this log is to be empty. */
+  /** The value to store in the superblock's `logFrom` in order to empty the log on disk. */
   get logFrom(): number {
     return this.#sequence + 1;
   }
 
   /**
-   * The operation's present chunk is to be written: true if its extents are durable in the log,
-   * else `host.logged(op)` follows.
+   * Pins the extents of the operation's current chunk. Returns true if their log entries are
+   * already durable. Otherwise `host.logged(op)` is called later.
    */
   acquire(op: Op): boolean {
     if (!this.#tryAcquire(op)) {
@@ -136,7 +142,9 @@ export class ActivityLog {
     return false;
   }
 
-  /** The operation's present chunk is done everywhere, or its dirty bits are set. */
+  /**
+   * Unpins the extents of the current chunk, which must be written on all replicas or marked dirty.
+   */
   release(op: Op): void {
     const done = ++this.#clock;
     const last = lastExtent(op);
@@ -151,20 +159,21 @@ export class ActivityLog {
     if (this.#waitingForSlot.length > 0) this.#wantFlush();
   }
 
-  /** Whether an operation waits for a place. */
+  /** Whether an operation is waiting for a free slot. */
   get starved(): boolean {
     return this.#waitingForSlot.length > 0;
   }
 
-  /** A flush asked for by `startLogFlush` ended: see {@linkcode flushed}. */
+  /** Completes a flush that `startLogFlush` requested. See {@linkcode flushed}. */
   logFlushed(asOf: number, peerCovered: boolean): void {
     this.#flushing = false;
     this.flushed(asOf, peerCovered);
   }
 
   /**
-   * A flush that began at `asOf` succeeded here; `peerCovered`: on the peer too, or there is none.
-   * Extents without later writes become replaceable.
+   * Handles a successful local flush that began when `clock` was `asOf`. Extents without later
+   * writes become evictable. `peerCovered` means that the peer has flushed too, or that there is no
+   * peer.
    */
   flushed(asOf: number, peerCovered: boolean): void {
     const calm: number[] = [];
@@ -175,12 +184,13 @@ export class ActivityLog {
       if (!peerCovered) this.#spill(slot);
       this.#written.fill(0, slot * MAP_WORDS, (slot + 1) * MAP_WORDS);
     }
-    // Bits set earlier, for writes that the peer missed, also go before the extents that cover them.
+    // All dirty bits, including earlier ones for writes that the peer missed, must be durable
+    // before their extents can be evicted.
     if (this.#bitmapWriter === null) this.#settle(calm, asOf);
     else this.#bitmapWriter.flush(() => this.#settle(calm, asOf));
   }
 
-  /** Everything written and not known to be stable on the peer becomes dirty bits, in memory. */
+  /** Marks as dirty, in memory, all written blocks that are not known to be durable on the peer. */
   spillAll(): void {
     for (const slot of this.#unstable) this.#spill(slot);
     for (let slot = 0; slot < this.#layout.logSlots; slot++) {
@@ -188,13 +198,16 @@ export class ActivityLog {
     }
   }
 
-  /** Nobody waits any more: the role has ended by force. */
+  /** Drops the waiting operations, after a forced demotion or when the disk is detached. */
   abandon(): void {
     this.#waitingForTicket.length = 0;
     this.#waitingForSlot.length = 0;
   }
 
-  /** Forgets everything: the superblock's `logFrom` empties the log on the disk. */
+  /**
+   * Empties the log in memory. The caller empties it on disk by storing `logFrom` in the
+   * superblock.
+   */
   reset(): void {
     const slots = this.#layout.logSlots;
     this.#table.fill(LOG_EMPTY);
@@ -214,7 +227,7 @@ export class ActivityLog {
     this.#flushing = false;
   }
 
-  /** The volume has grown to this layout, which keeps the slots. */
+  /** Adapts the log to a grown volume. The number of slots does not change. */
   grow(layout: Geometry): void {
     const slotOf = new Int32Array(layout.extents).fill(-1);
     slotOf.set(this.#slotOf);
@@ -223,8 +236,8 @@ export class ActivityLog {
   }
 
   /**
-   * Writes the whole ring anew from the table in memory: over transactions that have rotted, or where the
-   * region moves to. Nothing else of the log is being written then.
+   * Rewrites the whole ring from the table in memory, to replace corrupted transactions or to move
+   * the region. No other transaction may be in progress.
    */
   rewrite(done: () => void, left = this.#layout.logRing): void {
     if (left === 0) {
@@ -271,7 +284,8 @@ export class ActivityLog {
 
   #wantFlush(): void {
     if (this.#flushing) return;
-    // Pointless while every extent has a write under way: the next release asks again.
+    // A flush frees no slot while every extent has a write in progress. The next `release` tries
+    // again.
     const useful = this.#unstable.some((slot) => this.#inFlight[slot] === 0);
     if (!useful) return;
     this.#flushing = true;
@@ -289,7 +303,7 @@ export class ActivityLog {
       else if (this.#state[slot] === SlotState.Stable) ownStable++;
     }
     if (missing > 0) {
-      // First come, first served: a later one does not take places from under one that waits.
+      // Slots are assigned in order of arrival, so that a waiting operation cannot starve.
       if (this.#waitingForSlot.length > 0 && this.#waitingForSlot[0] !== op) return false;
       if (missing > this.#free.length + this.#stable - ownStable) return false;
     }
@@ -375,7 +389,7 @@ export class ActivityLog {
     this.#unstableAt[slot] = -1;
   }
 
-  /** One transaction at a time; all extents that wait meanwhile share the next. */
+  /** Writes one transaction at a time. The extents that are added meanwhile share the next one. */
   #writeNext(): void {
     if (this.#writing || this.#updates.length === 0) return;
     this.#writing = true;

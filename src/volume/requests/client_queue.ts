@@ -20,23 +20,26 @@ interface Queued {
   bufferOffset: number;
 }
 
-/** Clients' requests, from their arrival to their answer. */
+/** Tracks client requests from their arrival until they are answered. */
 export class Requests {
   readonly #context: VolumeContext;
   readonly #table: OpTable;
   readonly #start: (op: Op) => void;
   readonly #onDrained: () => void;
-  /** Not begun yet, from `#head` on. */
+  /** The entries from index `#head` on are the requests that have not been started. */
   #queue: Queued[] = [];
   #head = 0;
-  /** Begun, with their turn come while the volume was frozen. */
+  /** Operations that became unblocked while the volume was frozen. */
   #ready: Op[] = [];
-  /** Answers that wait for the thaw. */
+  /** Finished requests whose replies are held back, for example because the volume is frozen. */
   #held: number[] = [];
   #wasServing = false;
   readonly #firstWrite: FirstWrite;
 
-  /** `start` carries out an operation whose turn has come; `onDrained` is told when none is left. */
+  /**
+   * `start` executes an unblocked operation. `onDrained` is called when a demotion has no request
+   * left to wait for.
+   */
   constructor(
     context: VolumeContext,
     table: OpTable,
@@ -50,7 +53,7 @@ export class Requests {
     this.#firstWrite = new FirstWrite(context, () => this.review());
   }
 
-  /** Nothing of a client is waiting or under way. */
+  /** Whether no client request is waiting or in progress. */
   get drained(): boolean {
     return this.#queue.length === this.#head && this.#table.clients === 0 &&
       this.#held.length === 0;
@@ -92,8 +95,8 @@ export class Requests {
   }
 
   /**
-   * Reads a range for nobody, as a client would: what the disk cannot read comes from the peer and is
-   * written back. Not now, if there is no buffer, or too much is under way.
+   * Starts an internal read, so that unreadable data in the range is fetched from the peer and
+   * rewritten. Does nothing if no buffer or operation is free.
    */
   refresh(offset: number, length: number): void {
     if (this.#table.clients >= CLIENT_OPS) return;
@@ -107,13 +110,16 @@ export class Requests {
     if (this.#table.enter(op)) this.unblocked(op);
   }
 
-  /** The turn of an operation has come. */
+  /**
+   * Starts an operation that no longer waits for overlapping ones. Client requests wait while the
+   * volume is frozen.
+   */
   unblocked(op: Op): void {
     if (!op.ofClient || this.#context.serving) this.#start(op);
     else this.#ready.push(op);
   }
 
-  /** An operation of a client is done: gives it back and answers. */
+  /** Frees a client's successful operation and answers the request. */
   finish(op: Op): void {
     this.#table.leave(op, this.#unblockedCallback);
     if (op.writes) {
@@ -132,7 +138,7 @@ export class Requests {
     if (this.#context.draining && this.drained) this.#onDrained();
   }
 
-  /** An operation of a client cannot be carried out by anybody. */
+  /** Frees a client's operation and answers the request with an error. */
   refuse(op: Op, errno: number): void {
     this.#table.leave(op, this.#unblockedCallback);
     const { request, buffer } = op;
@@ -143,14 +149,14 @@ export class Requests {
     if (this.#context.draining && this.drained) this.#onDrained();
   }
 
-  /** Success, as soon as the volume is not frozen. */
+  /** Answers a request with success, or holds the reply back while the volume is frozen. */
   answer(request: number): void {
     if (this.#context.serving && !this.#firstWrite.isUnrecorded) {
       this.#context.io.answer(request, 0);
     } else this.#held.push(request);
   }
 
-  /** The lease, the mark or the time has changed: thaws or freezes. */
+  /** Freezes or resumes the volume after a change of the lease, the `sole` mark or the time. */
   review(): void {
     const serving = this.#context.serving;
     if (serving !== this.#wasServing) {
@@ -173,7 +179,7 @@ export class Requests {
     if (this.#context.draining && this.drained) this.#onDrained();
   }
 
-  /** Answers everything with ESHUTDOWN: the volume is Secondary from now on. */
+  /** Fails all requests with ESHUTDOWN, because the replica is no longer Primary. */
   abandon(): void {
     const io = this.#context.io;
     const queue = this.#queue;
@@ -194,7 +200,7 @@ export class Requests {
     for (let i = head; i < queue.length; i++) io.answer(queue[i]!.id, ESHUTDOWN);
   }
 
-  /** After `abandon`, once no I/O is left: gives back the buffers of what was read for nobody. */
+  /** Frees the buffers of internal reads. Called after `abandon`, once no I/O is outstanding. */
   releaseReads(): void {
     for (const op of this.#table.ops) {
       if (op.state === OpState.Free || op.kind !== OpKind.Read || op.request >= 0) continue;

@@ -13,19 +13,18 @@ import type { Requests } from "./client_queue.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "./operations.ts";
 import type { Replication } from "./write.ts";
 
-/** Flushes that are under way on the Primary, for clients and for the volume itself. */
+/** Executes both client flushes and internal flushes on the Primary. */
 export class FlushPath {
   readonly #context: VolumeContext;
   readonly #table: OpTable;
   readonly #log: ActivityLog;
   readonly #requests: Requests;
   readonly #link: Replication;
-  /** A flush of all members that no client asked for; called back when it succeeded. */
+  /** The running flush of `flushMembers`, with its callback. */
   #own: { op: Op; done: () => void } | null = null;
-  /** One of only the peer, which shows that its disk works. */
+  /** The running flush that tests whether the peer's disk responds. */
   #probe: { seq: number; done: () => void } | null = null;
 
-  /** Of one volume. */
   constructor(
     context: VolumeContext,
     table: OpTable,
@@ -40,7 +39,7 @@ export class FlushPath {
     this.#link = link;
   }
 
-  /** A client's FLUSH. */
+  /** Starts a flush of all members. */
   start(op: Op): void {
     op.state = OpState.Running;
     op.asOf = this.#log.clock;
@@ -51,14 +50,17 @@ export class FlushPath {
     if (op.localDone) this.progress(op);
   }
 
-  /** Flushes all members like a client's FLUSH would, for the volume itself. */
+  /** Flushes all members without a client request, and calls `done` after success. */
   flushMembers(done: () => void): void {
     const op = this.#takeOwn(OpKind.Flush);
     this.#own = { op, done };
     this.start(op);
   }
 
-  /** Has the connected peer flush its disk, once at a time; called back when it has. */
+  /**
+   * Tests the peer's disk with a flush, and calls `done` after success. Does nothing if a test is
+   * running.
+   */
   tryPeer(done: () => void): void {
     if (this.#probe !== null && this.#table.bySeq(this.#probe.seq) !== null) return;
     const op = this.#takeOwn(OpKind.LogFlush);
@@ -68,7 +70,10 @@ export class FlushPath {
     this.#link.send(op);
   }
 
-  /** Flushes here and on the connected replica, in the in-sync set or not, for the activity log. */
+  /**
+   * Flushes the local disk and the connected peer, even if it is no member, so that extents can
+   * leave the activity log.
+   */
   startLogFlush(asOf: number): void {
     const op = this.#takeOwn(OpKind.LogFlush);
     op.state = OpState.Running;
@@ -77,17 +82,18 @@ export class FlushPath {
     if (this.#link.streaming) this.#link.send(op);
   }
 
-  /** The member may answer now: sends what it has not been sent. */
+  /** Sends the flush to the peer if it has not been sent yet and the peer is ready for it. */
   resume(op: Op): void {
     if (op.peer !== PeerState.None) return;
     const { others } = this.#context;
     const link = this.#link;
-    // One for the log covers what the replica has got; what it has not is dirty already.
+    // A flush for the activity log need not wait for a resync, because the blocks that the peer
+    // lacks are already dirty.
     const may = op.kind === OpKind.LogFlush || !link.syncing && others.includes(link.peerId);
     if (link.streaming && may) link.send(op);
   }
 
-  /** The local flush ended. */
+  /** Handles the completion of the local flush. */
   localDone(op: Op, errno: number): void {
     if (errno !== 0) this.#context.fail("flushing the disk failed", errno);
     if (this.#context.failure !== null && this.#context.detach === Detach.No) return;
@@ -95,19 +101,19 @@ export class FlushPath {
     this.progress(op);
   }
 
-  /** FLUSHED came. */
+  /** Handles FLUSHED from the peer. */
   acknowledged(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
     op.peer = PeerState.Answered;
     this.progress(op);
   }
 
-  /** The session is lost. */
+  /** Marks the flush as unsent after its session was lost. */
   lost(op: Op): void {
     if (op.peer === PeerState.Sent) op.peer = PeerState.None;
   }
 
-  /** Something that the flush waits for may have come. */
+  /** Finishes the flush if all required replicas have completed it. */
   progress(op: Op): void {
     if (op.state !== OpState.Running || !op.localDone || this.#context.stalled) return;
     if (op.peer === PeerState.Sent) return;
@@ -142,7 +148,7 @@ export class FlushPath {
     }
   }
 
-  /** Forgets the volume's own flush: the role has ended by force. */
+  /** Drops the callback of `flushMembers` after a forced demotion. */
   abandon(): void {
     this.#own = null;
   }

@@ -12,7 +12,10 @@ import { FrameKind } from "../../wire/link_frames.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { type BufferHandle, RequestKind } from "../types.ts";
 
-/** What an operation does: a client's request, by the same numbers, or the volume's own business. */
+/**
+ * The kinds of client requests, with the values of `RequestKind`, followed by the internal
+ * operations.
+ */
 export const enum OpKind {
   Read = RequestKind.Read,
   Write = RequestKind.Write,
@@ -20,9 +23,9 @@ export const enum OpKind {
   Trim = RequestKind.Trim,
   Zero = RequestKind.Zero,
   ZeroAllocated = RequestKind.ZeroAllocated,
-  /** Flush here and on the connected peer, so that extents may leave the activity log. */
+  /** Flushes the local disk and the connected peer, so that extents may leave the activity log. */
   LogFlush = 6,
-  /** Flush on the peer, so that dirty bits of what was resynced may be cleared. */
+  /** Flushes the peer, so that the dirty bits of resynchronized blocks may be cleared. */
   Checkpoint = 7,
   /** Copies some blocks to the peer. */
   Resync = 8,
@@ -32,41 +35,42 @@ export const enum OpKind {
 
 const NO_RUNS: Runs = [];
 
-/** Where an operation stands. */
 export const enum OpState {
   Free = 0,
-  /** Waits for overlapping ones, or for the volume to thaw. */
+  /** Waits for overlapping operations, or because the volume is frozen. */
   Blocked = 1,
   /** Waits for its extents to be durable in the activity log. */
   Log = 2,
-  /** On its way to disk and peer. */
+  /** Has been submitted to the disk, the peer or both. */
   Running = 3,
 }
 
-/** Where a read gets its data, or what it does with them. */
+/** The stage of a read: from the local disk, from the peer, or repairing the local disk. */
 export const enum Source {
   Disk = 0,
   Peer = 1,
-  /** The peer's data are written back to the local disk. */
+  /** The data from the peer is being written to the local disk. */
   Repair = 2,
 }
 
-/** What the peer has of an operation. */
+/** The progress of an operation on the peer. */
 export const enum PeerState {
-  /** Not sent in the present session. */
+  /** Not sent in the current session. */
   None = 0,
   Sent = 1,
   Answered = 2,
 }
 
-/** One operation. Fields are filled by `OpTable.take` and by the paths. */
+/** A reusable operation. `OpTable.acquire` initializes its fields. */
 export class Op {
   readonly index: number;
-  /** Counts uses, so that a late answer cannot be taken for a present one. */
+  /**
+   * Increases with each reuse of this object, so that a late reply to an earlier use is recognized.
+   */
   generation = 0;
   kind: OpKind = OpKind.Read;
   state: OpState = OpState.Free;
-  /** The client's number; -1 for none. */
+  /** The id of the client's request, or -1 for an internal operation. */
   request = -1;
   offset = 0;
   length = 0;
@@ -76,57 +80,63 @@ export class Op {
   /** Order of arrival. */
   order = 0;
   blockers = 0;
-  /** Place in the table; -1: not in it. */
+  /** The index in the table's list of locked ranges, or -1. */
   place = -1;
-  /** The part that is being carried out now, from the start of the range. */
+  /** The offset of the current chunk, relative to `offset`. */
   chunkOffset = 0;
   chunkLength = 0;
-  /** Transaction of the activity log that must be durable first. */
+  /** The activity log transaction that must be durable before the write starts. */
   ticket = 0;
   localDone = false;
-  /** The completion that is expected belongs to a flush that follows a TRIM or ZERO with FUA. */
+  /** Whether the outstanding local I/O is the flush that implements FUA for a TRIM or ZERO. */
   flushing = false;
   peer: PeerState = PeerState.None;
-  /** Frames not yet answered. */
+  /** The number of frames that the peer has not acknowledged yet. */
   frames = 0;
   sentAt = 0;
-  /** The client has its answer, the peer has not (protocol A). */
+  /** Whether no reply is due: the operation is internal, or was answered early under protocol A. */
   answered = false;
-  /** Of a read. */
+  /** Used only by reads. */
   source: Source = Source.Disk;
-  /** Value of the activity log's clock when a flush began; which walk over blocks began it. */
+  /**
+   * For a flush, the activity log's clock at its start. For a batch of blocks, the number of its
+   * pass.
+   */
   asOf = 0;
-  /** Of a FLUSH: see `LastFlush.changes`. */
+  /** For a FLUSH, the value of `LastFlush.changes` at its start. */
   covers = 0;
-  /** When a client's request began, milliseconds. */
+  /** When the client's request was started, in milliseconds. */
   startedAt = 0;
-  /** The blocks that it is about, where these are not the whole range. */
+  /**
+   * All blocks of a resync or verification batch, which need not be contiguous. Empty for other
+   * operations.
+   */
   whole: Runs = NO_RUNS;
-  /** Of these, the ones that the present frame is about, and their number. */
+  /** The blocks of the batch that the current frame covers. `blocks` is their number. */
   runs: Runs = NO_RUNS;
   blocks = 0;
-  /** Reads that have not ended, and the error of one that failed. */
+  /** The number of outstanding local reads of a batch. `errno` is set if one of them has failed. */
   reads = 0;
   errno = 0;
-  /** What was sent of the blocks' content while the peer compares; null: nothing. */
+  /** The checksums that the peer has been asked to compare, or null. */
   sums: BlockSums | null = null;
 
   constructor(index: number) {
     this.index = index;
   }
 
-  /** Whether it changes data. */
+  /** Whether the operation modifies data. */
   get writes(): boolean {
     return this.kind === OpKind.Write || this.kind === OpKind.Trim || this.kind === OpKind.Zero ||
       this.kind === OpKind.ZeroAllocated;
   }
 
-  /** Whether a client asked for it. */
+  /** Whether this is a kind of operation that clients can request. */
   get ofClient(): boolean {
     return this.kind <= OpKind.ZeroAllocated;
   }
 
-  /** Frame that carries it to the peer. */
+  /** The kind of frame that carries the operation to the peer. */
   get frameKind(): FrameKind {
     switch (this.kind) {
       case OpKind.Write:
@@ -143,29 +153,30 @@ export class Op {
   }
 }
 
-/** Bits of an operation's index in the `seq` of its frames; the rest is its generation. */
+/**
+ * The low bits of a frame's `seq` hold the operation's index. The other bits hold its `generation`.
+ */
 const INDEX_BITS = 10;
-/** Operations in all. */
+/** The size of the pool of operations. */
 const OPS = 2 ** INDEX_BITS;
-/** Of these, how many clients may have under way at once. */
+/** The maximum number of concurrent client operations. The rest of the pool is for internal use. */
 export const CLIENT_OPS = 512;
 
-/** All operations, and those that hold or await a range. */
+/** The pool of operations, and the locks on their ranges. */
 export class OpTable {
   readonly ops: readonly Op[] = Array.from({ length: OPS }, (_, index) => new Op(index));
   readonly #free: number[] = Array.from({ length: OPS }, (_, i) => OPS - 1 - i);
   readonly #held: Op[] = [];
   #order = 0;
   #blocked = 0;
-  /** Operations of clients. */
+  /** The number of client operations in use. */
   clients = 0;
 
-  /** Operations in use. */
   get inUse(): number {
     return OPS - this.#free.length;
   }
 
-  /** A fresh operation; null when all are in use. */
+  /** Takes an operation from the pool and initializes it. Returns null if all are in use. */
   acquire(kind: OpKind, request: number, offset: number, length: number): Op | null {
     const index = this.#free.pop();
     if (index === undefined) return null;
@@ -198,7 +209,7 @@ export class OpTable {
     return op;
   }
 
-  /** Takes its place behind all that it conflicts with: true if it may start at once. */
+  /** Queues the operation behind all conflicting ones. Returns true if it may start immediately. */
   enter(op: Op): boolean {
     const held = this.#held;
     const end = op.offset + op.length;
@@ -220,7 +231,7 @@ export class OpTable {
     return blockers === 0;
   }
 
-  /** Gives the range up; `unblocked` is called for each that may start now. */
+  /** Unlocks the operation's range, and calls `unblocked` for each operation that may start now. */
   leave(op: Op, unblocked: (op: Op) => void): void {
     if (op.place < 0) return;
     const held = this.#held;
@@ -254,7 +265,7 @@ export class OpTable {
     for (const one of free) unblocked(one);
   }
 
-  /** Gives an operation back. */
+  /** Returns an operation to the pool. */
   free(op: Op): void {
     if (op.state === OpState.Free) throw new Error(`operation ${op.index} was given back twice`);
     if (op.place >= 0) throw new Error(`operation ${op.index} was given back with its range`);
@@ -264,7 +275,7 @@ export class OpTable {
     this.#free.push(op.index);
   }
 
-  /** Gives everything back: nothing is in flight any more, nobody waits. */
+  /** Returns all operations to the pool. None may have outstanding I/O or a waiting client. */
   reset(): void {
     for (const op of this.#held) op.place = -1;
     this.#held.length = 0;
@@ -272,7 +283,7 @@ export class OpTable {
     for (const op of this.ops) if (op.state !== OpState.Free) this.free(op);
   }
 
-  /** When the oldest frame was sent to which the peer owes an answer; Infinity: it owes none. */
+  /** When the oldest unacknowledged frame was sent, or Infinity if there is none. */
   get unansweredSince(): number {
     let oldest = Infinity;
     if (this.inUse === 0) return oldest;
@@ -282,26 +293,29 @@ export class OpTable {
     return oldest;
   }
 
-  /** Number that the peer echoes in its answer. */
+  /** The sequence number for the operation's frames, which the peer echoes in its replies. */
   seqOf(op: Op): number {
     return op.generation * OPS + op.index;
   }
 
-  /** The operation that an answer belongs to; null if it is none of the present ones. */
+  /** The running operation that a reply belongs to, or null if the reply is stale. */
   bySeq(seq: number): Op | null {
     const op = this.ops[seq % OPS]!;
     return op.state === OpState.Running && op.generation === Math.floor(seq / OPS) ? op : null;
   }
 }
 
-/** Whether two operations whose ranges overlap have a block in common. One of them has a whole range. */
+/**
+ * Whether two operations with overlapping ranges share a block. At most one of them may be a batch
+ * with gaps.
+ */
 function meet(one: Op, other: Op): boolean {
   const [scattered, range] = one.whole.length > 0 ? [one, other] : [other, one];
   const { whole } = scattered;
   if (whole.length === 0) return true;
   const first = Math.floor(range.offset / BLOCK_BYTES);
   const end = Math.ceil((range.offset + range.length) / BLOCK_BYTES);
-  // The last run that begins before the range ends.
+  // Binary search for the last run that begins before the end of the range.
   let low = 0;
   let high = whole.length / 2;
   while (low < high) {

@@ -17,14 +17,12 @@ import type { Requests } from "./client_queue.ts";
 import { type Op, OpState, type OpTable, PeerState, Source } from "./operations.ts";
 import type { Replication } from "./write.ts";
 
-/** Reads that are under way on the Primary. */
 export class ReadPath {
   readonly #context: VolumeContext;
   readonly #table: OpTable;
   readonly #requests: Requests;
   readonly #link: Replication;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, table: OpTable, requests: Requests, link: Replication) {
     this.#context = context;
     this.#table = table;
@@ -32,7 +30,7 @@ export class ReadPath {
     this.#link = link;
   }
 
-  /** A read whose turn has come. */
+  /** Starts a read once no overlapping write is in progress. */
   start(op: Op): void {
     op.state = OpState.Running;
     if (this.#context.detach !== Detach.No) {
@@ -51,7 +49,7 @@ export class ReadPath {
     );
   }
 
-  /** The data are in the client's buffer or written back, or the disk failed. */
+  /** Handles the completion of the local read, or of the write that repairs the range. */
   localDone(op: Op, errno: number): void {
     const context = this.#context;
     if (op.source === Source.Repair) {
@@ -76,7 +74,10 @@ export class ReadPath {
     this.#done(op);
   }
 
-  /** The local disk is waited for no longer. It may yet write to the buffer. */
+  /**
+   * Stops waiting for a hung local disk and reads from the peer. A client gets a new buffer,
+   * because the disk may still write to the old one.
+   */
   giveUp(op: Op): void {
     if (op.source === Source.Peer) return;
     if (op.source === Source.Repair) return this.#done(op);
@@ -88,7 +89,10 @@ export class ReadPath {
     this.#fromPeer(op);
   }
 
-  /** A part of what was asked of the peer; the buffer is given back. False: nothing was asked. */
+  /**
+   * Handles a frame of data from the peer, and frees its buffer. Returns false if the data was not
+   * requested.
+   */
   data(seq: number, offset: number, length: number, buffer: BufferHandle): boolean {
     const { io } = this.#context;
     const op = this.#asked(seq);
@@ -107,13 +111,13 @@ export class ReadPath {
     return true;
   }
 
-  /** The peer cannot read it either. */
+  /** Fails a read because the peer cannot read the range either. */
   unreadable(seq: number): void {
     const op = this.#asked(seq);
     if (op !== null) this.#refuse(op);
   }
 
-  /** The in-sync set or the session has changed: whatever waited for the peer goes on. */
+  /** Continues a waiting read after the in-sync set or the session has changed. */
   progress(op: Op): void {
     if (op.state !== OpState.Running) return;
     if (op.localDone) this.#done(op);
@@ -137,12 +141,13 @@ export class ReadPath {
     } else if (streaming && member && detach !== Detach.No) {
       this.#ask(op);
     } else if (streaming && member) {
-      // To wait for the end of a resync could be for ever: it may wait for a write behind this read.
+      // Fail if the range is dirty. Waiting for the resync could deadlock, because it may be
+      // blocked by a write that waits for this read.
       const dirty = bitmap.next(Math.floor(op.offset / BLOCK_BYTES));
       if (dirty >= 0 && dirty * BLOCK_BYTES < op.offset + op.length) this.#refuse(op);
       else this.#ask(op);
     }
-    // Otherwise a member is away: it comes back, or leaves the set.
+    // Otherwise the other member is disconnected. The read waits until it reconnects or is removed.
   }
 
   #ask(op: Op): void {
@@ -159,8 +164,9 @@ export class ReadPath {
   }
 
   /**
-   * Writes back what should be there anyway: no log entry is needed, a part of it is right as well. Of blocks
-   * of which only a part was asked for, the disk would have to read the rest: they are read as a whole.
+   * Writes the peer's data to the local disk. This needs no activity log entry, because the content
+   * does not change, even if the write is torn. An unaligned range is first read again as whole
+   * blocks, because a partial write would make the disk read the rest of the bad block.
    */
   #repair(op: Op): void {
     const context = this.#context;

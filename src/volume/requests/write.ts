@@ -17,43 +17,46 @@ import type { ActivityLog } from "./activity_log.ts";
 import type { Requests } from "./client_queue.ts";
 import { type Op, OpKind, OpState, PeerState } from "./operations.ts";
 
-/** Longest part of a request that is carried out at once, bytes: at most 9 extents. */
+/** The maximum size of one chunk of a request. A chunk spans at most 9 extents. */
 export const CHUNK_BYTES = 32 * 1024 * 1024;
-/** How often a write is tried again for which the disk had no room, milliseconds. */
+/** The interval at which writes to a full disk are retried, in milliseconds. */
 const FULL_RETRY = 500;
-/** Protocol A: most bytes answered to clients and not yet by the peer; what a takeover may lose. */
+/**
+ * Under protocol A, the maximum number of bytes that are acknowledged to clients before the peer
+ * has confirmed them. A failover can lose this much.
+ */
 export const ASYNC_BYTES = 4 * 1024 * 1024;
 
 /** The connection to the replica, as the write path sees it. */
 export interface Replication {
-  /** Data frames may be sent in the present session. */
+  /** Whether data frames may be sent in the current session. */
   readonly streaming: boolean;
   readonly session: number;
-  /** Replica that the session is with. */
+  /** The id of the connected replica. */
   readonly peerId: string;
-  /** Dirty blocks are still to be copied in this session. */
+  /** Whether a resync is pending or running in this session. */
   readonly syncing: boolean;
-  /** The peer holds everything, is connected, and could stand in for the local disk. */
+  /** Whether the peer is connected and in sync, so that it could replace the local disk. */
   readonly holdsAll: boolean;
-  /** Sends the present chunk of an operation, or a FLUSH; sets `peer`, `frames` and `sentAt`. */
+  /**
+   * Sends the current chunk of a write, or a FLUSH. Sets `op.peer`, `op.frames` and `op.sentAt`.
+   */
   send(op: Op): void;
 }
 
-/** Writes that are under way on the Primary. */
 export class WritePath {
   readonly #context: VolumeContext;
   readonly #log: ActivityLog;
   readonly #requests: Requests;
   readonly #link: Replication;
-  /** Protocol A: bytes answered to clients and not yet by the peer. */
+  /** Under protocol A, the bytes acknowledged to clients that the peer has not confirmed yet. */
   #asyncBytes = 0;
-  /** Writes for which the disk had no room; nobody could stand in for it. */
+  /** Writes to retry, because the disk was full and no in-sync peer could replace it. */
   #full: Op[] = [];
-  /** The full disk was noted. */
+  /** Whether the full disk has been logged. */
   #told = false;
   #retryAt = 0;
 
-  /** Of one volume. */
   constructor(
     context: VolumeContext,
     log: ActivityLog,
@@ -66,16 +69,17 @@ export class WritePath {
     this.#link = link;
   }
 
-  /** A write, TRIM or ZERO whose turn has come. */
+  /** Starts a write, TRIM or ZERO once no overlapping operation is in progress. */
   start(op: Op): void {
     const { lastFlush, init } = this.#context;
-    // Under protocol A no write waits for the replica unless its client says so.
+    // Never add FUA under protocol A, where a write waits for the peer only if the client requests
+    // it.
     if (lastFlush.beginWrite() && init.protocol !== "A" && this.#link.holdsAll) op.fua = true;
     op.chunkOffset = 0;
     this.#startChunk(op);
   }
 
-  /** The chunk's extents are durable in the activity log. */
+  /** Submits the current chunk, once its extents are durable in the activity log. */
   logged(op: Op): void {
     if (op.state !== OpState.Log) return;
     op.state = OpState.Running;
@@ -118,12 +122,12 @@ export class WritePath {
     }
   }
 
-  /** Whether writes wait for room on the disk. */
+  /** Whether writes are waiting for free space on the disk. */
   get full(): boolean {
     return this.#told && this.#context.failure === null;
   }
 
-  /** Time passed: tries again what the disk had no room for. */
+  /** Retries the writes that failed because the disk was full. */
   tick(): void {
     if (this.#full.length === 0 || this.#context.now < this.#retryAt) return;
     const full = this.#full;
@@ -152,18 +156,19 @@ export class WritePath {
     this.#full.push(op);
   }
 
-  /** The local disk is waited for no longer. */
+  /** Stops waiting for a hung local disk. */
   giveUp(op: Op, errno: number): void {
-    // One that waits for room goes on at the next try.
+    // A write that waits for free space has no outstanding I/O. `tick` continues it.
     if (!this.#full.includes(op)) this.localDone(op, errno);
   }
 
-  /** The local I/O of a write ended. */
+  /** Handles the completion of a write's local I/O. */
   localDone(op: Op, errno: number): void {
     const { io } = this.#context;
     const tag = makeTag(TagKind.Operation, op.index);
     if (errno === EOPNOTSUPP && op.kind === OpKind.Trim && !op.flushing) {
-      // Replicas must read the same afterwards: where no hole can be made, zeroes are written.
+      // Both replicas must return the same data afterwards, so write zeroes if the disk cannot
+      // punch holes.
       this.#context.dataIoBegan();
       io.zero(tag, op.offset + op.chunkOffset, op.chunkLength, false);
       return;
@@ -181,7 +186,7 @@ export class WritePath {
       context.note("info", "disk-room", `${context.node} has free space again, so writes continue`);
     }
     if (context.failure !== null) {
-      // Whoever stands in for the disk has it, or will have it.
+      // If the failed disk is being detached, the write only has to succeed on the peer.
       op.localDone = context.detach !== Detach.No;
       this.progress(op);
       return;
@@ -196,7 +201,7 @@ export class WritePath {
     this.progress(op);
   }
 
-  /** The peer answered one frame of the operation. */
+  /** Handles the peer's acknowledgement of one frame of the operation. */
   acknowledged(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
     op.frames--;
@@ -206,20 +211,21 @@ export class WritePath {
     this.progress(op);
   }
 
-  /** The session in which the operation was sent is lost. */
+  /** Marks the write as unsent after its session was lost. */
   lost(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
     op.peer = PeerState.None;
     op.frames = 0;
     if (op.answered) {
-      // The data are the client's again: the dirty bit is all that is left to send.
+      // The buffer was released with the early reply, so the write cannot be resent. Mark its
+      // blocks dirty.
       this.#asyncBytes -= op.length;
       this.#missed(op);
       this.#chunkDone(op);
     }
   }
 
-  /** Something that the operation waits for may have come: goes on if it has. */
+  /** Finishes the current chunk if all required replicas have written it. */
   progress(op: Op): void {
     if (op.state !== OpState.Running || !op.localDone || this.#context.stalled) return;
     if (op.peer === PeerState.Sent) {
@@ -231,14 +237,14 @@ export class WritePath {
     this.#chunkDone(op);
   }
 
-  /** Forgets what was under way: the role has ended by force. */
+  /** Resets the state after a forced demotion. */
   abandon(): void {
     this.#asyncBytes = 0;
     this.#full = [];
     this.#told = false;
   }
 
-  /** Whether every replica that counts has the operation. */
+  /** Whether all other members, including a joining replica, have acknowledged the operation. */
   everywhere(op: Op): boolean {
     const { others } = this.#context;
     if (others.length === 0) return true;

@@ -12,7 +12,10 @@ import type { VolumeContext } from "../context.ts";
 import type { TargetLink } from "../target/target_link.ts";
 import type { VolumeOrder } from "../types.ts";
 
-/** Makes a generation durable for a record that is about to be proposed, and says so. */
+/**
+ * Durably stores the generation of a record that is about to be proposed, then replies with
+ * `minted`.
+ */
 export function mint(
   context: VolumeContext,
   target: TargetLink,

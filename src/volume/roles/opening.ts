@@ -8,8 +8,9 @@ import type { ActivityLog } from "../requests/activity_log.ts";
 import { zeroVacated } from "../size/growth.ts";
 
 /**
- * Begins a run, as the first of the context's tasks: whatever the peer may lack is in the bitmap, then
- * the activity log is emptied; a replica that may have lost its cache gets another storage incarnation.
+ * Queues the recovery as the volume's first tasks. The extents in the activity log are marked
+ * dirty, and then the log is emptied. If the disk may have lost its cache, the replica gets a new
+ * storage incarnation.
  */
 export function openReplica(context: VolumeContext, log: ActivityLog, metadata: Metadata): void {
   const { init, bitmap, layout, superblock, hasPeer } = context;
@@ -24,7 +25,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   const rollback = context.io.layer && found.rollback;
   // Without the layer, this list would outlast a discard of the data that it describes.
   const copied = context.io.layer && found.copied;
-  // Without a peer, too: the one that the last run had may be configured again.
+  // Do this even without a peer, because the previous peer may be configured again later.
   for (const extent of metadata.logExtents) {
     const first = extent * EXTENT_BLOCKS;
     bitmap.set(first, Math.min(EXTENT_BLOCKS, layout.blocks - first));

@@ -7,7 +7,7 @@ import type { Requests } from "../requests/client_queue.ts";
 import type { SourceLink } from "../source/source_link.ts";
 import type { VolumeOrder } from "../types.ts";
 
-/** The order that carries a group's record to one of its volumes. */
+/** The command that passes a group's record to one of its volumes. */
 export type RecordOrder = Extract<VolumeOrder, { type: "record" }>;
 
 interface Parts {
@@ -17,8 +17,9 @@ interface Parts {
 }
 
 /**
- * The set's generation is durable here before anything is answered under it: where nobody else holds
- * the record, only it tells the peer that this replica was written apart.
+ * Applies a record of the current epoch. Its generation is made durable before any write is
+ * acknowledged under the new in-sync set. If no other node has the record, only that generation
+ * shows the peer that this replica was written without it.
  */
 export function followOwnRecord(
   context: VolumeContext,
@@ -38,7 +39,10 @@ export function followOwnRecord(
   else superblock.update(change, follow);
 }
 
-/** The newest known-chosen record of our own epoch: who must have a write from now on. */
+/**
+ * Adopts the record's in-sync set, which determines the replicas that writes must reach from now
+ * on.
+ */
 function adopt(context: VolumeContext, parts: Parts, order: RecordOrder): void {
   const { superblock, init } = context;
   const { generation, upToDate } = order.record;
@@ -71,9 +75,9 @@ function adopt(context: VolumeContext, parts: Parts, order: RecordOrder): void {
 }
 
 /**
- * This run took its own group again: it served under the mark of an earlier run's epoch, and goes on
- * in the new one. Nobody else could have served in between, so nothing stops; a session of the old
- * epoch ends, and what a GROW of it had begun cannot be chosen any more.
+ * Moves a Primary to a new epoch without interrupting clients. It was serving an earlier agent's
+ * epoch under the `sole` mark, so no other node can have served in between. The session of the old
+ * epoch is closed, and a GROW of that epoch can no longer be chosen.
  */
 export function moveOn(
   context: VolumeContext,
@@ -104,7 +108,8 @@ export function moveOn(
     context.countMembers();
     const text = `${context.node} remains Primary in a new epoch`;
     context.note("info", "moved-on", text, { epoch, version });
-    // What the replica answered in the old epoch may have gone with its power since.
+    // The peer may since have lost, in a power failure, the writes that it acknowledged in the old
+    // epoch.
     log.spillAll();
     if (context.hasPeer) source.begin();
     requests.review();

@@ -23,7 +23,7 @@ import { mint } from "./announced_take.ts";
 import { openReplica } from "./opening.ts";
 import { followOwnRecord, moveOn, type RecordOrder } from "./own_record.ts";
 
-/** The parts that a change of role concerns. */
+/** The components that a role change affects. */
 export interface RoleParts {
   readonly table: OpTable;
   readonly log: ActivityLog;
@@ -40,9 +40,9 @@ export interface RoleParts {
 export class Roles {
   readonly #context: VolumeContext;
   readonly #parts: RoleParts;
-  /** The role has ended by force; its I/O is still ending. */
+  /** Whether a forced demotion is waiting for outstanding I/O. */
   #ending = false;
-  /** The last requests are done and the members' flush of a clean demotion has begun. */
+  /** Whether a clean demotion has finished all requests and has started to flush the members. */
   #flushing = false;
   /** The members have flushed and the session is closed. The role ends when the metadata is durable. */
   #leaving = false;
@@ -52,18 +52,20 @@ export class Roles {
   /** The steps of demotions that are waiting in the task queue. */
   #queuedSteps = 0;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, parts: RoleParts) {
     this.#context = context;
     this.#parts = parts;
   }
 
-  /** The clean mark is written, or on its way: no session may begin behind it. */
+  /**
+   * Whether the replica is closed or closing. No session may start, because it would invalidate the
+   * `clean` flag.
+   */
   get closed(): boolean {
     return this.#closed;
   }
 
-  /** Whether completions of operations are of no more interest. */
+  /** Whether a forced demotion is in progress, so that I/O completions must be ignored. */
   get ending(): boolean {
     return this.#ending;
   }
@@ -73,12 +75,12 @@ export class Roles {
     return this.#context.role === "Primary" && !this.#leaving;
   }
 
-  /** Works in what the last stop left, before anybody is answered. */
+  /** Starts the recovery, which runs before any other task. */
   open(metadata: Metadata): void {
     openReplica(this.#context, this.#parts.log, metadata);
   }
 
-  /** An order of the cluster. */
+  /** Queues a command from the cluster, or handles it immediately if the disk has failed. */
   order(order: VolumeOrder): void {
     const context = this.#context;
     if (context.failure !== null) {
@@ -119,13 +121,13 @@ export class Roles {
     else if (!this.#ending && this.#queuedSteps === 0) this.#parts.detachment.begin();
   }
 
-  /** Ends an own role as Primary by force, from within a task. */
+  /** Demotes the replica by force if it is Primary. Must be called from within a task. */
   yieldRole(why: string, done: () => void): void {
     if (this.#context.role === "Primary") this.#force(why, done);
     else done();
   }
 
-  /** No request is left and the volume is draining: flush the members. */
+  /** Continues a clean demotion after the last request has finished, by flushing all members. */
   drained(): void {
     const context = this.#context;
     if (!context.draining || this.#flushing || context.role !== "Primary" || this.#ending) return;
@@ -145,7 +147,10 @@ export class Roles {
     });
   }
 
-  /** Without a disk nothing is made durable here; the peer and the record hold all that counts. */
+  /**
+   * Handles a command on a diskless Primary. Nothing is stored locally, because the peer and the
+   * cluster state hold everything that matters.
+   */
   #orderDetached(order: VolumeOrder): void {
     const context = this.#context;
     if (order.type === "demote" && !order.forced) {
@@ -170,7 +175,10 @@ export class Roles {
     }
   }
 
-  /** With a failed disk nothing can be made durable; clients are let go, no promise is made. */
+  /**
+   * Handles a command after the disk has failed. Nothing can be made durable, so a promotion fails
+   * and a demotion is unclean.
+   */
   #orderFailed(order: VolumeOrder): void {
     const { io, epoch } = this.#context;
     const reason = `the disk of ${this.#context.node} has failed: ${this.#context.failure}`;
@@ -217,8 +225,8 @@ export class Roles {
       return done();
     }
     this.#parts.target.close();
-    // What was received as Secondary may be in a volatile cache and is in nobody's log: flush it
-    // before anything is built on it.
+    // Writes received as Secondary may still be in a volatile cache, and the local activity log
+    // does not list them. Flush them before serving.
     context.whenDrained(() => context.flushDisk(() => this.#beginEpoch(order, done)));
   }
 
@@ -292,7 +300,10 @@ export class Roles {
     });
   }
 
-  /** Requests are let go, what they wrote becomes dirty bits, what was submitted is waited for. */
+  /**
+   * Demotes by force: fails all requests, marks unflushed blocks dirty, and waits for outstanding
+   * I/O.
+   */
   #force(why: string, done: () => void): void {
     const context = this.#context;
     const { source, log, requests, flushes, writes } = this.#parts;
@@ -373,7 +384,7 @@ export class Roles {
     this.#learn(order, done);
   }
 
-  /** The newest known-chosen record, to a replica that is not Primary of its epoch. */
+  /** Applies a known-chosen record of an epoch in which this replica is not Primary. */
   #learn(order: RecordOrder, done: () => void): void {
     const context = this.#context;
     context.version = order.version;
@@ -385,7 +396,7 @@ export class Roles {
     superblock.update(change, done);
   }
 
-  /** Primary under the `sole` mark of its epoch, as the only member. */
+  /** Whether this Primary is the only member and has the `sole` mark for its epoch. */
   get #servesAlone(): boolean {
     const { superblock, epoch, isOnlyMember } = this.#context;
     return superblock.value.sole?.epoch === epoch && isOnlyMember;

@@ -27,31 +27,36 @@ import {
 } from "../disk/layout.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 
-/** Zeroed at once, bytes: a disk that has to write them does so within a fraction of a second. */
+/**
+ * The size of one zeroing request. Even a disk that must write the zeroes needs less than a second
+ * for it.
+ */
 const ZERO_BYTES = 64 * 1024 * 1024;
-/** Pages of metadata that are written at once. */
+/** The number of metadata pages in one write. */
 const PAGES_AT_ONCE = 128;
 const MIB = 1024 * 1024;
 
-/** Starts one operation of the disk. */
+/** Submits one I/O request to the disk. */
 type Step = (tag: number) => void;
 
-/** The room that a larger replica needs, and the write by which it counts. */
+/** Prepares the space for a larger replica, and commits its new size. */
 export class Growth {
   readonly #context: VolumeContext;
   readonly #log: ActivityLog;
-  /** Size for which there is room; a growth that was put off need not make it again. */
+  /**
+   * The size for which space has been prepared, so that a postponed resize does not repeat that
+   * work.
+   */
   #reserved = 0;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, log: ActivityLog) {
     this.#context = context;
     this.#log = log;
   }
 
   /**
-   * Zeroes the data from this byte on, for a Primary that ends there, as long as `isWanted`: a change of
-   * role or of session comes between two pieces, and what is written there afterwards stays.
+   * Zeroes the data beyond `from`, the size of a smaller Primary. Each piece is a separate task and
+   * checks `isWanted`, so data written after a change of role or session is never zeroed.
    */
   clear(from: number, isWanted: () => boolean, done: (whole: boolean) => void): void {
     const context = this.#context;
@@ -73,7 +78,9 @@ export class Growth {
     });
   }
 
-  /** Makes room for so many bytes of data; `done` is told the problem and its fix, or null. */
+  /**
+   * Prepares the space for `size` bytes of data. `done` receives null, or the problem and its fix.
+   */
   reserve(size: number, done: (problem: string | null) => void): void {
     const { init, io, layout } = this.#context;
     if (size <= layout.size) return done(null);
@@ -98,8 +105,8 @@ export class Growth {
   }
 
   /**
-   * Gives the replica the size that was prepared, if that `isWanted` still after the changes of role that come
-   * first; `done` once it is durable and may be used.
+   * Commits the prepared size, if `isWanted` still holds after the role changes that are already
+   * queued. `done` is called when the size is durable or the commit was skipped.
    */
   commit(size: number, done: () => void, isWanted = () => true): void {
     const context = this.#context;
@@ -135,7 +142,7 @@ export class Growth {
     const write = ({ offset, bytes }: MetadataChunk): Step => (tag) =>
       io.writeMeta(tag, shift + offset, bytes);
     if (internalMetadata) {
-      // Whatever stood there is no superblock any more.
+      // Erase the new location, so that old content there cannot be mistaken for a superblock.
       for (let at = 0; at < larger.bitmapOffset; at += PAGES_AT_ONCE * META_PAGE_BYTES) {
         const length = Math.min(PAGES_AT_ONCE * META_PAGE_BYTES, larger.bitmapOffset - at);
         yield write({ offset: at, bytes: new Uint8Array(length) });
@@ -147,7 +154,9 @@ export class Growth {
     yield* zeroes(this.#context, layout.size + (internalMetadata ? layout.bytes : 0), larger.size);
   }
 
-  /** The region gets its place behind the larger data; `done` once it counts there. */
+  /**
+   * Moves the metadata region to the new end of the data, and calls `done` when it is valid there.
+   */
   #move(larger: Geometry, done: () => void): void {
     const context = this.#context;
     const { superblock, layout, bitmap, lock } = context;
@@ -175,7 +184,7 @@ export class Growth {
   }
 }
 
-/** Zeroes where the metadata were before the volume grew, if that is still to be done. */
+/** Zeroes the previous location of the metadata after a resize, unless that has been done. */
 export function zeroVacated(context: VolumeContext, done: () => void): void {
   const { superblock } = context;
   const { vacated } = superblock.value;
@@ -195,7 +204,10 @@ function* zeroes({ io }: VolumeContext, start: number, end: number): Generator<S
   yield (tag) => io.flush(tag);
 }
 
-/** Pages of a bitmap as they are to stand on the disk, many at once; `dirty`: only where some bit is set. */
+/**
+ * Yields the encoded pages of a bitmap in chunks. With `dirty`, chunks without dirty blocks are
+ * skipped.
+ */
 function* pages(
   bitmap: DirtyBitmap,
   first: number,
@@ -215,7 +227,7 @@ function* pages(
   }
 }
 
-/** One step after the other; `done` is told the first errno, or 0. */
+/** Runs the steps in sequence. `done` receives the first errno, or 0. */
 function carryOut(
   context: VolumeContext,
   steps: Iterator<Step>,

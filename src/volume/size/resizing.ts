@@ -13,17 +13,20 @@ import { lineageAfter, type Promote } from "../history/promotion.ts";
 import type { GrowthReport, VolumeOrder } from "../types.ts";
 import type { Growth } from "./growth.ts";
 
-/** What stood against it may have been mended after so long, milliseconds. */
+/** The delay before a failed resize is retried, in milliseconds. */
 const RETRY = 1000;
-/** Nodes take another configuration over within so many milliseconds of each other. */
+/**
+ * The delay before a resize starts, in milliseconds, so that the peer can apply the new
+ * configuration too.
+ */
 const TOGETHER = 200;
 
-/** Version of the link's protocol since which a replica grows while it is in use. */
+/** The first version of the replication protocol that supports online resizing. */
 const VERSION_RESIZE = 3;
 
-/** The connection to the replica. */
+/** The parts of the replication link that a resize uses. */
 export interface ResizeLink {
-  /** Data frames may be sent in the present session. */
+  /** Whether data frames may be sent in the current session. */
   readonly streaming: boolean;
   readonly session: number;
   /** Sends a control frame. */
@@ -32,32 +35,31 @@ export interface ResizeLink {
 
 const enum State {
   Idle,
-  /** Room is made, or the replica grows at another's wish. */
+  /** The local replica is preparing space or committing the new size. */
   Busy,
-  /** RESIZE was sent. */
+  /** RESIZE was sent, and the reply is outstanding. */
   Asked,
 }
 
-/** A change of size that both replicas make, led by the Primary. */
+/** Coordinates a resize of both replicas, which the Primary leads. */
 export class Resizing {
   readonly #context: VolumeContext;
   readonly #growth: Growth;
   readonly #link: ResizeLink;
-  /** Version of the link's protocol in the present connection. */
+  /** The protocol version of the current replication connection. */
   linkVersion = 0;
-  /** Bytes, as in the configuration. */
+  /** The configured size in bytes. */
   #wanted: number;
   #state = State.Idle;
-  /** What it is growing to. */
+  /** The target size of the running resize. */
   #size = 0;
   #session = 0;
   #retryAt = 0;
-  /** What stands against it. */
+  /** Why the resize is delayed, or null. */
   #problem: string | null = null;
-  /** A forced promotion that waits for the growth before it. */
+  /** A forced promotion that is waiting for the replica to grow. */
   #held: VolumeOrder | null = null;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, growth: Growth, link: ResizeLink) {
     this.#context = context;
     this.#growth = growth;
@@ -65,7 +67,7 @@ export class Resizing {
     this.#wanted = context.init.size;
   }
 
-  /** Another configuration is in force. */
+  /** Sets the size from a newly applied configuration. */
   want(size: number): void {
     this.#wanted = size;
     this.#retryAt = this.#context.now + TOGETHER;
@@ -73,11 +75,12 @@ export class Resizing {
   }
 
   /**
-   * An order of the cluster comes, and is passed on; a promotion that a person forces when this replica has its
-   * size. It may have missed a growth, and a file system that was enlarged since does not mount on less.
+   * Calls `pass` to execute a command from the cluster. A forced promotion is delayed until the
+   * replica has its configured size: it may have missed a resize, and an enlarged file system does
+   * not mount on a smaller device.
    */
   before(order: VolumeOrder, pass: () => void): void {
-    // What comes later ends an earlier promotion that still waits.
+    // A later change of role cancels a promotion that is still waiting.
     if (order.type !== "record" && order.type !== "mint") this.#held = null;
     const isHeld = order.type === "promote" && this.#isForced(order) && this.#isSmall &&
       this.#state === State.Idle;
@@ -95,24 +98,24 @@ export class Resizing {
     });
   }
 
-  /** For status: what is still to come; null: it has its size. */
+  /** The pending resize for the status, or null if the replica has its configured size. */
   get report(): GrowthReport | null {
     const { layout } = this.#context;
     return this.#wanted > layout.size ? { size: this.#wanted, problem: this.#problem } : null;
   }
 
-  /** What stood against it may be mended: an operator wants it tried now. */
+  /** Retries at the next tick, at the request of an operator. */
   retry(): void {
     this.#retryAt = 0;
     this.#problem = null;
     this.#context.changed = true;
   }
 
-  /** Time passed: the Primary begins, or begins again. */
+  /** Starts or retries a pending resize on the Primary. */
   tick(): void {
     const { role, draining, failure, hasPeer, now } = this.#context;
     const link = this.#link;
-    // The end of the role ends the link, too, and leaves its session as it was.
+    // A demotion stops the link without changing the session number, so check both.
     const isOver = !link.streaming || link.session !== this.#session;
     if (this.#state === State.Asked && isOver) this.#state = State.Idle;
     if (!this.#isSmall || this.#state !== State.Idle) return;
@@ -121,7 +124,7 @@ export class Resizing {
     else this.#begin();
   }
 
-  /** RESIZED came. */
+  /** Handles RESIZED from the Secondary. */
   resized({ session, problem }: Extract<ControlMessage, { type: "RESIZED" }>): void {
     if (this.#state !== State.Asked || session !== this.#session) return;
     if (problem === null) this.#commit();
@@ -129,9 +132,9 @@ export class Resizing {
   }
 
   /**
-   * Its Primary, of `from` bytes, wants this replica to have `size`; `done` is told when it has, or what
-   * stands against it. What it held beyond its Primary is of another history, and goes, while that one
-   * `isThere`.
+   * Grows a Secondary to `size` at the request of a Primary of `from` bytes. Any data beyond `from`
+   * belongs to another history, and is zeroed as long as `isThere` confirms the connection. `done`
+   * receives null or the problem.
    */
   follow(
     from: number,
@@ -154,7 +157,8 @@ export class Resizing {
       done(problem);
     };
     const gone = `${init.node} lost its connection to the Primary`;
-    // Promoted meanwhile, it would outgrow a replica that has been welcomed already, and is never asked.
+    // Do not grow if this replica has been promoted meanwhile. It would become larger than its
+    // connected Secondary, which would never be asked to grow.
     const follows = () => context.role !== "Primary" || context.epoch === epoch;
     this.#growth.clear(from, isThere, (whole) => {
       if (!whole) return end(gone);
@@ -165,7 +169,10 @@ export class Resizing {
     });
   }
 
-  /** A Primary that is larger wants to serve this replica: why it has to come again. */
+  /**
+   * Starts growing to the size of a larger Primary that has connected. Returns the reason for
+   * declining it for now.
+   */
   outgrown(size: number): string {
     let answer: string | null = null;
     const { layout } = this.#context;
@@ -173,7 +180,7 @@ export class Resizing {
     return answer ?? `the replica on ${this.#context.node} must first grow to ${size} bytes`;
   }
 
-  /** Its data are to go on under another lineage than they had. */
+  /** Whether the promotion is forced, which shows as a change of the lineage. */
   #isForced(order: Promote): boolean {
     const { superblock, role } = this.#context;
     const own = superblock.value.lineage;

@@ -18,21 +18,21 @@ import { OpState, type OpTable } from "../requests/operations.ts";
 import type { ReadPath } from "../requests/read.ts";
 import type { WritePath } from "../requests/write.ts";
 
-/** The link, as far as a detachment needs it. */
+/** The parts of the replication link that detaching a disk uses. */
 export interface DetachLink {
-  /** The peer holds everything, is connected, and understands DETACH. */
+  /** Whether the peer is connected and in sync, so that it can replace the local disk. */
   readonly holdsAll: boolean;
   /** A session is open for data frames. */
   readonly streaming: boolean;
-  /** A session stands, or was lost a moment ago. */
+  /** Whether a session is open or was lost only recently. */
   readonly hopeful: boolean;
-  /** Sends DETACH in the present session. */
+  /** Sends DETACH in the current session. */
   sayDetach(): void;
-  /** Whatever waited goes on if it may. */
+  /** Continues all waiting operations that can now proceed. */
   progressAll(): void;
 }
 
-/** What a detachment takes over. */
+/** The components that detaching a disk affects. */
 export interface DetachParts {
   readonly table: OpTable;
   readonly log: ActivityLog;
@@ -42,26 +42,28 @@ export interface DetachParts {
   readonly flushes: FlushPath;
 }
 
-/** How a Primary parts with its own failed disk, and goes on through its peer's. */
+/** Switches a Primary from its failed disk to the disk of its peer. */
 export class Detachment {
   readonly #context: VolumeContext;
   readonly #link: DetachLink;
   readonly #parts: DetachParts;
   #askedAt = 0;
-  /** DETACH frames of this session that are not answered. */
+  /** The number of unanswered DETACH messages in this session. */
   #unanswered = 0;
-  /** The last of them left after this replica was known to be out of the in-sync set. */
+  /** Whether the last DETACH was sent after this replica was known to have left the in-sync set. */
   #confirming = false;
   #wasHopeful = true;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, link: DetachLink, parts: DetachParts) {
     this.#context = context;
     this.#link = link;
     this.#parts = parts;
   }
 
-  /** The disk of a Primary has failed: detaches if it shall and can, else the group must move. */
+  /**
+   * Handles a failure of the Primary's disk. Detaches it if `on_io_error` allows that and the peer
+   * is in sync. Otherwise the group must fail over.
+   */
   begin(): void {
     const context = this.#context;
     const { init, failure } = context;
@@ -89,10 +91,10 @@ export class Detachment {
   }
 
   /**
-   * Says DETACH to a peer that was met again, if it holds all that was answered. Protocol A answers
-   * before the peer has a write, and what a lost session took with it is only on the failed disk; a
-   * peer whose storage changed lost what it had not flushed. Nothing may pass for flushed then, so
-   * nothing is served on; a takeover goes without it, and that is said.
+   * Repeats DETACH after a reconnection, and returns true, if the peer still has all acknowledged
+   * writes. It may not: under protocol A, writes can be lost with the session, and a new storage
+   * incarnation means that unflushed writes were lost. A later FLUSH could not cover those writes,
+   * so the loss is logged and the group must fail over.
    */
   resume(storageKept: boolean): boolean {
     const context = this.#context;
@@ -115,7 +117,10 @@ export class Detachment {
     return false;
   }
 
-  /** DETACHED: the peer takes all blocks as dirty about us. Also after a reconnect. */
+  /**
+   * Handles DETACHED, by which the peer confirms that it has marked all blocks dirty. This is
+   * repeated after each reconnection.
+   */
   agreed(): void {
     const context = this.#context;
     this.#unanswered = Math.max(0, this.#unanswered - 1);
@@ -129,7 +134,7 @@ export class Detachment {
     this.recordChanged();
   }
 
-  /** The in-sync set has changed, or something that was waited for has come. */
+  /** Advances the detachment after a change of the in-sync set or a DETACHED reply. */
   recordChanged(): void {
     const context = this.#context;
     if (context.detach === Detach.Agreed && this.#isOut && !this.#confirming) {
@@ -147,11 +152,12 @@ export class Detachment {
     this.#link.progressAll();
   }
 
-  /** Time passed. */
+  /** Repeats an unanswered request to leave the in-sync set. */
   tick(): void {
     const { detach, now, init } = this.#context;
     if (detach === Detach.Agreed && now - this.#askedAt > init.timeout) this.#ask();
-    // The report tells of it, and the group then goes to where the data are.
+    // Report a lasting loss of the connection, so that the group fails over to the node that has
+    // the data.
     if (detach === Detach.No || this.#link.hopeful === this.#wasHopeful) return;
     this.#wasHopeful = this.#link.hopeful;
     this.#context.changed = true;

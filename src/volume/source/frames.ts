@@ -8,7 +8,7 @@ import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { type Op, OpKind, type OpTable, PeerState } from "../requests/operations.ts";
 
-/** Sends an operation's present chunk, or a FLUSH, and marks it as sent. */
+/** Sends the current chunk of a write, or a FLUSH, and marks the operation as sent. */
 export function sendOperation(
   context: VolumeContext,
   table: OpTable,
@@ -37,7 +37,10 @@ export function sendOperation(
   }
 }
 
-/** Sends a frame about the blocks of an operation; RESYNC carries the front of its buffer. */
+/**
+ * Sends a frame for a batch of blocks. A RESYNC frame takes its data from the start of the batch's
+ * buffer.
+ */
 export function sendBlocks(
   context: VolumeContext,
   table: OpTable,

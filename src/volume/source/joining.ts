@@ -21,14 +21,16 @@ import {
   Source,
 } from "../requests/operations.ts";
 
-/** So often it is looked whether a resync gets on, milliseconds. */
+/** The interval at which the progress of a resync is checked, in milliseconds. */
 const RESYNC_LOOK = 1000;
-/** After a promotion or a lost session, a member has this part of the timeout to connect. */
+/**
+ * After a promotion or a lost session, a member has the timeout divided by this number to connect.
+ */
 const GRACE_PART = 8;
 
-/** The link, as far as joining needs it. */
+/** The parts of the replication link that this module uses. */
 export interface JoiningLink {
-  /** Data frames may be sent in the present session. */
+  /** Whether data frames may be sent in the current session. */
   readonly streaming: boolean;
   readonly session: number;
   readonly peerId: string;
@@ -38,50 +40,47 @@ export interface JoiningLink {
   readonly downFor: number;
   /** Sends a control frame. */
   say(message: ControlMessage): void;
-  /** Ends the session: what is to be copied is decided anew in the next one. */
+  /** Closes the session. The next handshake decides again what must be copied. */
   close(why: string): void;
 }
 
-/** The replica's way into the in-sync set, and out of it. */
+/** Requests that the peer be added to or removed from the in-sync set. */
 export class Joining {
   readonly #context: VolumeContext;
   readonly #table: OpTable;
   readonly #link: JoiningLink;
-  /** Generation that the peer bears. */
   #peerGeneration = "";
-  /** Its last writes may be missing until it has joined again. */
   #peerUnclean = false;
   #askedAt = 0;
-  /** Version on which a SHRINK was asked last. */
+  /** The record version on which the last SHRINK request was based. */
   #shrinkAsked = -1;
   #lookedAt = 0;
-  /** What the resync had done then, bytes. */
+  /** The progress of the resync at the last check. */
   #doneBytes = 0;
 
-  /** Of one volume. */
   constructor(context: VolumeContext, table: OpTable, link: JoiningLink) {
     this.#context = context;
     this.#table = table;
     this.#link = link;
   }
 
-  /** Whether the peer's unflushed writes may be missing. */
+  /** Whether the peer may have lost unflushed writes. This stays true until it has joined again. */
   get peerUnclean(): boolean {
     return this.#peerUnclean;
   }
 
-  /** A new epoch begins. */
+  /** Resets the state for a new epoch. */
   begin(): void {
     this.#shrinkAsked = -1;
   }
 
-  /** Whether the peer bears the present generation and misses nothing. */
+  /** Whether the peer has the current generation and cannot have lost any writes. */
   get peerAgrees(): boolean {
     const { generations } = this.#context.superblock.value;
     return this.#peerGeneration === generations.current && !this.#peerUnclean;
   }
 
-  /** Whether the connected peer is the other member, in sync and with nothing to come. */
+  /** Whether the peer is connected, is the other member, and needs neither a resync nor a JOIN. */
   get peerHoldsAll(): boolean {
     const { others, upToDate, bitmap, joining } = this.#context;
     const { streaming, syncing, peerId } = this.#link;
@@ -89,14 +88,14 @@ export class Joining {
       others.length === 1 && others[0] === peerId && upToDate.includes(peerId) && this.peerAgrees;
   }
 
-  /** WELCOME told what the replica bears. */
+  /** Stores the state that the peer reported in WELCOME. */
   welcomed(generation: string, unclean: boolean): void {
     this.#peerGeneration = generation;
     this.#peerUnclean = unclean;
     this.#context.countMembers();
   }
 
-  /** The session is lost: a JOIN without GROW binds nobody. */
+  /** Handles a lost session. A join is cancelled unless GROW has already been requested. */
   lost(): void {
     const context = this.#context;
     const { joining } = context;
@@ -106,7 +105,10 @@ export class Joining {
     this.#markAgain();
   }
 
-  /** The mark was cleared for a GROW that was never asked for: without it the loss of others freezes. */
+  /**
+   * Restores the `sole` mark if it was cleared for a GROW that was never requested. Without the
+   * mark, losing the quorum would freeze the volume.
+   */
   #markAgain(): void {
     const { role, draining, failure, superblock, isOnlyMember, epoch, knownEpoch, init } =
       this.#context;
@@ -119,7 +121,9 @@ export class Joining {
     });
   }
 
-  /** The record has changed, or the session has come up. */
+  /**
+   * Sends the current record to the peer. Called when the record changes and when a session starts.
+   */
   recordChanged(): void {
     const { superblock, upToDate, bitmap, epoch, detach } = this.#context;
     const link = this.#link;
@@ -143,25 +147,31 @@ export class Joining {
     this.join();
   }
 
-  /** Sends JOIN if the replica has everything and is not a member in good standing already. */
+  /**
+   * Sends JOIN if the peer has all data but is not a member yet, lacks the current generation, or
+   * is unclean.
+   */
   join(): void {
     const context = this.#context;
     const link = this.#link;
     const { bitmap, superblock, upToDate } = context;
     const { at } = context.join;
     if (!link.streaming || link.syncing || at === "joining" || at === "renewing") return;
-    // Asking for the GROW would clear the mark, and freeze clients until the group is taken again.
+    // In a resumed epoch, requesting GROW would clear the `sole` mark and freeze clients until the
+    // group is taken again.
     if (context.failure !== null || context.resumed) return;
     const member = upToDate.includes(link.peerId);
     const { verify } = link.walks;
     if (bitmap.count > 0 || verify.active || verify.underWay > 0) {
-      // What a verify finds waits for the next session, which comes for a member sooner or later.
+      // Blocks that a verification marks dirty are copied in the next session. A member can wait
+      // for that, but any other replica needs a new session now.
       if (!member) link.close(`${context.peerNode} fell out of sync during a verification`);
       return;
     }
     const generations = shared(superblock.value.generations);
     if (this.peerAgrees && (member || at === "stable" || at === "growing")) return;
-    // A GROW for another disk of the peer's may still be chosen: until that is settled it has to count.
+    // A GROW for the peer's previous disk may still be chosen, so writes must wait for that replica
+    // until the outcome is known.
     if (context.joining !== null && context.joining !== link.peerId) return;
     const replicaId = member ? null : link.peerId;
     context.stepJoin({ type: "sent", replicaId, generation: generations.current });
@@ -169,7 +179,10 @@ export class Joining {
     link.say({ type: "JOIN", session: link.session, epoch: context.epoch, generations });
   }
 
-  /** JOINED: everything is stable there. True if the replica is Consistent now. */
+  /**
+   * Handles JOINED, which confirms that the peer's data is durable and Consistent. Returns false if
+   * the message is stale.
+   */
   joined(epoch: number): boolean {
     const context = this.#context;
     const link = this.#link;
@@ -180,12 +193,13 @@ export class Joining {
     context.stepJoin({ type: "joined" });
     const stable = context.join;
     if (this.#peerGeneration !== context.superblock.value.generations.current) {
-      // A generation was minted meanwhile; it must bear that one.
+      // The generation has changed since JOIN was sent, so the peer must adopt the new one.
       this.join();
     } else if (context.upToDate.includes(link.peerId)) {
       this.recordChanged();
     } else if (stable.at !== "stable") {
-      // It was asked as a member and has left the set since: what was written then did not wait for it.
+      // The peer was removed from the in-sync set after JOIN was sent. Later writes did not wait
+      // for it, so it must join again.
       this.join();
     } else {
       context.superblock.update({ sole: null }, () => {
@@ -195,7 +209,10 @@ export class Joining {
     return true;
   }
 
-  /** Time passed: asks again what was not settled, and for a SHRINK if something waits in vain. */
+  /**
+   * Repeats an unanswered GROW, and requests a SHRINK if a request is waiting for an unavailable
+   * member.
+   */
   tick(): void {
     const context = this.#context;
     const { now, init, others } = context;
@@ -219,7 +236,10 @@ export class Joining {
     );
   }
 
-  /** Asks for a member to leave the set; again on the same record only after a while. */
+  /**
+   * Requests the removal of a member. For the same record version, the request is repeated only
+   * after the timeout.
+   */
   giveUp(replicaId: string, reason: string): void {
     const { now, init, epoch, version, io } = this.#context;
     if (this.#shrinkAsked === version && now - this.#askedAt < init.timeout) return;
@@ -228,7 +248,10 @@ export class Joining {
     io.ask({ type: "shrink", epoch, replicaId, reason, version });
   }
 
-  /** A FLUSH that waits for a member's resync has not waited in vain for as long as that gets on. */
+  /**
+   * Resets the timeout of each client FLUSH that waits for a member's resync, as long as the resync
+   * makes progress.
+   */
   #reassure(): void {
     const { io, now } = this.#context;
     const { doneBytes } = this.#link.walks.resync.progress;
@@ -257,7 +280,7 @@ export class Joining {
     });
   }
 
-  /** Whether something waits for a replica that it has not been sent to. */
+  /** Whether an operation needs the peer but could not be sent to it. */
   #awaited(): boolean {
     return this.#table.ops.some((op) =>
       op.state === OpState.Running && op.peer !== PeerState.Sent && awaitsPeer(op)
@@ -265,7 +288,10 @@ export class Joining {
   }
 }
 
-/** A write or FLUSH that is done here, or a read that the local disk could not answer. */
+/**
+ * True for a write or FLUSH that has finished locally, and for a read that the local disk could not
+ * serve.
+ */
 function awaitsPeer(op: Op): boolean {
   if (op.kind === OpKind.Read) return op.source === Source.Peer && op.peer === PeerState.None;
   return op.localDone && (op.writes || op.kind === OpKind.Flush);

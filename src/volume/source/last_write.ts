@@ -4,25 +4,25 @@
  */
 import type { VolumeContext } from "../context.ts";
 
-/** At most so often, in milliseconds, the time and another mark go to the superblock. */
+/** The minimum interval between updates of the superblock, in milliseconds. */
 const EVERY = 30_000;
 
-/** What the marks need of the connection to the replica. */
+/** The parts of the replication link that this module uses. */
 interface Replica {
-  /** It is in sync: it gets what is written here. */
+  /** Whether the peer is connected and in sync. */
   readonly holdsAll: boolean;
-  /** Tells it what stands in the superblock here. */
+  /** Sends the record, which includes the durable mark, to the peer. */
   recordChanged(): void;
 }
 
-/** Writes down that clients write. */
+/** Saves the time of the last write and the mark in the superblock. */
 export class LastWrite {
   readonly #context: VolumeContext;
   readonly #replica: Replica;
-  /** The newest write that the superblock knows of. */
+  /** The time of the last write that has been saved in the superblock. */
   #savedWrite = 0;
   #savedAt = -Infinity;
-  /** Since when the present mark has been on its way to a replica that is in sync, at the latest. */
+  /** The latest time at which the current mark may have been sent to an in-sync peer. */
   #toldAt = 0;
 
   constructor(context: VolumeContext, replica: Replica) {
@@ -31,9 +31,10 @@ export class LastWrite {
   }
 
   /**
-   * The replica hears of a mark once it stands here, and of no other before: after a crash a Primary
-   * whose disk had hung would pass for an old copy of its replica's. And the next mark waits until the
-   * session has outlived the telling, so that the replica is never behind by two.
+   * A mark is sent to the peer only after it is durable locally. Otherwise, if the Primary's disk
+   * hung before a crash, it would later look like an old copy. The next mark waits until the
+   * session has lasted long enough to deliver the previous one, so the peer is never two marks
+   * behind.
    */
   tick(): void {
     const { now, wroteAt, superblock, lastWrite, failure, init } = this.#context;

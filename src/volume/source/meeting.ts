@@ -11,42 +11,47 @@ import { afterSplitBrain } from "../history/split_brain.ts";
 import { decideSync, type SyncDecision } from "../history/sync_decision.ts";
 import { viewOf } from "../parting.ts";
 
-/** What a replica says of itself. */
+/** The message in which the Secondary describes its replica. */
 export type Welcome = Extract<ControlMessage, { type: "WELCOME" }>;
 
-/** What a meeting needs of the link. */
+/** The parts of the replication link that the handshake uses. */
 export interface MeetingHost {
   readonly session: number;
   /** Sends a control frame. */
   say(message: ControlMessage): void;
   /** Ends the connection. */
   close(why: string): void;
-  /** Whose session it is, for the journal. */
+  /** The peer and the session number, as facts for the event log. */
   known(): Record<string, string | number | boolean>;
-  /** The activity log becomes dirty bits. */
+  /** Marks all unflushed writes in the activity log as dirty. */
   spill(): void;
-  /** It is decided that the replica is to be synchronized. */
+  /** Called once the handshake has decided what to copy. */
   agreed(): void;
-  /** The session is still this one, and nothing has gone on. */
+  /** Whether this is still the current session, and it is not carrying data yet. */
   isPreparing(session: number): boolean;
 }
 
-/** Who asks for members to come and go. */
+/** Requests changes of the in-sync set. */
 interface InSyncSet {
-  /** Asks for a member to leave the in-sync set. */
+  /** Requests the removal of a member from the in-sync set. */
   giveUp(replicaId: string, why: string): void;
 }
 
-/** One meeting of the Primary with its replica, from WELCOME to SYNC. */
+/** The Primary's side of the handshake with its Secondary, from WELCOME to SYNC. */
 export class Meeting {
   readonly #context: VolumeContext;
   readonly #host: MeetingHost;
   readonly #inSyncSet: InSyncSet;
   #peerId = "";
-  /** Storage in which the peer answered the writes of this run; null: it has answered none. */
+  /**
+   * The peer's storage incarnation at the last handshake of this epoch, or null if there was none.
+   */
   #peerStorage: string | null = null;
   #welcome: Welcome | null = null;
-  /** Its dirty blocks, as runs: ours, too, once it is agreed to copy. */
+  /**
+   * The peer's dirty blocks, as runs. They are merged into the local bitmap only if the resync goes
+   * ahead.
+   */
   #theirs: number[] = [];
   #inconsistent = false;
 
@@ -56,38 +61,44 @@ export class Meeting {
     this.#inSyncSet = inSyncSet;
   }
 
-  /** Id of the replica that was met; empty: none. */
+  /** The replica id from the last WELCOME, or an empty string. */
   get peerId(): string {
     return this.#peerId;
   }
 
-  /** Whether the replica is a mixture. */
+  /** Whether the peer's replica is Inconsistent. */
   get peerInconsistent(): boolean {
     return this.#inconsistent;
   }
 
-  /** Whether SYNC must be said again before blocks are copied: the replica does not know it is needed. */
+  /**
+   * Whether SYNC must be repeated, because blocks became dirty after the peer was told that it
+   * stays consistent.
+   */
   get mustSyncAgain(): boolean {
     return !this.#isMember && this.#context.bitmap.count > 0 && !this.#inconsistent;
   }
 
-  /** A new epoch begins. */
+  /** Resets the state for a new epoch. */
   begin(): void {
     this.#peerId = "";
     this.#peerStorage = null;
   }
 
-  /** Whether the replica that was met lost nothing since it was met last in this epoch. */
+  /**
+   * Whether the peer's storage incarnation is unchanged since the last handshake of this epoch, so
+   * that it has lost no writes.
+   */
   get storageKept(): boolean {
     return this.#peerStorage === null || this.#peerStorage === this.#welcome?.storage;
   }
 
-  /** The replica is Consistent. */
+  /** Records that the peer has answered JOINED, and is therefore Consistent. */
   joined(): void {
     this.#inconsistent = false;
   }
 
-  /** WELCOME came; false if it does not fit, and the session is over. */
+  /** Handles WELCOME. If its epoch or replica id is wrong, closes the session and returns false. */
   welcomed(welcome: Welcome): boolean {
     const context = this.#context;
     if (welcome.epoch !== context.epoch || welcome.replicaId === context.replicaId) {
@@ -101,19 +112,23 @@ export class Meeting {
     return true;
   }
 
-  /** Some of the replica's dirty blocks, as runs; `last`: all of them. */
+  /**
+   * Handles DIRTY, which lists runs of the peer's dirty blocks. The `last` message triggers the
+   * decision.
+   */
   learn(runs: readonly number[], last: boolean): void {
     const { layout } = this.#context;
     for (let i = 0; i < runs.length; i += 2) {
       const first = runs[i]!;
-      // A replica that has grown already: what is new there is zero on both.
+      // The peer may already have grown. Its additional blocks are ignored, because they will be
+      // zero on both replicas.
       const end = Math.min(first + runs[i + 1]!, layout.blocks);
       if (end > first) this.#theirs.push(first, end - first);
     }
     if (last) this.#decide(this.#welcome!);
   }
 
-  /** Tells the replica which resync follows. */
+  /** Announces the resync to the peer with SYNC. */
   sync(): void {
     const { bitmap } = this.#context;
     const inconsistent = !this.#isMember && (bitmap.count > 0 || this.#inconsistent);
@@ -133,7 +148,8 @@ export class Meeting {
     const host = this.#host;
     const { superblock, bitmap, layout, peerNode } = context;
     if (this.#peerStorage !== null && this.#peerStorage !== welcome.storage) {
-      // It may have lost what it answered and was not asked to flush: the log names all of that.
+      // The peer may have lost acknowledged writes that it had not flushed. The activity log lists
+      // all of them.
       host.spill();
     }
     this.#peerStorage = welcome.storage;
@@ -141,7 +157,7 @@ export class Meeting {
     const boundTo = own.peers[PEER] ?? "";
     const isBound = boundTo === "" || boundTo === welcome.replicaId;
     const ahead = isBound ? aheadBy(own, welcome) : 0;
-    // A member would count as the newest while it is still being brought up to that.
+    // Remove it from the in-sync set first, or it would count as up to date during its resync.
     if (ahead > 0 && this.#isMember) return this.#expel(`the disk of ${peerNode} is an old copy`);
     let decision: SyncDecision = ahead < 0 ? oldSource(context) : decideSync(
       {
@@ -169,7 +185,8 @@ export class Meeting {
     }
     const { verdict, reason } = decision;
     context.parting.settle();
-    // Every FLUSH would wait for the whole copy, and the mixture would not be called Inconsistent.
+    // Remove it from the in-sync set first. Otherwise every FLUSH would wait for the full resync,
+    // and the half-copied replica would not be marked Inconsistent.
     if (verdict === "full" && this.#isMember) {
       return this.#expel(`${peerNode} needs a full resync: ${reason}${discarded}`);
     }
@@ -213,13 +230,19 @@ export class Meeting {
     });
   }
 
-  /** The replica is met again once it has left the in-sync set. */
+  /**
+   * Requests the peer's removal from the in-sync set, and closes the session. A later session
+   * performs the resync.
+   */
   #expel(why: string): void {
     this.#inSyncSet.giveUp(this.#peerId, why);
     this.#host.close(why);
   }
 
-  /** Why the target's data may be given up; null: nobody said so. */
+  /**
+   * Returns the reason why the peer's diverged data may be discarded, or null if nothing permits
+   * that.
+   */
   #givenUp(welcome: Welcome, { verdict }: SyncDecision): string | null {
     const { init, parting } = this.#context;
     if (welcome.discard === true) return `an operator ran "bascule volume discard ${init.name}"`;
@@ -234,7 +257,10 @@ export class Meeting {
     return choice.discard ? `${choice.reason} (${init.afterSplitBrain})` : null;
   }
 
-  /** Nobody's data are thrown away unasked. Both sides know, and the target hangs up. */
+  /**
+   * Reports a split brain without overwriting anything. The peer records it too, and then closes
+   * the connection.
+   */
   #split(welcome: Welcome, { verdict, reason, tracked = false }: SyncDecision): void {
     const { parting } = this.#context;
     const { session } = this.#host;
@@ -260,8 +286,9 @@ function resyncText({ node, peerNode }: VolumeContext, decision: SyncDecision): 
 }
 
 /**
- * Which side's disk is newer by its mark: above 0 the source's, below 0 the target's. One mark may have
- * been on its way when the session ended.
+ * Compares the marks of both disks. The result is positive if the target is an old copy, and
+ * negative if the source is. A difference of one is normal, because a mark may have been lost with
+ * the session.
  */
 function aheadBy(source: Superblock, target: Welcome): number {
   if (source.mark === undefined || target.mark === undefined) return 0;

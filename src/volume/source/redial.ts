@@ -1,25 +1,43 @@
 /** Decides when a Primary tries to reconnect to its peer. */
 import { PEER, type VolumeContext } from "../context.ts";
 
-/** Milliseconds between attempts to connect; doubled up to the second after failures. */
+/**
+ * The delay between connection attempts doubles from the first of these values to the second, in
+ * milliseconds.
+ */
 const FIRST = 100;
 const LAST = 1000;
-/** Milliseconds until a replica that was refused is dialled again: somebody may have mended it. */
+/**
+ * The interval at which a diverged replica is retried, in milliseconds. An operator may have
+ * discarded its data meanwhile.
+ */
 const REFUSED = 10_000;
-/** So many timeouts without an answer, over all sessions, are in vain. */
+/**
+ * Reconnecting is delayed after this many timeouts without any acknowledgement, counted across
+ * sessions.
+ */
 const VAIN = 2;
-/** A stop has no time for a second session: it would end by force, and bar the node. */
+/**
+ * The same limit during a demotion. Waiting for a second session would make the stop time out, and
+ * the node would be banned.
+ */
 const VAIN_IN_A_STOP = 0.5;
 
-/** The pauses between attempts to connect. */
+/** Computes the backoff between connection attempts. */
 export class Redial {
   readonly #context: VolumeContext;
   #at = 0;
   #wait = FIRST;
-  /** Since when nothing was answered of what had to be, however often the peer connected. */
+  /**
+   * Since when the peer has acknowledged none of the outstanding frames, regardless of
+   * reconnections.
+   */
   #owedSince = Infinity;
   #acknowledgedAt = 0;
-  /** Blocks that the peer lacked when the session began, and how many sessions in a row changed nothing. */
+  /**
+   * The number of dirty blocks at the start of the session. The next field counts consecutive
+   * sessions that did not reduce it.
+   */
   #dirty = 0;
   #fruitless = 0;
 
@@ -27,12 +45,12 @@ export class Redial {
     this.#context = context;
   }
 
-  /** Whether it is time. */
+  /** Whether the next attempt is due. */
   get due(): boolean {
     return this.#context.now >= this.#at;
   }
 
-  /** At once, and as if nothing had failed yet. */
+  /** Forgets all failures, and allows an immediate attempt. */
   begin(): void {
     this.soon();
     this.succeeded();
@@ -40,35 +58,38 @@ export class Redial {
     this.#fruitless = 0;
   }
 
-  /** At once. */
+  /** Allows an immediate attempt. */
   soon(): void {
     this.#at = 0;
   }
 
-  /** A session has begun. */
+  /** Resets the backoff when a session has started. */
   succeeded(): void {
     this.#wait = FIRST;
     this.#dirty = this.#context.bitmap.count;
   }
 
-  /** The peer has answered something that was sent to it. */
+  /** Records that the peer has acknowledged a frame. */
   acknowledged(): void {
     this.#acknowledgedAt = this.#context.running;
     this.#owedSince = Infinity;
   }
 
-  /** The attempt failed, or the session was lost. */
+  /** Schedules the next attempt after a failed one or a lost session. */
   failed(): void {
     const { now, parting, init: { node, peers } } = this.#context;
-    // Two Primaries that dial each other must not keep cutting each other off in step.
+    // The nodes use different delays, so that two Primaries do not keep replacing each other's
+    // connection in lockstep.
     const wait = this.#wait * (node < peers[PEER]! ? 1 : 1.37);
     this.#at = now + (parting.split !== null ? REFUSED : wait);
     this.#wait = Math.min(2 * this.#wait, LAST);
   }
 
   /**
-   * A session has ended that owed an answer since then (Infinity: none). One that takes nothing large, say, would
-   * count as present each time: what waits for the peer goes on only if it stays away long enough to be given up.
+   * Extends the delay after a lost session. `unansweredSince` is when its oldest unacknowledged
+   * frame was sent, or Infinity. A peer may connect but acknowledge nothing, for example if large
+   * packets are dropped. It must then stay disconnected long enough to be removed from the in-sync
+   * set, or writes would wait forever.
    */
   lost(unansweredSince: number, isMember: boolean): void {
     const { now, running, bitmap, draining, init: { timeout } } = this.#context;
@@ -76,7 +97,7 @@ export class Redial {
     this.#owedSince = Math.min(this.#owedSince, since);
     const vain = draining ? VAIN_IN_A_STOP : VAIN;
     if (running - this.#owedSince > vain * timeout) this.#at = now + timeout / 2;
-    // A resync that never gets on would fill the journal with its attempts.
+    // Back off if the resync makes no progress, because its attempts would flood the event log.
     const stuck = !isMember && this.#dirty > 0 && bitmap.count >= this.#dirty;
     this.#fruitless = stuck ? this.#fruitless + 1 : 0;
     if (stuck) this.#at = Math.max(this.#at, now + Math.min(FIRST * 2 ** this.#fruitless, REFUSED));

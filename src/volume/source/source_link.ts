@@ -20,26 +20,26 @@ import { Meeting } from "./meeting.ts";
 import { Redial } from "./redial.ts";
 import type { SourceParts } from "./source_parts.ts";
 
-/** Version of the link's protocol since which a Primary may do without a disk. */
+/** The first version of the replication protocol that supports a diskless Primary. */
 const VERSION_DETACH = 2;
-/** A PING is sent after this part of the timeout without a frame. */
+/** A PING is sent if nothing else has been sent for the timeout divided by this number. */
 export const PING_PART = 4;
-/** Unanswered frames are looked for so many times in a timeout: each look goes through the table. */
+/** The number of checks for unacknowledged frames per timeout. Each check scans all operations. */
 const WATCH_PART = 16;
 
 const enum LinkState {
   Down,
   Dialing,
-  /** HELLO sent. */
+  /** HELLO has been sent. */
   Greeting,
-  /** WELCOME came; the replica's dirty blocks are coming. */
+  /** WELCOME has arrived, and the peer is sending its dirty blocks. */
   Learning,
-  /** Our own bits are being made durable, or SYNCREADY is awaited. */
+  /** Waiting for the merged bitmap to become durable, and then for SYNCREADY. */
   Preparing,
   Up,
 }
 
-/** The Primary's session with its replica. */
+/** The Primary's session with its Secondary. */
 export class SourceLink implements Replication, JoiningLink, DetachLink {
   readonly #context: VolumeContext;
   readonly #table: OpTable;
@@ -49,7 +49,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   #session = 0;
   #sessions = 0;
   readonly #meeting: Meeting;
-  /** Version of the link's protocol in the present connection. */
+  /** The protocol version of the current connection. */
   #linkVersion = 0;
   readonly #redial: Redial;
   #downSince = 0;
@@ -57,7 +57,6 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   #spokeAt = 0;
   #watchAt = 0;
 
-  /** For the one peer of this volume. */
   constructor(context: VolumeContext, table: OpTable) {
     this.#context = context;
     this.#table = table;
@@ -67,7 +66,10 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#meeting = new Meeting(context, this, this.#joining);
   }
 
-  /** Called once, before anything else. */
+  /**
+   * Supplies the components that themselves depend on the link. Must be called once, before any
+   * other method.
+   */
   bind(parts: SourceParts): void {
     this.#parts = parts;
   }
@@ -96,7 +98,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     return this.#linkVersion >= VERSION_DETACH && this.#joining.peerHoldsAll;
   }
 
-  /** A session stands, or was lost a moment ago. */
+  /** Whether a session is open or was lost less than two timeouts ago. */
   get hopeful(): boolean {
     return this.streaming || this.downFor < 2 * this.#context.init.timeout;
   }
@@ -105,7 +107,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.say({ type: "DETACH", session: this.#session, epoch: this.#context.epoch });
   }
 
-  /** For status. */
+  /** The connection state that the status shows. */
   get connection(): ConnectionState {
     if (this.#context.parting.shown !== null) return "StandAlone";
     if (this.#state !== LinkState.Up) return "Connecting";
@@ -113,7 +115,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     return this.#get.walks.verify.active ? "VerifySource" : "Connected";
   }
 
-  /** Disk state of the replica, as far as it is known. */
+  /** The peer's disk state, or `DUnknown` without a session. */
   get peerDisk(): string {
     if (this.#state !== LinkState.Up) return "DUnknown";
     if (this.#context.upToDate.includes(this.peerId)) {
@@ -127,7 +129,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     return this.#parts;
   }
 
-  /** This replica is Primary of a new epoch: dial. */
+  /** Starts connecting when this replica becomes Primary of a new epoch. */
   begin(): void {
     this.#meeting.begin();
     this.#context.parting.settle();
@@ -137,14 +139,18 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#dial();
   }
 
-  /** This replica is no longer Primary. Operations are dealt with by whoever ends the role. */
+  /**
+   * Closes the link at the end of the epoch. The caller must deal with the operations in progress.
+   */
   stop(): void {
     if (this.#state !== LinkState.Down) this.#context.io.hangUp(PEER);
     this.#state = LinkState.Down;
     this.#get.walks.stop();
   }
 
-  /** The connection stands, with this version of the link's protocol: HELLO. */
+  /**
+   * Sends HELLO once the connection is established. `version` is the negotiated protocol version.
+   */
   connected(version: number): void {
     this.#linkVersion = version;
     const { io, superblock, init, layout, bitmap, epoch } = this.#context;
@@ -172,17 +178,17 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     });
   }
 
-  /** The connection ended or could not be made. */
+  /** Handles a lost connection or a failed attempt to connect. */
   disconnected(why: string): void {
     if (this.#state !== LinkState.Down) this.#lost(why);
   }
 
-  /** Another connection has taken the place of ours. */
+  /** Ends the session because its connection is being replaced by another one. */
   replaced(): void {
     if (this.#state !== LinkState.Down) this.#lost("the peer opened a new connection");
   }
 
-  /** A control frame. */
+  /** Handles a control message from the peer. */
   control(message: ControlMessage): void {
     this.#heardAt = this.#context.running;
     if (message.type === "DECLINE") {
@@ -223,7 +229,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     }
   }
 
-  /** An answer to a data frame. */
+  /** Handles the peer's reply to a data frame. */
   frame({ kind, session, seq }: DataHeader, head: Uint8Array): void {
     if (session !== this.#session || this.#state !== LinkState.Up) return;
     this.#heardAt = this.#context.running;
@@ -234,7 +240,9 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     }
   }
 
-  /** False if this is no answer to what was asked. */
+  /**
+   * Passes a reply to the owner of the operation. Returns false if it is the wrong kind of reply.
+   */
   #acknowledged(op: Op, kind: FrameKind, head: Uint8Array): boolean {
     const { writes, flushes, walks } = this.#get;
     if (op.kind !== OpKind.Checkpoint && isWalk(op)) return walks.acknowledged(op, kind, head);
@@ -245,7 +253,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     return true;
   }
 
-  /** DATA came. The buffer is given back. */
+  /** Handles DATA, the reply to a READ, and frees its buffer. */
   data({ session, seq, offset, length }: DataHeader, buffer: number): void {
     if (session !== this.#session || this.#state !== LinkState.Up) {
       this.#context.io.release(buffer);
@@ -258,19 +266,17 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     }
   }
 
-  /** See Replication. */
   send(op: Op): void {
     sendOperation(this.#context, this.#table, op, this.#session);
     this.#spokeAt = this.#context.now;
   }
 
-  /** See WalkHost. */
   sendFrame(op: Op, kind: FrameKind, flags: number, head: Uint8Array): void {
     sendBlocks(this.#context, this.#table, op, this.#session, kind, flags, head);
     this.#spokeAt = this.#context.now;
   }
 
-  /** The resync has copied everything. */
+  /** Lets the peer join once the resync has copied all dirty blocks. */
   resynced(): void {
     const text = `the resync to ${this.#context.peerNode} has finished`;
     this.#context.note("info", "resync-done", text, this.known());
@@ -278,36 +284,41 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.progressAll();
   }
 
-  /** See JoiningLink. */
   get walks(): Walks {
     return this.#get.walks;
   }
 
-  /** See VerifyHost. */
+  /** See `VerifyHost.verifiable`. */
   get verifiable(): boolean {
     return this.streaming && !this.syncing && this.#context.upToDate.includes(this.peerId);
   }
 
-  /** See VerifyHost. */
+  /** Starts a resync of the dirty blocks within the current session. */
   repair(): void {
     this.#meeting.sync();
     this.#get.walks.resync.begin();
   }
 
-  /** The record has changed: tells the replica, and lets it join if it may. */
+  /**
+   * Sends the changed record to the peer, lets it join if possible, and continues waiting
+   * operations.
+   */
   recordChanged(): void {
     this.#joining.recordChanged();
     this.progressAll();
   }
 
-  /** Time passed. The record may also count a replica that the configuration names no longer. */
+  /**
+   * Runs the timers. This is needed even without a configured peer, because the in-sync set may
+   * still list a former one.
+   */
   tick(): void {
     if (this.#context.hasPeer) this.#keepUp();
     this.#get.walks.tick();
     this.#joining.tick();
   }
 
-  /** Dials, pings, gives up what does not answer. */
+  /** Reconnects when that is due, sends pings, and closes a session that does not respond. */
   #keepUp(): void {
     const { now, running, init, io } = this.#context;
     if (this.#state === LinkState.Down) {
@@ -330,17 +341,14 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#context.io.dial(PEER);
   }
 
-  /** See MeetingHost. */
   agreed(): void {
     this.#state = LinkState.Preparing;
   }
 
-  /** See MeetingHost. */
   spill(): void {
     this.#get.log.spillAll();
   }
 
-  /** See MeetingHost. */
   isPreparing(session: number): boolean {
     return this.#session === session && this.#state === LinkState.Preparing;
   }
@@ -351,12 +359,12 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#context.io.sendControl(PEER, message);
   }
 
-  /** Whose session it is, for the journal. */
+  /** The peer and the session number, as facts for the event log. */
   known(): Record<string, string | number | boolean> {
     return { peer: this.#context.init.peers[PEER]!, session: this.#session };
   }
 
-  /** Ends the connection from here. */
+  /** Closes the connection and schedules a reconnection. */
   close(why: string): void {
     this.#context.io.hangUp(PEER);
     this.#lost(why);
@@ -388,14 +396,16 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.progressAll();
   }
 
-  /** An operator wants a connection now, or none. */
+  /** Applies an operator's `connect` or `disconnect` command. */
   reconsider(): void {
     const { parting } = this.#context;
     this.#redial.soon();
     if (parting.disconnected && this.#state !== LinkState.Down) this.close(parting.shown!);
   }
 
-  /** There is nothing to compare: the peer has the only data. */
+  /**
+   * Handles WELCOME on a diskless Primary. There is no resync, because the peer has the only data.
+   */
   #greetDetached(): void {
     const member = this.#context.upToDate.includes(this.peerId);
     const able = member && this.#linkVersion >= VERSION_DETACH;
@@ -412,7 +422,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   }
 
   #ready(): void {
-    // Bits were set meanwhile: the target must know that it is a mixture before it becomes one.
+    // Blocks became dirty after SYNC. The peer must mark itself Inconsistent before any of them is
+    // copied.
     if (this.#meeting.mustSyncAgain) return this.#meeting.sync();
     this.#up();
     if (this.#context.bitmap.count > 0) this.#get.walks.resync.begin();
@@ -431,7 +442,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#resend();
   }
 
-  /** What is still in memory goes again, in order, before anything else. */
+  /** Resends the unacknowledged writes in their original order, before any new frame. */
   #resend(): void {
     const waiting = this.#table.ops.filter((op) =>
       op.state === OpState.Running && op.writes && op.peer === PeerState.None
@@ -439,7 +450,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     for (const op of waiting) this.send(op);
   }
 
-  /** The in-sync set or the session has changed: whatever waited for it goes on. */
+  /** Continues the waiting operations after the in-sync set or the session has changed. */
   progressAll(): void {
     const { writes, reads, flushes } = this.#get;
     for (const op of this.#table.ops) {
@@ -455,7 +466,10 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     }
   }
 
-  /** A frame that is not answered in time means that the replica's disk or the link hangs. */
+  /**
+   * Closes the session if the resync stalls or a frame is not acknowledged in time, because the
+   * link or the peer's disk hangs.
+   */
   #watch(): void {
     const { stalledFor } = this.#get.walks;
     if (stalledFor > this.#context.init.resync.stall) {

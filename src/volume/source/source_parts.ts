@@ -5,7 +5,9 @@ import type { FlushPath } from "../requests/flush.ts";
 import type { ReadPath } from "../requests/read.ts";
 import type { WritePath } from "../requests/write.ts";
 
-/** The parts that the link drives; set once all exist. */
+/**
+ * The components that the link calls. They are supplied after all of them have been constructed.
+ */
 export interface SourceParts {
   readonly log: ActivityLog;
   readonly writes: WritePath;
@@ -14,8 +16,8 @@ export interface SourceParts {
   readonly walks: Walks;
   /** A dial closes any connection that the peer has opened, and no event reports that. */
   dialing(): void;
-  /** The peer takes all blocks as dirty about this replica. */
+  /** Called when the peer answers DETACHED. */
   detached(): void;
-  /** The peer, a member, is met again: says DETACH if it holds all that was answered. */
+  /** Called when a diskless Primary has reconnected. See `Detachment.resume`. */
   resumeDetached(storageKept: boolean): boolean;
 }

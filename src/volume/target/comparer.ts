@@ -11,7 +11,7 @@ import { BLOCK_BYTES } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { BufferHandle } from "../types.ts";
 
-/** One SUMS that is being answered. */
+/** The state of one SUMS frame that is being processed. */
 interface Comparison {
   link: number;
   seq: number;
@@ -19,22 +19,28 @@ interface Comparison {
   sums: BlockSums;
   only: boolean;
   buffer: BufferHandle;
-  /** I/O that has not ended. */
+  /** The number of outstanding I/O requests. */
   left: number;
-  /** The answer, while zeroes are being made; null: the blocks are still being read. */
+  /**
+   * The encoded reply, which waits while blocks are being zeroed. Null while the blocks are being
+   * read.
+   */
   head: Uint8Array | null;
   equal: number;
-  /** Some of the blocks cannot be read here. */
+  /** Whether the local disk failed to read some of the blocks. */
   unreadable: boolean;
 }
 
-/** What the comparer needs of the link. */
+/** The parts of the replication link that the comparer uses. */
 export interface ComparerHost {
-  /** Counts connections: what was begun for an earlier one ends in silence. */
+  /** The number of the current connection. Work for an earlier connection is not answered. */
   readonly link: number;
-  /** Says UNREADABLE: the answer that follows tells nothing of the data here. */
+  /**
+   * Sends UNREADABLE, so that the Primary knows that the following DIFFERS results from a read
+   * error.
+   */
   unreadable(seq: number): void;
-  /** Answers with DIFFERS. `equal`: blocks for which nothing follows. */
+  /** Sends DIFFERS. `equal` is the number of blocks that need not be copied. */
   differs(seq: number, offset: number, length: number, head: Uint8Array, equal: number): void;
 }
 
@@ -44,7 +50,7 @@ export class Comparer {
   readonly #host: ComparerHost;
   readonly #entries: (Comparison | null)[] = [];
   readonly #free: number[] = [];
-  /** Wait for a buffer, in order. */
+  /** The comparisons that are waiting for a buffer, oldest first. */
   #waiting: number[] = [];
 
   constructor(context: VolumeContext, host: ComparerHost) {
@@ -52,7 +58,7 @@ export class Comparer {
     this.#host = host;
   }
 
-  /** SUMS came. */
+  /** Handles SUMS. With `only`, the blocks are compared but never zeroed. */
   compare(seq: number, runs: Runs, sums: BlockSums, only: boolean): void {
     const index = this.#free.pop() ?? this.#entries.length;
     const { link } = this.#host;
@@ -72,7 +78,7 @@ export class Comparer {
     this.bufferFree();
   }
 
-  /** A buffer may be had. */
+  /** Starts the waiting comparisons for which buffers are available. */
   bufferFree(): void {
     const { io } = this.#context;
     while (this.#waiting.length > 0) {
@@ -90,12 +96,12 @@ export class Comparer {
     }
   }
 
-  /** I/O of a comparison ended. */
+  /** Handles the completion of a comparison's read or zeroing. */
   done(index: number, errno: number): void {
     const entry = this.#entries[index]!;
     entry.left--;
     if (errno !== 0 && entry.head === null) {
-      // What cannot be read differs; writing it anew is also what repairs a bad sector.
+      // Unreadable blocks are reported as different, because overwriting them repairs a bad sector.
       if (!entry.unreadable) this.#noteUnreadable(entry, errno);
       entry.unreadable = true;
     } else if (errno !== 0) {
@@ -131,7 +137,7 @@ export class Comparer {
     const { sums, only, runs, buffer } = entry;
     const blocks = sums.crcs.length;
     if (entry.unreadable) {
-      // A resync sends it anyway.
+      // Only a verification needs UNREADABLE. A resync sends differing blocks anyway.
       if (only) this.#host.unreadable(entry.seq);
       const all = new Uint8Array(blocks).fill(1);
       const none = io.digest(buffer, new Uint8Array(blocks));

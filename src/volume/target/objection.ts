@@ -5,10 +5,13 @@ import { hasDiverged, wroteAlone } from "../history/own_writes.ts";
 import { BOTH_PRIMARY, FORCED_APART } from "../split_text.ts";
 import { disconnectedText } from "../parting.ts";
 
-/** A Primary's first frame. */
+/** The first message of a Primary in each session. */
 export type Hello = Extract<ControlMessage, { type: "HELLO" }>;
 
-/** Whether it is a Primary of another history, and nobody said that ours may go. */
+/**
+ * Whether the Primary has a different lineage, and no operator has allowed the local data to be
+ * discarded.
+ */
 export function isParted(
   { superblock }: VolumeContext,
   { lineage, volume, replicaId }: Hello,
@@ -18,13 +21,15 @@ export function isParted(
     lineage !== own.lineage && own.discard !== true;
 }
 
-/** What a replica does that is smaller than its Primary. */
+/** Handles a Primary that is larger than the local replica. */
 export interface SmallerReplica {
-  /** A Primary of so many bytes, more than this replica holds, is there: why it has to come again. */
+  /**
+   * Starts growing to the Primary's `size`. Returns the reason for declining the session for now.
+   */
   outgrown(size: number): string;
 }
 
-/** Why this Primary is not served; null if it is. */
+/** Returns the reason for declining this Primary, or null if it may replicate. */
 export function objectionTo(
   context: VolumeContext,
   hello: Hello,
@@ -63,7 +68,8 @@ export function objectionTo(
   if (role === "Primary" && hello.epoch <= context.epoch) {
     return `${node} is itself Primary (epoch ${context.epoch})`;
   }
-  // One that is smaller than the replica serves it as it is, and grows next: what is new is zero on both.
+  // A smaller Primary is accepted. It will grow too, and the additional blocks are zero on both
+  // replicas.
   return hello.size > context.layout.size ? smaller.outgrown(hello.size) : null;
 }
 

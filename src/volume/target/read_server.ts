@@ -12,12 +12,11 @@ interface Wanted {
   readonly length: number;
 }
 
-/** Reads that this replica does for the Primary. */
 export class ReadServer {
   readonly #context: VolumeContext;
-  /** The session that is open; answers of another are not sent. */
+  /** Returns the current session. Requests from an earlier session are not answered. */
   readonly #session: () => number;
-  /** Wait for a buffer. */
+  /** The requests that are waiting for a buffer. */
   #waiting: Wanted[] = [];
 
   constructor(context: VolumeContext, session: () => number) {
@@ -25,13 +24,13 @@ export class ReadServer {
     this.#session = session;
   }
 
-  /** READ came; its range lies within the volume. */
+  /** Handles READ. The caller has checked that the range is within the volume. */
   read(session: number, seq: number, offset: number, length: number): void {
     this.#waiting.push({ session, seq, offset, length });
     this.bufferFree();
   }
 
-  /** A buffer may be had. */
+  /** Starts the waiting reads for which buffers are available. */
   bufferFree(): void {
     while (this.#waiting.length > 0) {
       const wanted = this.#waiting[0]!;

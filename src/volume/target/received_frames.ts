@@ -10,10 +10,10 @@ import { BLOCK_BYTES, type Geometry } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { BufferHandle } from "../types.ts";
 
-/** Frames of a session that may be under way at once; a Primary keeps far below it. */
+/** The maximum number of frames being applied at once. A correct Primary stays far below it. */
 const RECEIVED_MAX = 65_536;
 
-/** A frame that is being carried out. */
+/** A frame that is being applied to the disk. */
 class Received {
   readonly index: number;
   link = 0;
@@ -25,7 +25,7 @@ class Received {
   fua = false;
   flushing = false;
   ordinal = 0;
-  /** I/O that has not ended. */
+  /** The number of outstanding I/O requests. */
   left = 0;
 
   constructor(index: number) {
@@ -33,18 +33,18 @@ class Received {
   }
 }
 
-/** Runs once every frame with a lower ordinal has been carried out. */
+/** A callback that runs once all frames up to `ordinal` have been applied. */
 interface Barrier {
   readonly ordinal: number;
   left: number;
   readonly then: () => void;
 }
 
-/** What carrying out needs of the link. */
+/** The parts of the replication link that this module uses. */
 export interface ReceivedHost {
-  /** Counts connections: what was begun for an earlier one ends in silence. */
+  /** The number of the current connection. Frames of an earlier connection are not acknowledged. */
   readonly link: number;
-  /** The frame is carried out: answers it. */
+  /** Acknowledges a frame that has been applied. */
   carriedOut(kind: FrameKind, seq: number, length: number): void;
 }
 
@@ -53,7 +53,6 @@ export function withinVolume(runs: Runs, layout: Geometry): boolean {
   return runs[runs.length - 2]! + runs[runs.length - 1]! <= layout.blocks;
 }
 
-/** Frames that this replica's disk has not finished with. */
 export class ReceivedFrames {
   readonly #context: VolumeContext;
   readonly #host: ReceivedHost;
@@ -68,7 +67,10 @@ export class ReceivedFrames {
     this.#host = host;
   }
 
-  /** Carries a frame out. False if it makes no sense; the buffer stays with the caller then. */
+  /**
+   * Starts applying a frame. Returns false if it is invalid, in which case the caller must free the
+   * buffer.
+   */
   handle(
     { kind, seq, offset, length, flags }: DataHeader,
     buffer: BufferHandle,
@@ -102,7 +104,7 @@ export class ReceivedFrames {
     return true;
   }
 
-  /** The I/O of a received frame ended. */
+  /** Handles the completion of one I/O request of a frame. */
   done(index: number, errno: number): void {
     const received = this.#received[index]!;
     const { io } = this.#context;
@@ -125,7 +127,8 @@ export class ReceivedFrames {
       this.#context.fail(`writing ${range} failed`, errno);
       return;
     }
-    // Of several writes of one frame another may have failed.
+    // Acknowledge only after the frame's last write, and only if none of its other writes has
+    // failed.
     if (received.left > 0 || received.link !== this.#host.link) return;
     if (this.#context.failure !== null) return;
     this.#underWay--;
@@ -133,13 +136,16 @@ export class ReceivedFrames {
     this.#pass(received.ordinal);
   }
 
-  /** The connection or session is over: what is under way ends in silence, barriers are gone. */
+  /**
+   * Drops the barriers at the end of a session. Outstanding I/O completes without being
+   * acknowledged.
+   */
   abandon(): void {
     this.#underWay = 0;
     this.#barriers = [];
   }
 
-  /** Calls back when all that was received so far in this session has reached the disk. */
+  /** Calls `then` when all frames received so far in this session have been written to the disk. */
   barrier(then: () => void): void {
     if (this.#underWay === 0) then();
     else this.#barriers.push({ ordinal: this.#ordinal, left: this.#underWay, then });

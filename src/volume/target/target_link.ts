@@ -22,17 +22,14 @@ import { ReceivedFrames, withinVolume } from "./received_frames.ts";
 import { prepareSync, type Sync } from "./sync_preparation.ts";
 import { welcomeOf } from "./welcome.ts";
 
-/** A verify is shown until so long after its last question, milliseconds. */
+/** The status shows a verification for this many milliseconds after its last SUMS frame. */
 const VERIFY_SHOWN = 1500;
 
-/** What the link needs of the replica's role. */
+/** The operations that the link needs from the rest of the volume. */
 export interface TargetHost extends SmallerReplica {
-  /** Ends an own role as Primary by force, if there is one; calls back when it has ended. */
+  /** Demotes the replica by force if it is Primary, and then calls `done`. */
   yieldRole(why: string, done: () => void): void;
-  /**
-   * The Primary, of `from` bytes, wants this replica to hold `size` of them, while it `isThere`; `done` is
-   * told what stands against it, or null.
-   */
+  /** Grows the replica at the Primary's request. See `Resizing.follow`. */
   grow(
     from: number,
     size: number,
@@ -41,37 +38,39 @@ export interface TargetHost extends SmallerReplica {
   ): void;
 }
 
-/** A replica's session with the Primary that dialled it. */
+/** The Secondary's session with the Primary that has connected to it. */
 export class TargetLink {
   readonly #context: VolumeContext;
   readonly #host: TargetHost;
   readonly #frames: ReceivedFrames;
-  /** Counts connections: what was begun for an earlier one ends in silence. */
+  /** Increases with each connection, so that work for an earlier one is not answered. */
   #link = 0;
   #connected = false;
-  /** Session that the Primary minted; 0: not greeted yet. */
+  /** The session number that the Primary chose, or 0 until its HELLO has been accepted. */
   #session = 0;
-  /** The Primary's. */
+  /** The epoch of the connected Primary. */
   #epoch = 0;
-  /** WELCOME and DIRTY are sent: data frames may come after SYNC. */
+  /**
+   * Whether WELCOME and DIRTY have been sent. Data frames are accepted only after SYNC, which sets
+   * `#ready`.
+   */
   #open = false;
   #ready = false;
   #syncing = false;
-  /** The Primary has lost its disk and is served from this one. */
+  /** Whether the Primary is diskless and serves its clients from this disk. */
   #detached = false;
-  /** Blocks of the resync, in all and done. */
+  /** The number of blocks in the resync, of which `#done` are finished. */
   #total = 0;
   #done = 0;
   #heardAt = 0;
   #comparedAt = -Infinity;
-  /** Why a Primary was declined last: told once. */
+  /** The reason for the last DECLINE, so that it is logged only once. */
   #declined = "";
   readonly #comparer: Comparer;
   /** The Primary's replica id. */
   #sourceId = "";
   readonly #reads: ReadServer;
 
-  /** For the one peer of this volume. */
   constructor(context: VolumeContext, host: TargetHost) {
     this.#context = context;
     this.#host = host;
@@ -80,17 +79,16 @@ export class TargetLink {
     this.#reads = new ReadServer(context, () => this.#ready ? this.#session : 0);
   }
 
-  /** Counts connections. */
   get link(): number {
     return this.#link;
   }
 
-  /** Disk state of the Primary, as far as it is known. */
+  /** The Primary's disk state, or `DUnknown` without a session. */
   get peerDisk(): string {
     return !this.#ready ? "DUnknown" : this.#detached ? "Diskless" : "UpToDate";
   }
 
-  /** For status. */
+  /** The connection state that the status shows. */
   get connection(): ConnectionState {
     if (this.#context.parting.shown !== null) return "StandAlone";
     if (!this.#ready) return "Connecting";
@@ -98,7 +96,7 @@ export class TargetLink {
     return this.#verifying ? "VerifyTarget" : "Connected";
   }
 
-  /** Whether something goes over its blocks. */
+  /** Whether a resync or a verification is running. */
   get busy(): boolean {
     return this.#syncing || this.#verifying;
   }
@@ -112,7 +110,6 @@ export class TargetLink {
     return this.#syncing;
   }
 
-  /** How far the resync of this replica is. */
   get progress(): WalkProgress {
     return {
       doneBytes: Math.min(this.#done, this.#total) * BLOCK_BYTES,
@@ -126,36 +123,39 @@ export class TargetLink {
     return this.#ready ? this.#session : 0;
   }
 
-  /** A connection of the peer came in; HELLO follows. */
+  /** Handles an incoming connection, on which the peer will send HELLO. */
   accepted(): void {
     this.#reset();
     this.#connected = true;
     this.#heardAt = this.#context.running;
   }
 
-  /** The connection ended. What was submitted is carried out, but not answered. */
+  /** Handles a lost connection. Submitted I/O still completes, but is not acknowledged. */
   disconnected(): void {
     if (this.#connected) this.#reset();
   }
 
-  /** Ends the session from here: this replica becomes Primary, or its disk has failed. */
+  /** Closes the connection, for example because this replica is promoted or its disk has failed. */
   close(): void {
     if (this.#connected) this.#context.io.hangUp(PEER);
     this.#reset();
   }
 
-  /** An epoch is chosen, or about to be: a Primary of an earlier one must change nothing here any more. */
+  /**
+   * Disconnects a Primary from before `epoch`, which is chosen or being proposed, so that it cannot
+   * write to this replica any more.
+   */
   overtake(epoch: number): void {
     if (this.#session !== 0 && this.#epoch < epoch) this.close();
   }
 
-  /** Time passed: a Primary that is silent for two timeouts has gone. */
+  /** Closes the connection if the Primary has sent nothing for two timeouts. */
   tick(): void {
     const { running, init } = this.#context;
     if (this.#connected && running - this.#heardAt > 2 * init.timeout) this.close();
   }
 
-  /** A control frame. */
+  /** Handles a control message from the Primary. */
   control(message: ControlMessage): void {
     if (!this.#connected) return;
     this.#heardAt = this.#context.running;
@@ -195,7 +195,7 @@ export class TargetLink {
     }
   }
 
-  /** A data frame. */
+  /** Handles a data frame from the Primary, and takes ownership of its buffer. */
   frame(header: DataHeader, buffer: BufferHandle, head: Uint8Array): void {
     const { kind, session, seq, offset, length } = header;
     const { io, failure, layout } = this.#context;
@@ -222,23 +222,21 @@ export class TargetLink {
     }
   }
 
-  /** I/O of a comparison ended. */
+  /** Handles the completion of a comparison's I/O. */
   compared(index: number, errno: number): void {
     this.#comparer.done(index, errno);
   }
 
-  /** A buffer may be had. */
+  /** Resumes the work that was waiting for a buffer. */
   bufferFree(): void {
     this.#comparer.bufferFree();
     this.#reads.bufferFree();
   }
 
-  /** See ComparerHost. */
   unreadable(seq: number): void {
     this.#context.io.sendControl(PEER, { type: "UNREADABLE", session: this.#session, seq });
   }
 
-  /** See ComparerHost. */
   differs(seq: number, offset: number, length: number, head: Uint8Array, equal: number): void {
     const { io, header } = this.#context;
     this.#progress(equal);
@@ -261,12 +259,11 @@ export class TargetLink {
     this.#context.pace.done(blocks * BLOCK_BYTES);
   }
 
-  /** The I/O of a received frame ended. */
+  /** Handles the completion of a received frame's I/O. */
   done(index: number, errno: number): void {
     this.#frames.done(index, errno);
   }
 
-  /** See ReceivedHost. */
   carriedOut(kind: FrameKind, seq: number, length: number): void {
     const resynced = kind === FrameKind.Resync;
     if (resynced) this.#progress(length / BLOCK_BYTES);
@@ -317,7 +314,7 @@ export class TargetLink {
     if (refused !== null) return this.#decline(hello, refused);
     const current = () => link === this.#link && this.#connected;
     context.tasks.add((done) => {
-      // Roles may have changed while this waited for its turn.
+      // Check again, because the role may have changed while this task was queued.
       const objection = current() ? objectionTo(this.#context, hello, this.#host) : null;
       if (!current() || objection !== null) {
         if (objection !== null) this.#decline(hello, objection);
@@ -364,7 +361,10 @@ export class TargetLink {
     prepareSync(this.#context, sync, this.#ready, () => link === this.#link, proceed);
   }
 
-  /** The source holds the union of both bitmaps durably: ours has done its duty. */
+  /**
+   * Handles SYNC. The local bitmap is cleared, because the Primary has durably merged it into its
+   * own.
+   */
   #sync(inconsistent: boolean, blocks: number): void {
     const context = this.#context;
     const link = this.#link;
@@ -390,7 +390,10 @@ export class TargetLink {
     );
   }
 
-  /** The Primary has lost its disk: whatever it may miss from now on, our bits name it. */
+  /**
+   * Handles DETACH from a Primary whose disk has failed. All blocks are marked dirty, because the
+   * writes that it misses are not tracked individually.
+   */
   #detach(): void {
     const { superblock, bitmap, bitmapWriter } = this.#context;
     if (superblock.value.changed !== undefined) return this.close();
@@ -410,7 +413,10 @@ export class TargetLink {
     });
   }
 
-  /** Everything received before this is stable, then: Consistent, with the source's generations. */
+  /**
+   * Handles JOIN. Flushes all writes received so far, then marks the replica Consistent with the
+   * Primary's generations.
+   */
   #join(message: Extract<ControlMessage, { type: "JOIN" }>): void {
     const context = this.#context;
     if (message.epoch !== context.superblock.value.epoch) return;
@@ -438,7 +444,8 @@ export class TargetLink {
   #record({ upToDate, mark: told = 0 }: Extract<ControlMessage, { type: "RECORD" }>): void {
     const { superblock, replicaId } = this.#context;
     const own = superblock.value;
-    // The Primary tells what stands on its disk: the mark that it has just taken from here may not yet.
+    // Never lower the mark. The Primary sends its durable one, which may lag behind a mark that it
+    // has just adopted from this replica.
     const mark = Math.max(told, own.mark ?? 0);
     if (!sameList(upToDate, own.upToDate) || mark !== own.mark) {
       superblock.update({ upToDate, mark });
