@@ -59,10 +59,10 @@ import type {
 /** One node's replica of one volume. Times are milliseconds of one monotonic clock. */
 export interface Volume {
   /**
-   * A client's request, answered exactly once by `io.answer(id, errno)`, perhaps before this
-   * returns. `offset` and `length` in bytes, within the volume; FLUSH has neither. `fua`: stable on
-   * every member of the in-sync set before it is answered. A volume that is not Primary answers
-   * ESHUTDOWN; a frozen one answers later.
+   * Submits a client request. It is answered exactly once by `io.answer(id, errno)`, possibly
+   * before this returns. `offset` and `length` are in bytes, and are ignored for FLUSH. With `fua`,
+   * the data is durable on every member of the in-sync set before the answer. A replica that is not
+   * Primary answers ESHUTDOWN, and a frozen one answers later.
    */
   request(
     id: number,
@@ -73,43 +73,56 @@ export interface Volume {
     buffer: BufferHandle,
     bufferOffset: number,
   ): void;
-  /** The I/O with this tag ended; errno 0: done. Every tag exactly once. Tags are below 2^24. */
+  /**
+   * Completes the I/O with this tag. It must be called exactly once per tag, with errno 0 for
+   * success. Tags are below 2^24.
+   */
   done(tag: number, errno: number): void;
-  /** The disk has owed answers for so many milliseconds and given none. To be said now and then. */
+  /**
+   * Must be called periodically with the time for which the disk has made no progress on its
+   * outstanding I/O.
+   */
   silent(milliseconds: number): void;
-  /** `acquire` may succeed again. */
+  /** Signals that `io.acquire` may succeed again. */
   bufferFree(): void;
   /**
-   * The connection that `dial` asked for stands and both ends have proved that they know the key.
-   * `version`: of the link's protocol, the newest that both speak.
+   * Reports that the connection requested by `io.dial` is established and authenticated. `version`
+   * is the newest protocol version that both ends support.
    */
   connected(peer: number, version?: number): void;
-  /** A connection came in from this peer, authenticated. */
+  /** Reports an authenticated incoming connection from this peer. */
   accepted(peer: number): void;
-  /** The connection ended, or `dial` failed. */
+  /** Reports that the connection was lost, or that `io.dial` failed. */
   disconnected(peer: number, why: string): void;
-  /** A data frame of this peer; `buffer` is -1 without payload. Checksums have been checked. */
-  frame(peer: number, header: DataHeader, buffer: BufferHandle, head?: Uint8Array): void;
-  /** A control frame of this peer, checked by `decodeControl`. */
-  control(peer: number, message: ControlMessage): void;
-  /** An order from the cluster. */
-  order(order: VolumeOrder): void;
-  /** The lease of `epoch` lasts until this time: 0 none, Infinity sole, or `WITHDRAWN`. */
-  lease(epoch: number, until: number): void;
-  /** The time, with and without pauses. Needed after every wait, and every 50 ms unless idle (see `turn_timer.ts`). */
-  tick(now: number, running?: number): void;
   /**
-   * Which blocks of a range the peer may lack: pairs (bytes, 1 or 0), at most `most`, from `offset` on
-   * without gaps. Returns how many, at least one.
+   * Delivers a data frame whose checksums have been verified. `buffer` is -1 if it has no payload.
    */
+  frame(peer: number, header: DataHeader, buffer: BufferHandle, head?: Uint8Array): void;
+  /** Delivers a control message that `decodeControl` has validated. */
+  control(peer: number, message: ControlMessage): void;
+  /** Delivers a command from the cluster. */
+  order(order: VolumeOrder): void;
+  /**
+   * Sets the end of the lease for `epoch`. The special values are 0 for no lease, Infinity for a
+   * sole replica, and `WITHDRAWN`.
+   */
+  lease(epoch: number, until: number): void;
+  /**
+   * Sets the time, with and without pauses of the thread. It must be called after every wait, and
+   * every 50 ms unless the volume is idle (see `turn_timer.ts`).
+   */
+  tick(now: number, running?: number): void;
+  /** Maps the blocks of a range that the peer may be missing. See `dirtyExtents` for the format. */
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number;
-  /** What it reports now. Also sent by `io.report` when anything in it changed. */
+  /**
+   * Returns the current state. The volume also sends it through `io.report` whenever it changes.
+   */
   report(): VolumeReport;
 }
 
 /**
- * Opens a replica from the bytes of its whole metadata region. Throws an Error that names the way
- * out if they cannot be used. What an unclean stop left is worked in at once, through `io`.
+ * Opens a replica from the bytes of its whole metadata region, and starts its crash recovery
+ * through `io`. Throws an error with instructions if the metadata cannot be used.
  */
 export function openVolume(io: VolumeIo, init: VolumeInit, metadata: Uint8Array): Volume {
   if (init.peers.length > 1) {
@@ -122,9 +135,9 @@ export function openVolume(io: VolumeIo, init: VolumeInit, metadata: Uint8Array)
   return new VolumeMachine(io, init, found);
 }
 
-/** At most so often, in milliseconds, a report is sent for mere progress. */
+/** The minimum interval between reports in which only the progress has changed, in milliseconds. */
 const PROGRESS_INTERVAL = 250;
-/** Puts the parts together and hands each event to the part that it concerns. */
+/** Connects the components of a volume, and dispatches each event to the responsible one. */
 class VolumeMachine implements Volume {
   readonly #context: VolumeContext;
   readonly #table = new OpTable();
@@ -359,7 +372,7 @@ class VolumeMachine implements Volume {
     return volumeReport(this.#context, this.#parts);
   }
 
-  /** After the changes of role that were ordered before. */
+  /** Queues an operator command behind any pending role changes. */
   #operate(id: number, what: VolumeOperation): void {
     const context = this.#context;
     context.tasks.add((done) => {
@@ -392,7 +405,7 @@ class VolumeMachine implements Volume {
     }
   }
 
-  /** The turn of an operation has come. */
+  /** Starts an operation that no longer waits for overlapping ones. */
   #start(op: Op): void {
     if (op.writes) this.#writes.start(op);
     else if (op.kind === OpKind.Read) this.#reads.start(op);
@@ -403,7 +416,8 @@ class VolumeMachine implements Volume {
   #operationDone(index: number, errno: number): void {
     const op = this.#table.ops[index]!;
     if (this.#context.hung) {
-      // Whose it was has gone on without it.
+      // Ignore a late completion from an abandoned disk, because the operation has continued
+      // without it.
     } else if (!this.#roles.ending) {
       if (op.writes) this.#writes.localDone(op, errno);
       else if (op.kind === OpKind.Read) this.#reads.localDone(op, errno);

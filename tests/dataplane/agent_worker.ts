@@ -1,4 +1,6 @@
-/** A Worker of the program, whatever its name says, without the command line around it. */
+/**
+ * The entry point for all kinds of Workers, like `main.ts` but without loading the command line.
+ */
 import { serveAsWorker } from "../../src/agent/worker.ts";
 
 await serveAsWorker();

@@ -1,4 +1,4 @@
-/** What the kernel says of the devices under real file systems. */
+/** Tests the I/O counters of the devices under real file systems. */
 import assert from "node:assert/strict";
 import { ioCounters } from "../../src/disk/block_device.ts";
 import { MIB, must, randomBytes, toolTest, withRig } from "./fixtures.ts";
@@ -6,7 +6,7 @@ import { MIB, must, randomBytes, toolTest, withRig } from "./fixtures.ts";
 for (const type of ["ext4", "btrfs"]) {
   toolTest(
     [`mkfs.${type}`, "mount", "umount"],
-    `work of the disk under a file on ${type} is seen: a long flush is no disk that hangs`,
+    `the I/O counter for a file on ${type} increases when the file is flushed`,
     () =>
       withRig(async (rig) => {
         const [image, mounted] = [`${rig.directory}/image`, `${rig.directory}/mounted`];

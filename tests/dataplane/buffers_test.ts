@@ -4,7 +4,7 @@ import { BufferPool, PIECE_BYTES } from "../../src/dataplane/memory/buffers.ts";
 
 const MIB = 1 << 20;
 
-Deno.test("buffers of one pool never overlap, and all memory comes back", () => {
+Deno.test("the buffers of a pool never overlap, and releasing them frees all memory", () => {
   const step = fc.oneof(
     fc.record({ take: fc.integer({ min: 0, max: MIB }) }),
     fc.record({ give: fc.nat() }),
@@ -14,7 +14,7 @@ Deno.test("buffers of one pool never overlap, and all memory comes back", () => 
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const pool = new BufferPool(4 * MIB, MIB);
       try {
-        /** Handle and holders. */
+        /** The model: each allocated buffer with its range and its reference count. */
         const held: { handle: number; from: number; to: number; holders: number }[] = [];
         for (const action of steps) {
           if ("take" in action) {
@@ -43,7 +43,7 @@ Deno.test("buffers of one pool never overlap, and all memory comes back", () => 
           for (let i = 0; i < holders; i++) pool.release(handle);
         }
         assert.equal(pool.used, 0);
-        // Whole again: every largest piece can be had.
+        // All buddies have been merged, so the largest buffers can be allocated again.
         for (let i = 0; i < 4; i++) assert.ok(pool.acquire(MIB) >= 0);
         assert.equal(pool.acquire(1), -1);
       } finally {
@@ -54,7 +54,7 @@ Deno.test("buffers of one pool never overlap, and all memory comes back", () => 
   );
 });
 
-Deno.test("a buffer that nobody holds cannot be used", () => {
+Deno.test("using a released buffer or requesting an oversized one throws", () => {
   const pool = new BufferPool(MIB, MIB);
   try {
     const handle = pool.acquire(100);
@@ -68,7 +68,7 @@ Deno.test("a buffer that nobody holds cannot be used", () => {
   }
 });
 
-Deno.test("the owner of a pool hears when something became free", () => {
+Deno.test("onFree is called only when the last reference to a buffer is released", () => {
   const pool = new BufferPool(MIB, MIB);
   try {
     let heard = 0;
@@ -85,7 +85,7 @@ Deno.test("the owner of a pool hears when something became free", () => {
   }
 });
 
-Deno.test("others may be had in place of buffers that are given up, until these come back", () => {
+Deno.test("written-off buffers do not count towards the limit of the pool", () => {
   const pool = new BufferPool(4 * MIB, MIB, 2 * MIB);
   try {
     const kept = [pool.acquire(MIB), pool.acquire(MIB)];

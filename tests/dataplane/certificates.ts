@@ -1,8 +1,11 @@
-/** Certificates for a test: an authority, and those of a server and a client. */
+/** Creates a test CA, with certificates for a server and a client. */
 import type { CertificateFiles } from "../../src/config/types.ts";
 import { must } from "./fixtures.ts";
 
-/** The directory that clients are given, with `ca-cert.pem` and their own, and the server's files. */
+/**
+ * The directory for clients, with `ca-cert.pem` and the client certificate, and the files for the
+ * server.
+ */
 export interface Certificates {
   readonly directory: string;
   readonly tls: CertificateFiles;
@@ -10,7 +13,9 @@ export interface Certificates {
 
 const KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
 
-/** Makes them in a new directory, for a server of these names. */
+/**
+ * Creates the CA and both certificates in a new directory. `names` is the server's subjectAltName.
+ */
 export async function makeCertificates(
   directory: string,
   names = "DNS:localhost,IP:127.0.0.1",
@@ -26,7 +31,7 @@ export async function makeCertificates(
   return { directory, tls: { certificate: file("server-cert.pem"), key: file("server-key.pem") } };
 }
 
-/** Has the authority of a directory sign a new certificate, `NAME-cert.pem` with `NAME-key.pem`. */
+/** Creates `NAME-cert.pem` and `NAME-key.pem`, signed by the CA in the directory. */
 export async function certify(
   directory: string,
   name: string,
@@ -45,7 +50,9 @@ export async function certify(
   ]);
 }
 
-/** Has the authority of a directory revoke a certificate; returns its list of such, in PEM. */
+/**
+ * Revokes a certificate of the CA in the directory, and returns the revocation list in PEM format.
+ */
 export async function revoke(directory: string, name: string): Promise<string> {
   const settings = `${directory}/ca.conf`;
   Deno.writeTextFileSync(`${directory}/index.txt`, "");

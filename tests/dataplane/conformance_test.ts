@@ -1,4 +1,4 @@
-/** The server under a script that was written from the specification. */
+/** Runs `conformance.py`, which was written from the NBD specification, against the server. */
 import assert from "node:assert/strict";
 import { ENGINES, MIB, must, toolTest, withRig } from "./fixtures.ts";
 
@@ -8,12 +8,12 @@ for (const engine of ENGINES) {
   for (const io of ["buffered", "direct"] as const) {
     toolTest(
       ["nbdsh"],
-      `${engine}, ${io}: what the specification demands, asked by libnbd`,
+      `${engine}, ${io}: the server passes the NBD conformance checks with libnbd`,
       () =>
         withRig(async (rig) => {
           const replica = await rig.serve({ engine, io, size: 80 * MIB });
           const said = await must("env", [
-            // nbdsh belongs to the system's Python, whichever comes first in the path.
+            // nbdsh needs the system's Python, which may not be the first one in PATH.
             "PATH=/usr/bin:/bin",
             `SOCKET=${replica.socket}`,
             `SIZE=${replica.size}`,

@@ -1,4 +1,7 @@
-/** Two replicating data planes in a process that is going to be killed; says its record as JSON. */
+/**
+ * The child process that `crash_test.ts` kills. It runs two replicas and prints their record as
+ * JSON.
+ */
 import { Rig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 

@@ -1,4 +1,4 @@
-/** The process is killed with writes in flight. */
+/** Tests the recovery after the process is killed with writes in progress. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
@@ -20,14 +20,14 @@ async function firstLine(stream: ReadableStream<Uint8Array>): Promise<string> {
 }
 
 for (const taker of ["a", "b"] as const) {
-  Deno.test(`after kill -9 of both, ${taker} takes over with every acknowledged write`, () =>
+  Deno.test(`after both replicas are killed, replica ${taker} takes over with every acknowledged write`, () =>
     withRig(async (rig) => {
       const module = new URL("./crash_child.ts", import.meta.url).href;
       const child = new Deno.Command(Deno.execPath(), {
         args: ["run", "-A", "--quiet", "--no-check", module, rig.directory],
         stdout: "piped",
       }).spawn();
-      /** Place and content of what was acknowledged, newest last. */
+      /** The last acknowledged data at each offset. */
       const acknowledged = new Map<number, Uint8Array>();
       const attempted = new Map<number, Uint8Array[]>();
       let left;
@@ -37,7 +37,7 @@ for (const taker of ["a", "b"] as const) {
         try {
           const writer = async (lane: number) => {
             for (let n = 0;; n++) {
-              // Each lane has its own places and overwrites them again and again.
+              // Each writer repeatedly overwrites its own set of offsets.
               const at = lane * 2 * MIB + (n % 100) * PIECE;
               const data = randomBytes(PIECE);
               attempted.set(at, [...attempted.get(at) ?? [], data]);
@@ -47,7 +47,7 @@ for (const taker of ["a", "b"] as const) {
             }
           };
           const lanes = Array.from({ length: 16 }, (_, lane) => writer(lane).catch(() => {}));
-          // A busy machine takes its time for the first ones.
+          // Wait for enough writes, which can take a long time on a busy machine.
           for (let tries = 0; tries < 70 || acknowledged.size <= 50; tries++) {
             assert.ok(tries < 6000, `${acknowledged.size} writes were acknowledged`);
             await new Promise((resolve) => setTimeout(resolve, 10));
@@ -61,13 +61,14 @@ for (const taker of ["a", "b"] as const) {
         try {
           child.kill("SIGKILL");
         } catch {
-          // It is gone already.
+          // The child has already exited.
         }
         await child.status;
       }
 
       const pair = await Pair.resume(rig, left);
-      // Unplanned: the set is the taker alone, the other one comes back by resync.
+      // As in a failover, the new Primary is the only member, and the other replica rejoins after a
+      // resync.
       const replica = pair[taker];
       pair.upToDate = [replica.report.replicaId];
       await pair.promote(replica);
@@ -76,7 +77,7 @@ for (const taker of ["a", "b"] as const) {
       try {
         for (const [at, data] of acknowledged) {
           const found = await client.read(at, PIECE);
-          // A write that nobody heard of may have come later, whole or in part.
+          // An unacknowledged write may have overwritten all or part of this range.
           if ((attempted.get(at) ?? []).length > 0) continue;
           assert.deepEqual(found, data, `the write at ${at} is lost`);
         }

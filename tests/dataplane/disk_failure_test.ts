@@ -1,4 +1,4 @@
-/** Real disks that fail, cannot read, or fill up under a Primary with clients. */
+/** Tests a Primary with clients on real disks that fail, hang or fill up. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_ERROR } from "../../src/nbd/mod.ts";
@@ -6,14 +6,14 @@ import { FailingDisk, held, letItLeave, PIECE, SIZE, writePieces } from "./faili
 import { formatReplica, MIB, must, randomBytes, type Rig, toolTest, withRig } from "./fixtures.ts";
 import { Pair, type PairOptions } from "./pair.ts";
 
-/** What clients were answered is known before the Worker's report of it. */
+/** Waits for the report of the hung disk, which can arrive after the replies to clients. */
 function untilItHangs({ a }: Pair): Promise<void> {
   return a.until("the failure is told", () => /not responding/.test(a.report.failure ?? ""));
 }
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3"],
-  "a Primary whose disk fails under load goes on through its peer: nothing is lost or refused",
+  "a Primary whose disk fails under load serves from its peer without errors or lost writes",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pwrite", async (disk) => {
@@ -46,7 +46,7 @@ toolTest(
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3"],
-  "what the disk cannot read comes from the peer, and the disk stays",
+  "unreadable data is fetched from the peer, and the disk stays in use",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
@@ -75,7 +75,7 @@ toolTest(
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3"],
-  "a disk that answers nothing is named, and clients go on when it does again",
+  "an unresponsive disk is logged, and clients continue when it recovers",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
@@ -101,7 +101,7 @@ toolTest(
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
-  "a Primary whose disk hangs under load goes on through its peer: nothing is lost or refused",
+  "a Primary whose disk hangs under load serves from its peer without errors or lost writes",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
@@ -137,7 +137,7 @@ toolTest(
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
-  "a hung disk whose page cache takes no more does not stop the data plane",
+  "a hung disk with a full page cache does not block the data plane",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
@@ -150,7 +150,7 @@ toolTest(
         let woken = false;
         let waker: ReturnType<typeof setTimeout> | undefined;
         try {
-          // The activity log has all extents from here on.
+          // Put all extents into the activity log, so that later writes need no metadata I/O.
           await writePieces(client, 0, 200);
           await client.flush();
           disk.silent = true;
@@ -175,7 +175,7 @@ toolTest(
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
-  "a disk that hangs is found out though the page cache goes on serving clients",
+  "a hung disk is detected although the page cache keeps serving clients",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
@@ -215,7 +215,7 @@ toolTest(
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
-  "a disk that hangs is opened anew when the kernel has carried out what was left, and not before",
+  "a hung disk cannot be reopened until the kernel has completed its outstanding I/O",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
@@ -244,13 +244,13 @@ toolTest(
     ),
 );
 
-/** What became of each: "done", or the error's value. */
+/** Returns "done" or the NBD error code for each request. */
 async function outcomes(promises: readonly Promise<unknown>[]): Promise<(string | number)[]> {
   const settled = await Promise.allSettled(promises);
   return settled.map((one) => one.status === "fulfilled" ? "done" : one.reason.error);
 }
 
-/** A pair of which only a is left, and Primary. */
+/** Starts a pair in which replica a is the sole Primary and replica b is closed. */
 async function soleOf(rig: Rig, options: PairOptions): Promise<Pair> {
   const pair = await Pair.start(rig, { timeout: 5000, ...options });
   pair.upToDate = [pair.a.report.replicaId];
@@ -261,7 +261,7 @@ async function soleOf(rig: Rig, options: PairOptions): Promise<Pair> {
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
-  "nobody waits without end for the only disk: errors after freeze_limit, however many ask",
+  "when the only disk hangs, all requests fail with EIO after freeze_limit",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
@@ -273,7 +273,7 @@ toolTest(
         try {
           const kept = await writePieces(client, 0, 4);
           disk.silent = true;
-          // More than there are places, and more than there is memory for.
+          // These requests exceed both the request slots and the buffer memory.
           const block = randomBytes(4096);
           const small = Array.from(
             { length: 200 },
@@ -304,7 +304,7 @@ toolTest(
     ),
 );
 
-/** A file system of so many MiB in a directory of the rig. */
+/** Runs a test with a 16 MiB tmpfs mounted in the rig's directory. */
 async function withSmall(rig: Rig, test: (directory: string) => Promise<void>): Promise<void> {
   const small = `${rig.directory}/small`;
   Deno.mkdirSync(small);
@@ -318,7 +318,7 @@ async function withSmall(rig: Rig, test: (directory: string) => Promise<void>): 
 
 toolTest(
   ["mount", "umount"],
-  "a full file system under the Primary's file stops nobody",
+  "a Primary whose file system is full serves from its peer",
   () =>
     withRig((rig) =>
       withSmall(rig, async (small) => {
@@ -343,7 +343,7 @@ toolTest(
 
 toolTest(
   ["mount", "umount"],
-  "a full file system under a sole replica: writes wait for room",
+  "writes to a sole replica on a full file system wait until space is available",
   () =>
     withRig((rig) =>
       withSmall(rig, async (small) => {
@@ -371,7 +371,7 @@ toolTest(
 
 toolTest(
   ["mount", "umount"],
-  "writes for which nobody makes room get ENOSPC after freeze_limit; reads go on",
+  "writes to a full disk fail with ENOSPC after freeze_limit, while reads continue",
   () =>
     withRig((rig) =>
       withSmall(rig, async (small) => {
@@ -382,7 +382,8 @@ toolTest(
         const reader = await NbdConnection.open(pair.a.socket, "data");
         try {
           const kept = await writePieces(client, 0, 16);
-          // As much as clients may have: what is read then needs memory, too.
+          // These writes occupy all the memory that clients may borrow, yet reads must still get
+          // buffers.
           const writes = [0, 1].map((n) => client.write((8 + 24 * n) * MIB, randomBytes(24 * MIB)));
           const waiting = outcomes(writes);
           let settled = false;

@@ -1,4 +1,4 @@
-/** Any range on a disk that takes whole sectors only. */
+/** Tests unaligned I/O on a disk that accepts only whole sectors. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import fc from "../property.ts";
@@ -13,7 +13,7 @@ import { closeDisk, openDisk } from "../../src/os/disk/files.ts";
 const SECTOR = 4096;
 const SIZE = 4 << 20;
 
-/** A file that is opened past the page cache, and what it should hold. */
+/** A file that is opened for direct I/O, with a model of its expected content. */
 class Rig {
   readonly #path = Deno.makeTempFileSync();
   readonly #fd: number;
@@ -46,7 +46,7 @@ class Rig {
     this.#disk = new DiskIo(engine, this.#operations, this.#pool, places, new IoStats(), done);
   }
 
-  /** Has all of this done at once. */
+  /** Runs all steps concurrently, then checks the read data and the file against the model. */
   run(steps: readonly { kind: string; offset: number; length: number }[]): void {
     const before = Buffer.from(this.#expected);
     const reads: { buffer: number; offset: number; length: number }[] = [];
@@ -91,7 +91,10 @@ class Rig {
   }
 }
 
-/** Where ranges end: many in the same sectors, some far apart. They never overlap: so the volume asks. */
+/**
+ * The boundaries between ranges, many of them within the same sectors. The ranges never overlap, as
+ * the volume guarantees.
+ */
 const end = fc.oneof(
   fc.nat({ max: 3 * SECTOR }),
   fc.nat({ max: 40 }).map((n) => n * 512),
@@ -108,12 +111,12 @@ const steps = fc.uniqueArray(fc.tuple(end, kind), {
     const [offset, kind] = sorted[i]!;
     return { kind, offset, length: next - offset };
   });
-  // In any order.
+  // Shuffle the ranges deterministically.
   return ranges.sort((a, b) => a.length % 7 - b.length % 7);
 });
 
 for (const [name, create] of ENGINES) {
-  Deno.test(`${name}: parts of sectors are written, zeroed and read beside each other`, () => {
+  Deno.test(`${name}: concurrent reads, writes and zeroing within the same sectors give the right data`, () => {
     const rig = new Rig(create());
     try {
       fc.assert(fc.property(steps, (list) => rig.run(list)), { numRuns: 150 });

@@ -1,4 +1,4 @@
-/** Replication links that are encrypted, or whose frames have proofs. */
+/** Tests encrypted and authenticated replication links. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { randomBytes, withRig } from "./fixtures.ts";
@@ -6,12 +6,12 @@ import { LinkProxy } from "./link_proxy.ts";
 import { Pair } from "./pair.ts";
 import { freePort } from "../ports.ts";
 
-/** Something that nobody sends by chance. */
+/** A marker that cannot occur in the traffic by chance. */
 const PATTERN = new TextEncoder().encode("a very secret ledger");
 
 for (const how of ["an encrypted", "a proved", "a plain"]) {
   const [encrypt, authenticate] = [how === "an encrypted", how === "a proved"];
-  Deno.test(`${how} link carries writes, a resync and reads; who listens sees ${encrypt ? "nothing" : "all"}`, () =>
+  Deno.test(`${how} link carries writes and a resync, and an observer sees ${encrypt ? "nothing" : "all"} of the data`, () =>
     withRig(async (rig) => {
       const port = freePort();
       const proxy = new LinkProxy(port);
@@ -26,7 +26,7 @@ for (const how of ["an encrypted", "a proved", "a plain"]) {
           const data = randomBytes(12 << 20);
           for (let at = 100; at < data.length; at += 8192) data.set(PATTERN, at);
           const jobs: Promise<void>[] = [];
-          // Small and large ones, in pieces that end anywhere.
+          // Mix small and large writes with unaligned boundaries.
           for (let at = 0; at < data.length;) {
             const length = Math.min(data.length - at, 700 + (at * 7919) % 2_000_000);
             jobs.push(client.write(at, data.subarray(at, at + length)));
@@ -59,7 +59,7 @@ for (
     /failed its authentication test|invalid message header/,
   ]] as const
 ) {
-  Deno.test(`with ${key}, a bit turned over ends the session and reaches no disk`, () =>
+  Deno.test(`with ${key}, a flipped bit ends the session and is not written to disk`, () =>
     withRig(async (rig) => {
       const port = freePort();
       const proxy = new LinkProxy(port);

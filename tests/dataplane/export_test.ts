@@ -13,7 +13,7 @@ async function withClient(replica: Replica, use: (client: NbdConnection) => Prom
 }
 
 for (const engine of ENGINES) {
-  Deno.test(`${engine}: what was written is read, at any alignment and length`, () =>
+  Deno.test(`${engine}: written data is read back correctly at any alignment and length`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       assert.equal(replica.ready?.engine, engine);
@@ -37,7 +37,7 @@ for (const engine of ENGINES) {
       });
     }));
 
-  Deno.test(`${engine}: many requests at once from many connections`, () =>
+  Deno.test(`${engine}: concurrent requests from eight connections return the right data`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       const clients = await Promise.all(
@@ -64,7 +64,7 @@ for (const engine of ENGINES) {
       }
     }));
 
-  Deno.test(`${engine}: zeroes, holes, cache and block status`, () =>
+  Deno.test(`${engine}: TRIM, WRITE_ZEROES and CACHE work, and BLOCK_STATUS reports the holes`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       await withClient(replica, async (client) => {
@@ -83,7 +83,7 @@ for (const engine of ENGINES) {
       });
     }));
 
-  Deno.test(`${engine}: direct I/O takes parts of blocks, too`, () =>
+  Deno.test(`${engine}: direct I/O supports unaligned requests`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine, io: "direct" });
       await withClient(replica, async (client) => {
@@ -95,7 +95,7 @@ for (const engine of ENGINES) {
       });
     }));
 
-  Deno.test(`${engine}: a demoted volume lets its clients go and takes them again`, () =>
+  Deno.test(`${engine}: a demotion disconnects clients, and they can reconnect after a promotion`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       const client = await NbdConnection.open(replica.socket, "data");
@@ -120,10 +120,10 @@ for (const engine of ENGINES) {
 
 toolTest(
   ["mount", "umount"],
-  "clients are offered the same whatever the disk can do, and told what it cannot",
+  "the export's capabilities do not depend on the disk, and an unsupported fast zero fails with ENOTSUP",
   () =>
     withRig(async (rig) => {
-      // This file system has no holes, and knows no direct I/O.
+      // ramfs supports neither holes nor direct I/O.
       const directory = `${rig.directory}/ramfs`;
       Deno.mkdirSync(directory);
       await must("mount", ["-t", "ramfs", "none", directory]);
@@ -143,7 +143,7 @@ toolTest(
     }),
 );
 
-Deno.test("the export is for its owner alone, and gone with the Worker", () =>
+Deno.test("the export's socket has mode 0600 and is removed when the Worker ends", () =>
   withRig(async (rig) => {
     const replica = await rig.serve();
     assert.equal(Deno.lstatSync(replica.socket).mode! & 0o777, 0o600);
@@ -152,7 +152,7 @@ Deno.test("the export is for its owner alone, and gone with the Worker", () =>
     assert.equal(replica.fatal, null);
   }));
 
-Deno.test("a socket that a killed run left is replaced", () =>
+Deno.test("a stale socket from a killed agent is replaced", () =>
   withRig(async (rig) => {
     Deno.listen({ transport: "unix", path: `${rig.directory}/a.sock` }).close();
     const listener = Deno.listen({ transport: "unix", path: `${rig.directory}/left.sock` });

@@ -1,4 +1,4 @@
-/** A real disk that fails, hangs, and works again when a test wants it. */
+/** A real disk that a test can make fail, hang and recover. */
 import assert from "node:assert/strict";
 import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig } from "./fixtures.ts";
@@ -7,7 +7,7 @@ import type { Pair } from "./pair.ts";
 export const SIZE = 64 * MIB;
 export const PIECE = 256 * 1024;
 
-/** A disk in a directory of the rig that fails by `fail` and works again by `mend`. */
+/** A replica's disk that is served through nbdfuse and the error filter of nbdkit. */
 export class FailingDisk {
   path: string;
   readonly #trigger: string;
@@ -44,7 +44,8 @@ export class FailingDisk {
         assert.ok(tries < 200, "nbdfuse does not mount");
         await new Promise((resolve) => setTimeout(resolve, 25));
       }
-      // A file system may stop whoever asks it; a device only ever answers late.
+      // I/O on a hung file system can block the calling thread, whereas I/O on a device only
+      // completes late.
       if (device) loop = (await must("losetup", ["--find", "--show", disk.path])).trim();
       if (loop !== null) disk.path = loop;
       await test(disk);
@@ -52,7 +53,8 @@ export class FailingDisk {
       disk.silent = false;
       if (loop !== null) disk.cache = null;
       if (loop !== null) await must("losetup", ["--detach", loop]);
-      // The Worker still has the disk open: a server that waits for that would wait for ever.
+      // Unmount lazily and kill the server, which would otherwise wait forever for the Worker to
+      // close the disk.
       await must("fusermount3", ["-u", "-z", disk.#mount]);
       try {
         disk.#child.kill("SIGKILL");
@@ -72,8 +74,8 @@ export class FailingDisk {
   }
 
   /**
-   * Of a device: so much of the page cache is its own, as if the machine had little memory. Whoever writes
-   * more waits for the disk. null: no limit.
+   * Limits the dirty page cache of the loop device, as on a machine with little memory. Writes
+   * beyond the limit wait for the disk. Null removes the limit.
    */
   set cache(bytes: number | null) {
     const bdi = `/sys/block/${this.path.replace("/dev/", "")}/bdi`;
@@ -82,7 +84,7 @@ export class FailingDisk {
     else Deno.writeTextFileSync(`${bdi}/max_bytes`, `${bytes}`);
   }
 
-  /** Answers nothing, or goes on. */
+  /** Makes the disk hang or resume. */
   set silent(silent: boolean) {
     this.#child.kill(silent ? "SIGSTOP" : "SIGCONT");
   }
@@ -96,7 +98,7 @@ function exists(path: string): boolean {
   }
 }
 
-/** Writes so many pieces of random bytes, four at a time; gives them back. */
+/** Writes `count` pieces of random data, four at a time, and returns the data. */
 export async function writePieces(client: NbdConnection, first: number, count: number) {
   const data = randomBytes(count * PIECE);
   for (let n = 0; n < count; n += 4) {
@@ -108,12 +110,14 @@ export async function writePieces(client: NbdConnection, first: number, count: n
   return data;
 }
 
-/** What the file of a replica holds. */
+/** Reads a range directly from a replica's backing file. */
 export function held(path: string, offset: number, length: number): Uint8Array {
   return Deno.readFileSync(path).subarray(offset, offset + length);
 }
 
-/** The set as the cluster would keep it when the Primary's own replica leaves. */
+/**
+ * Makes the simulated cluster grant the Primary's request to remove itself from the in-sync set.
+ */
 export function letItLeave(pair: Pair): void {
   const { a } = pair;
   const before = a.onAsk;

@@ -1,4 +1,4 @@
-/** What goes wrong between two data planes, and with the thread that leads them. */
+/** Tests faults of the link between two data planes, and a hung main thread. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { monotonicMs } from "../../src/os/clock.ts";
@@ -30,7 +30,7 @@ async function withProxiedPair(
   });
 }
 
-/** Writes that all succeed, whatever happens meanwhile; returns what must be read. */
+/** Performs `count` concurrent writes, which must all succeed, and returns their data. */
 async function writeAll(client: NbdConnection, count: number, length: number): Promise<Uint8Array> {
   const data = randomBytes(count * length);
   const jobs: Promise<void>[] = [];
@@ -45,7 +45,7 @@ function sleep(milliseconds: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
-/** The Worker has answered an order: whatever it had to report before has come. */
+/** Waits for the reply to a command, so that all earlier messages from the Worker have arrived. */
 async function roundTrip(replica: Replica): Promise<void> {
   const before = replica.asks.length;
   replica.worker.order({ type: "operate", id: 1, what: "connect" });
@@ -55,13 +55,16 @@ async function roundTrip(replica: Replica): Promise<void> {
   );
 }
 
-/** A read beyond the end is refused without the volume: the requests before it have reached that. */
+/**
+ * Waits until the client's earlier requests have reached the volume. It uses a read beyond the end,
+ * which is rejected even while the volume is frozen.
+ */
 async function refusedBehind(client: NbdConnection, replica: Replica): Promise<void> {
   await assert.rejects(client.read(replica.size, 4096));
   await roundTrip(replica);
 }
 
-Deno.test("a link that is cut again and again loses no write and needs no shrink", () =>
+Deno.test("a link that is cut repeatedly loses no write, and the peer stays in the in-sync set", () =>
   withProxiedPair({ timeout: 8000 }, async (pair, proxy, client) => {
     for (let round = 0; round < 4; round++) {
       const written = writeAll(client, 200, 16 * 1024);
@@ -79,11 +82,11 @@ Deno.test("a link that is cut again and again loses no write and needs no shrink
       rule === "link-lost" && level === "warning"
     ).map(({ text }) => text);
     assert.ok(warned.length > 0);
-    // An operator reads the same reason once, not for each of many short connections.
+    // Each reason is logged as a warning only once, however many short connections fail.
     assert.deepEqual(warned, [...new Set(warned)]);
   }));
 
-Deno.test("one damaged bit ends the session, is noted, and reaches no disk", () =>
+Deno.test("a flipped bit ends the session, is logged, and is not written to disk", () =>
   withProxiedPair({ timeout: 8000 }, async (pair, proxy, client) => {
     proxy.damageAbove = 20_000;
     await writeAll(client, 64, 64 * 1024);
@@ -97,7 +100,7 @@ Deno.test("one damaged bit ends the session, is noted, and reaches no disk", () 
     pair.assertSame();
   }));
 
-Deno.test("a silent link is given up, the set shrinks, and the replica comes back", () =>
+Deno.test("a peer behind a hung link is removed from the in-sync set, and rejoins later", () =>
   withProxiedPair({ timeout: 600 }, async (pair, proxy, client) => {
     await writeAll(client, 10, 4096);
     proxy.hold();
@@ -112,7 +115,7 @@ Deno.test("a silent link is given up, the set shrinks, and the replica comes bac
     pair.assertSame();
   }));
 
-Deno.test("without an answer from the cluster a write waits for its replica", () =>
+Deno.test("a write waits for a disconnected peer as long as the cluster has not removed it", () =>
   withProxiedPair({ timeout: 500 }, async (pair, proxy, client) => {
     pair.answering = false;
     proxy.open = false;
@@ -130,7 +133,7 @@ Deno.test("without an answer from the cluster a write waits for its replica", ()
     assert.deepEqual(await client.read(MIB, data.length), data);
   }));
 
-Deno.test("a Primary that was deposed lets its clients go and follows the new one", () =>
+Deno.test("after a failover, the old Primary disconnects its clients and becomes Secondary", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig, { timeout: 800 });
     await pair.promote(pair.a);
@@ -138,7 +141,8 @@ Deno.test("a Primary that was deposed lets its clients go and follows the new on
     const client = await NbdConnection.open(pair.a.socket, "data");
     try {
       const data = await writeAll(client, 50, 8192);
-      // b takes without a's leave, as after a lost lease: the set is b alone.
+      // Replica b takes over without a's cooperation, as after an expired lease, and is the only
+      // member.
       pair.a.worker.lease(1, 0);
       const stuck = assert.rejects(client.write(30 * MIB, new Uint8Array(4096).fill(1)));
       pair.upToDate = [pair.b.report.replicaId];
@@ -159,7 +163,7 @@ Deno.test("a Primary that was deposed lets its clients go and follows the new on
     }
   }));
 
-Deno.test("a peer with another key, or none, is never let in", () =>
+Deno.test("the replication port rejects garbage and a peer with a different key", () =>
   withRig(async (rig) => {
     const port = freePort();
     const a = rig.start({
@@ -206,9 +210,9 @@ Deno.test("a peer with another key, or none, is never let in", () =>
     assert.notEqual(stranger.report.peers[0]?.connection, "Connected");
   }));
 
-Deno.test("I/O freezes when the lease ends, whatever the main thread does, and thaws", () =>
+Deno.test("I/O freezes when the lease expires, even if the main thread hangs, and resumes with a new lease", () =>
   withRig(async (rig) => {
-    // A set of two: a sole up-to-date replica would need no lease.
+    // The test needs two members, because a sole replica serves without a lease.
     const pair = await Pair.start(rig);
     await pair.promote(pair.a);
     await pair.connected();
@@ -218,7 +222,7 @@ Deno.test("I/O freezes when the lease ends, whatever the main thread does, and t
       a.worker.lease(1, monotonicMs() + 60_000);
       await client.write(0, new Uint8Array(4096).fill(3));
       a.worker.lease(1, monotonicMs() + 100);
-      // The main thread hangs: nothing is told to the Worker any more.
+      // Block the main thread, so that the Worker receives no further messages.
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
       let answers = 0;
       const reading = client.read(0, 4096).then(() => answers++);
@@ -228,7 +232,7 @@ Deno.test("I/O freezes when the lease ends, whatever the main thread does, and t
       assert.equal(answers, 0, "it was answered without a lease");
       a.worker.lease(1, monotonicMs() + 60_000);
       await Promise.all([reading, writing]);
-      // Another epoch's lease is none of this one's.
+      // A lease for another epoch does not allow this epoch to serve.
       a.worker.lease(2, monotonicMs() + 60_000);
       const other = client.read(0, 4096).then(() => answers++);
       await a.until("it is frozen again", () => a.report.frozen);
@@ -241,7 +245,7 @@ Deno.test("I/O freezes when the lease ends, whatever the main thread does, and t
     }
   }));
 
-Deno.test("the program's own main module is a data plane in a Worker", () =>
+Deno.test("main.ts serves a volume when it is loaded as a Worker", () =>
   withRig(async (rig) => {
     const a = await alone(rig);
     const client = await NbdConnection.open(a.socket, "data");
@@ -254,7 +258,7 @@ Deno.test("the program's own main module is a data plane in a Worker", () =>
     }
   }));
 
-/** A Primary whose peer is not there and not in the set. */
+/** Starts a Primary whose peer is unreachable and not in the in-sync set. */
 async function alone(rig: Rig): Promise<Replica> {
   const peers = [{ node: "b", port: 1 }];
   const a = rig.start({ node: "a", port: 0, peers, moduleUrl: MAIN_MODULE });

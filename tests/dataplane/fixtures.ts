@@ -1,4 +1,4 @@
-/** Replicas, Workers and tools for the tests of the data plane; everything is gone after `close`. */
+/** Replicas, Workers and helpers for the data plane tests. `Rig.close` cleans all of them up. */
 import { VolumeWorker } from "../../src/dataplane/control/handle.ts";
 import type { WorkerReady } from "../../src/dataplane/control/messages.ts";
 import type { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
@@ -20,14 +20,14 @@ import { testUnless, whyNot } from "../needs.ts";
 export const LOCAL_WORKER = new URL("./local_worker.ts", import.meta.url).href;
 /** The Worker module of the replication tests. */
 export const VOLUME_WORKER = new URL("./volume_worker.ts", import.meta.url).href;
-/** The program itself. */
+/** The main module of bascule. */
 export const MAIN_MODULE = new URL("../../main.ts", import.meta.url).href;
 /** The program's Worker module, without the command line. */
 export const AGENT_WORKER = new URL("./agent_worker.ts", import.meta.url).href;
 
 export const MIB = 1 << 20;
 
-/** Engines that this kernel has. */
+/** The I/O engines with which the tests run. */
 export const ENGINES: readonly EngineName[] = ["io_uring", "epoll"];
 
 export interface ReplicaOptions {
@@ -43,21 +43,21 @@ export interface ReplicaOptions {
   readonly timeout?: number;
   readonly encrypt?: boolean;
   readonly authenticate?: boolean;
-  /** Default `data`. */
+  /** The name of the volume. The default is `data`. */
   readonly volume?: string;
   /** Default: a unix socket in the rig's directory. */
   readonly export?: ExportConfig;
   readonly shared?: boolean;
   readonly freezeLimit?: number;
   readonly diskTimeout?: number;
-  /** Leave the disk as it is. */
+  /** Use the existing disk instead of formatting it. */
   readonly keepDisk?: boolean;
   readonly disk?: string;
-  /** Every byte of the cluster's key. Default 7. */
+  /** The byte value with which the cluster key is filled. The default is 7. */
   readonly key?: number;
 }
 
-/** One replica with its Worker, and everything that the Worker said. */
+/** One replica with its Worker, and a record of all messages from that Worker. */
 export class Replica {
   readonly node: string;
   readonly disk: string;
@@ -138,7 +138,7 @@ export class Replica {
     return report;
   }
 
-  /** Waits until the condition holds, for at most so many milliseconds. */
+  /** Waits until the condition holds, and throws after the timeout in milliseconds. */
   async until(what: string, condition: () => boolean, patience = 60_000): Promise<void> {
     const deadline = performance.now() + patience;
     while (!condition()) {
@@ -152,7 +152,7 @@ export class Replica {
     }
   }
 
-  /** What was heard, for messages. */
+  /** Lists the Worker's messages, for the text of a failure. */
   story(): string {
     return [
       `fatal: ${this.fatal}`,
@@ -173,7 +173,7 @@ export class Rig {
   readonly directory: string;
   readonly #replicas: Replica[] = [];
 
-  /** In a directory of its own, or in one that somebody else removes. */
+  /** Uses a new temporary directory by default. `close` removes the directory. */
   constructor(directory = Deno.makeTempDirSync({ prefix: "bascule-dataplane-" })) {
     this.directory = directory;
   }
@@ -184,7 +184,7 @@ export class Rig {
     return replica;
   }
 
-  /** A local replica that is Primary and serves its export. */
+  /** Starts a replica without a peer and promotes it, so that it serves its export. */
   async serve(options: ReplicaOptions = {}): Promise<Replica> {
     const replica = this.start(options);
     await replica.until("ready", () => replica.ready !== null || replica.fatal !== null);
@@ -193,7 +193,7 @@ export class Rig {
     return replica;
   }
 
-  /** Makes a replica that passes requests on to its disk Primary. */
+  /** Promotes a replica that runs `LOCAL_WORKER`, which does not check the record. */
   async promote(replica: Replica): Promise<void> {
     const before = replica.asks.length;
     const promoted = () => replica.asks.slice(before).some((ask) => ask.type === "promoted");
@@ -214,7 +214,7 @@ export class Rig {
   }
 }
 
-/** Runs a test with a rig that is always closed. */
+/** Runs a test with a new rig, and closes the rig even if the test fails. */
 export async function withRig(test: (rig: Rig) => Promise<void>): Promise<void> {
   const rig = new Rig();
   try {
@@ -253,7 +253,7 @@ export function formatReplica(
   }
 }
 
-/** Is this program installed? */
+/** Whether a program is found in PATH. */
 export function hasTool(name: string): boolean {
   return (Deno.env.get("PATH") ?? "").split(":").some((directory) => {
     try {
@@ -273,7 +273,7 @@ export function toolTest(tools: readonly string[], name: string, test: () => Pro
   testUnless(reason, name, test);
 }
 
-/** Runs a program to its end, for at most `seconds`, and returns what it said. */
+/** Runs a program for at most `seconds`, and returns its exit code and its output. */
 export async function run(
   command: string,
   args: readonly string[],
@@ -292,7 +292,7 @@ export async function run(
   return { code, stdout: text, output: `${text}${decoder.decode(stderr)}` };
 }
 
-/** Runs a program that must succeed; returns what it said on standard output. */
+/** Runs a program and returns its standard output. Throws if it fails. */
 export async function must(
   command: string,
   args: readonly string[],
@@ -303,7 +303,10 @@ export async function must(
   return stdout;
 }
 
-/** Bytes that nobody guesses; more than 64 KiB repeat, with another start each time. */
+/**
+ * Returns random bytes. They repeat with a prime period of about 64 KiB, so aligned blocks still
+ * differ.
+ */
 export function randomBytes(length: number): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(length);
   const noise = crypto.getRandomValues(new Uint8Array(65_521));

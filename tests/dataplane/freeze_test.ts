@@ -1,4 +1,4 @@
-/** Frozen volumes: clients wait, for so long and no longer. */
+/** Tests that clients of a frozen volume wait, but no longer than `freeze_limit`. */
 import assert from "node:assert/strict";
 import { bytes } from "../nbd/fixtures.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
@@ -12,7 +12,7 @@ import { RawClient, request } from "./raw_client.ts";
 const FREEZE_LIMIT = 3000;
 const POLLIN = 1;
 
-/** Settles to what became of it: nothing yet, "done", or the error's value. */
+/** Tracks the state of a request: "waiting", "done" or its NBD error code. */
 function watch(promise: Promise<unknown>): { readonly state: string | number } {
   const watched: { state: string | number } = { state: "waiting" };
   promise.then(
@@ -25,7 +25,7 @@ function watch(promise: Promise<unknown>): { readonly state: string | number } {
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 for (const engine of ENGINES) {
-  Deno.test(`${engine}: requests wait while the volume is frozen, and are carried out when it thaws`, () =>
+  Deno.test(`${engine}: requests wait while the volume is frozen, and complete when it resumes`, () =>
     withRig(async (rig) => {
       const pair = await Pair.start(rig, { engine, freezeLimit: 60_000 });
       await pair.promote(pair.a);
@@ -57,7 +57,7 @@ for (const engine of ENGINES) {
     }));
 }
 
-Deno.test("after freeze_limit clients get errors, until the volume thaws; nothing is lost by it", () =>
+Deno.test("clients get EIO from freeze_limit until the volume resumes, and no data is lost", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig, { freezeLimit: FREEZE_LIMIT });
     await pair.promote(pair.a);
@@ -86,7 +86,7 @@ Deno.test("after freeze_limit clients get errors, until the volume thaws; nothin
       const took = performance.now() - began;
       assert.ok(took > FREEZE_LIMIT - 500, `errors came after ${took} ms`);
       assert.deepEqual(waiting.map(({ state }) => state), Array(5).fill(NBD_ERROR.EIO));
-      // From now on they come at once, more of them than there are places, in step.
+      // New requests now fail immediately, even if there are more of them than request slots.
       const late = Array.from(
         { length: 300 },
         (_, n) => watch(n % 2 === 0 ? client.read(n * 4096, 4096) : client.write(n * 4096, kept)),
@@ -121,7 +121,7 @@ Deno.test("after freeze_limit clients get errors, until the volume thaws; nothin
     pair.assertSame();
   }));
 
-Deno.test("a client whose turn for a buffer ended in an error does not keep others from theirs", () =>
+Deno.test("a client that timed out waiting for a buffer does not block other clients", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig, { freezeLimit: 1000, size: 128 * MIB });
     await pair.promote(pair.a);
@@ -131,7 +131,7 @@ Deno.test("a client whose turn for a buffer ended in an error does not keep othe
     try {
       pair.a.worker.lease(pair.epoch, 0);
       await pair.a.until("frozen", () => pair.a.report.frozen);
-      // Two fill all that clients may have, the third waits for a buffer.
+      // Two writes use up the clients' memory, so the third waits for a buffer.
       const data = randomBytes(32 * MIB);
       const refused = await Promise.allSettled(
         [0, 1, 2].map((n) => greedy.write(n * 32 * MIB, data)),
@@ -155,7 +155,7 @@ Deno.test("a client whose turn for a buffer ended in an error does not keep othe
     }
   }));
 
-Deno.test("what waits for a buffer after a thaw has all its time", () =>
+Deno.test("a request that waits for a buffer after a freeze gets the full timeout", () =>
   withRig(async (rig) => {
     // The limit must be long enough for a busy machine to replicate 64 MiB.
     const pair = await Pair.start(rig, { freezeLimit: 5000, size: 128 * MIB });
@@ -165,27 +165,28 @@ Deno.test("what waits for a buffer after a thaw has all its time", () =>
     try {
       pair.a.worker.lease(pair.epoch, 0);
       await pair.a.until("frozen", () => pair.a.report.frozen);
-      // Two fill all that clients may have, the third waits for a buffer.
+      // Two writes use up the clients' memory, so the third waits for a buffer.
       const data = randomBytes(32 * MIB);
       await Promise.allSettled([0, 1, 2].map((n) => client.write(n * 32 * MIB, data)));
       await pause(500);
       pair.a.worker.lease(pair.epoch, Infinity);
       await pair.a.until("thawed", () => !pair.a.report.frozen);
-      // The volume still carries out the first two.
+      // This write must wait, because the volume is still executing the two that timed out.
       await client.write(96 * MIB, data);
     } finally {
       await client.close();
     }
   }));
 
-Deno.test("what a client sent before it broke off does not undo what it has written since", () =>
+Deno.test("queued writes of a closed connection do not overwrite those of a new connection", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig);
     await pair.promote(pair.a);
     await pair.connected();
     pair.a.worker.lease(pair.epoch, 0);
     await pair.a.until("frozen", () => pair.a.report.frozen);
-    // More than there are places for: the rest is read after the thaw.
+    // Send more writes than there are request slots, so that some stay queued until the volume
+    // resumes.
     const before = await RawClient.established(pair.a);
     const write = bytes(request(NBD_CMD.WRITE, 0, 512), new Uint8Array(512).fill(1));
     for (let n = 0; n < 200; n++) await before.write(write);
@@ -202,7 +203,7 @@ Deno.test("what a client sent before it broke off does not undo what it has writ
     }
   }));
 
-Deno.test("a client that took leave in a freeze gets its answers, and the end of the connection", () =>
+Deno.test("a client that sends DISC during a freeze gets its replies before the connection closes", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig, { freezeLimit: 1000 });
     await pair.promote(pair.a);
@@ -221,7 +222,7 @@ Deno.test("a client that took leave in a freeze gets its answers, and the end of
     }
   }));
 
-Deno.test("the node's own device waits beyond freeze_limit, and is served at the thaw", () =>
+Deno.test("the kernel device waits beyond freeze_limit, and is served when the volume resumes", () =>
   withRig(async (rig) => {
     // Breaks when a long freeze aborts the journal of the mounted file system.
     const pair = await Pair.start(rig, { freezeLimit: 300 });
@@ -234,7 +235,7 @@ Deno.test("the node's own device waits beyond freeze_limit, and is served at the
     try {
       pair.a.worker.lease(pair.epoch, 0);
       await pair.a.until("frozen", () => pair.a.report.frozen);
-      // One write from before the limit, one from after it.
+      // The first write is sent before freeze_limit expires, and the second afterwards.
       for (const offset of [0, 4096]) {
         const write = new Uint8Array([...request(NBD_CMD.WRITE, offset, 512), ...randomBytes(512)]);
         assert.equal(libc.write(kernel, write, write.length), write.length);

@@ -8,7 +8,7 @@
  * ```
  * 0        superblock, copy 0: 4 KiB (superblock.ts)
  * 32 KiB   superblock, copy 1
- * 64 KiB   activity log: a ring of 4 KiB transactions (activity_log.ts)
+ * 64 KiB   activity log: a ring of 4 KiB transactions (log_format.ts)
  *          then one dirty bitmap per peer: 4 KiB pages (bitmap.ts)
  * ```
  *
@@ -21,6 +21,7 @@
 export const BLOCK_BYTES = 4096;
 /** Unit of the activity log. */
 export const EXTENT_BYTES = 4 * 1024 * 1024;
+/** The number of bitmap bits that one activity log extent covers. */
 export const EXTENT_BLOCKS = EXTENT_BYTES / BLOCK_BYTES;
 /** Version of the whole region's layout. */
 export const LAYOUT_VERSION = 1;

@@ -1,15 +1,15 @@
 /**
- * The activity log on disk: which 4 MiB extents may hold writes that are not known to be stable on
- * every replica. After a crash exactly these are compared again.
+ * The disk format of the activity log. The log lists the 4 MiB extents that may hold writes which are
+ * not durable on every replica. After a crash, only these extents must be resynchronized.
  *
- * The log is a table of slots, each empty or naming one extent. Every change appends one transaction
- * of 4 KiB to a ring; beside its own updates a transaction repeats a window of the table that turns
- * with each one, so that the newest few transactions together always hold the whole table.
+ * The log is a table of slots, each of which is empty or names one extent. Every change appends a
+ * transaction of 4 KiB to a ring. Besides its updates, a transaction repeats a rotating window of the
+ * table, so the last few transactions together always hold the whole table.
  *
- * A transaction is 8 sectors of 512 bytes. Each starts with a stamp, the sequence number times
- * 0x9e3779b1 modulo 2^32 (so that a write torn between sectors is told from one that rotted: no flip of
- * one bit turns the stamp of a transaction into that of the one it overwrote), then 127 big-endian
- * words; together 1016 words:
+ * A transaction has 8 sectors of 512 bytes. Each sector starts with a stamp, which is the sequence
+ * number times 0x9e3779b1 modulo 2^32. The stamps distinguish a torn write from later corruption,
+ * because no single bit flip turns a stamp into that of the overwritten transaction. The rest of each
+ * sector holds 127 big-endian words, which makes 1016 words in total:
  *
  * ```
  * word
@@ -25,9 +25,9 @@
  *  8+2u  c extents
  * ```
  *
- * An empty slot reads 0xffffffff. Transactions before the superblock's `logFrom` do not count: that
- * is how the log is emptied at once. If the chain of transactions is broken, other than by a last
- * write that was torn, the log says so, and everything counts as written.
+ * An empty slot is stored as 0xffffffff. Transactions before the superblock's `logFrom` are ignored,
+ * so one superblock update empties the log. If any transaction other than a torn last one is damaged,
+ * the whole volume counts as dirty.
  */
 
 import { crc32 } from "node:zlib";
