@@ -1,4 +1,6 @@
-/** What a forced promotion leaves: a rival that may still serve, and a lineage that has to last. */
+/**
+ * After a forced promotion, the previous owner must stop serving and the new lineage must persist.
+ */
 import assert from "node:assert/strict";
 import { WITHDRAWN } from "../../src/protocol/events.ts";
 import { DEADTIME } from "./configs.ts";
@@ -6,7 +8,7 @@ import { leaveAlone, members, settled, startAndPromote } from "./promoted_world.
 import type { World } from "./world.ts";
 
 for (const [how, cutOff] of [["with a quorum", "a"], ["without one", "b"]] as const) {
-  Deno.test(`a sole owner that hears of a promotion ${how} answers no write any more`, () => {
+  Deno.test(`a sole owner freezes its I/O when it learns of a forced promotion ${how}`, () => {
     let onlyHeartbeats = false;
     const world = settled(
       {},
@@ -20,7 +22,7 @@ for (const [how, cutOff] of [["with a quorum", "a"], ["without one", "b"]] as co
     assert.ok(!isFrozen());
     onlyHeartbeats = true;
     world.heal();
-    // No session between the replicas tells it either.
+    // Cut the replication link too, so that only heartbeats can inform a.
     for (const way of ["a>b#0", "b>a#0"]) world.cuts.add(way);
     world.run(DEADTIME / 2);
     assert.deepEqual(world.serving(), ["b"]);
@@ -31,7 +33,7 @@ for (const [how, cutOff] of [["with a quorum", "a"], ["without one", "b"]] as co
   });
 }
 
-Deno.test("the higher epoch of a past era costs the promoted node no lease", () => {
+Deno.test("a promoted node keeps its lease when a node of an earlier era reports a higher epoch", () => {
   // A hint in the heartbeats stands in for the thousands of starts that outrun the gap of an era.
   let hint = {};
   const world = settled(
@@ -55,7 +57,7 @@ Deno.test("the higher epoch of a past era costs the promoted node no lease", () 
   assert.deepEqual(world.serving(), ["b"]);
 });
 
-Deno.test("data keep their lineage through an era that another group's promotion begins", () => {
+Deno.test("a volume keeps its lineage when the promotion of another group begins a new era", () => {
   const world = settled({ groups: ["other"] });
   const promoteAlone = (group: string) => {
     for (const node of ["a", "b", "w"]) world.crash(node);
@@ -74,7 +76,9 @@ Deno.test("data keep their lineage through an era that another group's promotion
   ]);
 });
 
-/** `b` was promoted by the vote of `w` while `a`, cut off, served under its mark. */
+/**
+ * Promotes b with the vote of w, while the partitioned node a keeps serving under its `sole` mark.
+ */
 function promotedBeside(): World {
   const world = settled();
   leaveAlone(world);
@@ -89,7 +93,7 @@ function hearOnlyWitness(world: World): void {
   world.cut("a", ["b"]);
 }
 
-Deno.test("a sole owner that hears only the witness grant to its successor freezes at once", () => {
+Deno.test("a sole owner freezes immediately when the witness reports a grant to its successor", () => {
   const world = promotedBeside();
   hearOnlyWitness(world);
   world.run(DEADTIME / 2);
@@ -98,7 +102,7 @@ Deno.test("a sole owner that hears only the witness grant to its successor freez
 });
 
 for (const how of ["is gone", "has released the group"]) {
-  Deno.test(`a sole owner reads of a successor that ${how}, and answers no write after`, () => {
+  Deno.test(`a sole owner withdraws its volume's lease when it learns of a successor that ${how}`, () => {
     const world = promotedBeside();
     const standby = { type: "standby", node: "b", on: true } as const;
     if (how === "is gone") world.crash("b");

@@ -5,10 +5,12 @@ import { World } from "./world.ts";
 import { sized } from "../size.ts";
 
 /**
- * Random crashes (between any two effects too), cuts, one-way cuts, pauses, clock drift, loss, doubling,
- * reordering, commands; then everything is healed and the group must be served again. The world checks
- * all the while: at most one node serves (P3), chosen values form one chain, no ballot has two values,
- * "known chosen" is true, a promoted replica holds every acknowledged write (P1, P2).
+ * Injects random crashes (including between any two effects), partitions, one-way cuts, pauses,
+ * clock drift, commands, and lost, duplicated or reordered packets.
+ *
+ * The world continuously checks that at most one node serves (P3), that chosen values form one
+ * chain, that no ballot has two values, that known-chosen values really are chosen, and that a
+ * promoted replica has every acknowledged write (P1, P2).
  */
 function chaos(
   seed: number,
@@ -83,7 +85,7 @@ function disturb(world: World, name: string, other: string, round: number): void
   }
 }
 
-/** Nothing disturbs any more, nothing is in standby or failed: somebody has to serve. */
+/** Removes all faults, bans and standby modes, and checks that every group then runs. */
 function heal(world: World): void {
   world.heal();
   world.fenceDevice = () => FENCE_WORKS;
@@ -128,7 +130,7 @@ function campaign(
     try {
       const world = chaos(seed, shape, rounds, prepare, also);
       heal(world);
-      // And it stays so: nothing flaps.
+      // The group must then stay on its node, in the same epoch.
       world.run(5 * DEADTIME);
       const owner = world.owner();
       const { epoch } = world.view(owner!).groups[0]!;
@@ -141,11 +143,11 @@ function campaign(
   }
 }
 
-Deno.test("chaos: two data nodes and a witness, one volume", () => {
+Deno.test("chaos: two data nodes with a volume and a witness recover from random faults", () => {
   campaign({}, 80, 15);
 });
 
-Deno.test("chaos: three data nodes without a volume, two groups, failback now", () => {
+Deno.test("chaos: three data nodes with two groups and immediate failback recover from random faults", () => {
   campaign(
     { witnesses: [], nodes: ["a", "b", "c"], volume: false, groups: ["aux"], failback: "now" },
     30,
@@ -153,16 +155,17 @@ Deno.test("chaos: three data nodes without a volume, two groups, failback now", 
   );
 });
 
-Deno.test("chaos: so many groups that their events share steps", () => {
+Deno.test("chaos: 16 groups, whose events are processed in batches, recover from random faults", () => {
   campaign({ groups: Array.from({ length: 15 }, (_, n) => `g${n}`) }, 9, 12);
 });
 
-Deno.test("chaos: five voters", () => {
+Deno.test("chaos: a cluster with five voters recovers from random faults", () => {
   campaign({ nodes: ["a", "b", "v", "w", "x"], witnesses: ["v", "w", "x"] }, 15, 12);
 });
 
-Deno.test("chaos: a pair that fences, with devices that work, fail and lose their answer", () => {
-  // The world checks all the while that one serves, and that it holds what was acknowledged.
+Deno.test("chaos: a two-node cluster with unreliable fence devices recovers from random faults", () => {
+  // The world continuously checks that only one node serves, and that it has every acknowledged
+  // write.
   campaign(
     { nodes: ["a", "b"], witnesses: [], quorum: "fencing", fenceDelay: 300 },
     40,
@@ -178,18 +181,18 @@ Deno.test("chaos: a pair that fences, with devices that work, fail and lose thei
   );
 });
 
-/** What two may write apart is given up by a person. */
+/** Tells the checkers to tolerate a split brain and the loss of the writes on one side. */
 function mayPart(world: World): void {
   world.mayDouble = true;
   world.mayLose();
 }
 
-Deno.test("chaos: a pair in which each goes on alone", () => {
+Deno.test("chaos: a two-node cluster in survivor mode recovers from random faults", () => {
   campaign({ nodes: ["a", "b"], witnesses: [], quorum: "survivor" }, 60, 15, mayPart);
 });
 
-Deno.test("chaos: a person forces promotions", () => {
-  // Breaks when an era begins that nobody can go on in.
+Deno.test("chaos: a cluster recovers from random faults mixed with forced promotions", () => {
+  // Breaks when a promotion begins an era in which no node can make progress.
   let id = 2000;
   for (const { nodes, witnesses, quorum } of SHAPES) {
     campaign({ nodes, witnesses, quorum, fenceDelay: 300 }, 30, 15, mayPart, (world, name) => {
@@ -204,8 +207,9 @@ const SHAPES = [
   { nodes: ["a", "b", "v", "w", "x"], witnesses: ["v", "w", "x"], quorum: "majority" },
 ] as const;
 
-Deno.test("the same seed gives the same run", () => {
-  // Breaks when the core reads a clock or draws a random number of its own: failures could not be replayed.
+Deno.test("two simulations with the same seed produce identical logs", () => {
+  // Breaks when the core reads a clock or uses unseeded randomness, so that failures cannot be
+  // replayed.
   const run = () => {
     const world = chaos(7, {}, 10);
     return JSON.stringify(

@@ -1,4 +1,4 @@
-/** What an operator is told: a command is answered when it is done, or with why it is not. */
+/** A command succeeds only when its effect is complete, and otherwise fails with the reason. */
 import assert from "node:assert/strict";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
@@ -12,7 +12,10 @@ function settled(shape: Shape = {}, wire?: WorldOptions["wire"]): World {
   return world;
 }
 
-/** The answer of w, in the moment in which it is given; null: it is done. */
+/**
+ * Runs a command on w and stops the simulation as soon as it is answered. Returns its error, or
+ * null.
+ */
 function ask(world: World, id: number, command: OperatorCommand, limit = 10 * DEADTIME) {
   world.event("w", { type: "command", id, command });
   world.until(`${command.type} is answered`, () => world.node("w").commands.has(id), limit);
@@ -22,15 +25,16 @@ function ask(world: World, id: number, command: OperatorCommand, limit = 10 * DE
 const TO_B: OperatorCommand = { type: "move", group: "web", to: "b" };
 const STANDBY_A: OperatorCommand = { type: "standby", node: "a", on: true };
 
-Deno.test("a move has ended when the group runs there, not when it is taken", () => {
+Deno.test("a move succeeds only once the group is running on the target", () => {
   const world = settled();
   assert.equal(ask(world, 1, TO_B), null);
   assert.equal(world.owner(), "b");
   assert.equal(world.view("w").groups[0]?.state, "running");
 });
 
-Deno.test("a move whose start fails says so, and is not tried again by itself", () => {
-  // Breaks when "has moved" is answered to a person whose group came back, or goes there again later.
+Deno.test("a move reports a failed start on the target, and is not retried automatically", () => {
+  // Breaks when the move reports success although the group came back, or the group moves again
+  // later.
   const world = settled();
   world.node("b").ailment.fails = 1;
   assert.match(
@@ -44,8 +48,8 @@ Deno.test("a move whose start fails says so, and is not tried again by itself", 
   assert.equal(world.owner(), "a");
 });
 
-Deno.test("a move to a node whose agent stops meanwhile has not succeeded", () => {
-  // Breaks when a start that was cut short passes for a group that runs.
+Deno.test("a move fails if the target's agent shuts down while it starts the group", () => {
+  // Breaks when an interrupted start is mistaken for a running group.
   const world = settled();
   world.event("w", { type: "command", id: 1, command: TO_B });
   const taken = () => world.view("b").groups[0]?.state === "starting";
@@ -55,8 +59,8 @@ Deno.test("a move to a node whose agent stops meanwhile has not succeeded", () =
   assert.match(world.node("w").commands.get(1) ?? "", /^b is shutting down, so group web cannot/);
 });
 
-Deno.test("a standby or maintenance that another node has ended just now keeps no group from a move", () => {
-  // Breaks when whoever says "unstandby" here and "move" there is refused, now and then.
+Deno.test("a move succeeds immediately after another node has ended standby or maintenance mode", () => {
+  // Breaks when "unstandby" on one node followed by "move" on another is occasionally refused.
   let late = false;
   const world = settled(
     {},
@@ -84,7 +88,7 @@ Deno.test("a standby or maintenance that another node has ended just now keeps n
   }
 });
 
-Deno.test("a cleanup moves nothing, whatever is preferred", () => {
+Deno.test("a cleanup does not undo a manual move, even with immediate failback", () => {
   const world = settled({ failback: "now" });
   assert.equal(ask(world, 1, TO_B), null);
   assert.equal(ask(world, 2, { type: "cleanup", group: "web" }), null);
@@ -92,7 +96,7 @@ Deno.test("a cleanup moves nothing, whatever is preferred", () => {
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("a node is in standby when it is empty, and its groups run where they can", () => {
+Deno.test("standby completes once the node's groups have moved, or have stopped if no node can run them", () => {
   const world = settled();
   assert.equal(ask(world, 1, STANDBY_A), null);
   assert.equal(world.owner(), "b");
@@ -101,7 +105,7 @@ Deno.test("a node is in standby when it is empty, and its groups run where they 
   assert.equal(world.view("w").groups[0]?.owner, null);
 });
 
-Deno.test("who takes a node out of standby is not overruled by the standby that is under way", () => {
+Deno.test("a standby command in progress does not override a later unstandby", () => {
   const world = settled();
   world.event("w", { type: "command", id: 1, command: STANDBY_A });
   const recorded = () => world.view("w").records.cluster?.standby.includes("a") === true;
@@ -115,8 +119,9 @@ Deno.test("who takes a node out of standby is not overruled by the standby that 
   assert.deepEqual(world.view("w").records.cluster?.standby, []);
 });
 
-Deno.test("without a majority a command is refused soon, and does nothing later", () => {
-  // Breaks when somebody waits a minute for what cannot come, and gets it when he has gone on.
+Deno.test("a command without a quorum fails promptly and has no effect later", () => {
+  // Breaks when the command waits for a long time, or takes effect after the administrator has
+  // given up.
   const world = settled();
   world.cut("w", ["a", "b"]);
   world.run(2 * DEADTIME);
@@ -127,7 +132,7 @@ Deno.test("without a majority a command is refused soon, and does nothing later"
   assert.equal(world.owner(), "a");
 });
 
-Deno.test("a push that changes running agents has ended when all that are heard run it", () => {
+Deno.test("a push that needs no restart completes when all reachable nodes run the configuration", () => {
   const world = settled();
   const config = makeConfig({ hash: "next", failback: "now" });
   world.copy(config, ["a", "b", "w"]);

@@ -1,4 +1,4 @@
-/** Checked configurations for tests of the core, built by hand. */
+/** Builds configurations for tests of the cluster core, without the parser. */
 
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type {
@@ -14,24 +14,24 @@ export const KEEPALIVE = 200;
 export const DEADTIME = 1000;
 
 export interface Shape {
-  /** Default "hash". */
+  /** The hash of the configuration. The default is "hash". */
   readonly hash?: string;
-  /** Default {@linkcode DEADTIME}; what follows from it does not change. */
+  /** The default is {@linkcode DEADTIME}. Other timeouts do not scale with this value. */
   readonly deadtime?: number;
   readonly nodes?: readonly string[];
-  /** Names among `nodes`; no candidates. */
+  /** The members of `nodes` that are witnesses, and so cannot run groups. */
   readonly witnesses?: readonly string[];
   readonly prefer?: readonly string[];
   readonly failback?: Failback;
   readonly failureTimeout?: number;
   readonly ping?: readonly string[];
   readonly afterPowerLoss?: "wait" | "go";
-  /** With one volume, or only a process. */
+  /** Whether group web has a volume in addition to its process. The default is true. */
   readonly volume?: boolean;
   readonly quorum?: QuorumMode;
   readonly bootAlone?: boolean;
   readonly fenceDelay?: number;
-  /** More groups of the same shape, without a volume. */
+  /** The names of additional groups, which have the same settings but no volume. */
   readonly groups?: readonly string[];
 }
 

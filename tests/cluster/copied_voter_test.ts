@@ -20,18 +20,18 @@ function log(...voters: ClusterRecord["voters"]): VoterLogRecord[] {
   ];
 }
 
-Deno.test("a voter's state that names its id on another node came with a clone", () => {
+Deno.test("a voter log whose ID belongs to another configured node is detected as a copy", () => {
   const a = log({ node: "a", voterId: "1" }, { node: "b", voterId: "2" });
   assert.equal(copiedVoter(a, "a", NODES), null);
   assert.match(copiedVoter(a, "b", NODES)!, /a copy of the state of a$/);
   assert.equal(copiedVoter(a, "c", [{ name: "b" }, { name: "c" }]), null, "a was renamed to c");
   assert.equal(copiedVoter([], "b", NODES), null);
-  // All machines came from one image, and the first record was made so.
+  // All machines were cloned from one image, so the first record lists the same ID for both.
   const same = log({ node: "a", voterId: "1" }, { node: "b", voterId: "1" });
   assert.equal(copiedVoter(same, "b", NODES), null);
 });
 
-Deno.test("an id that has never voted is not kept", () => {
+Deno.test("a voter ID is discarded if its log contains no vote", () => {
   assert.deepEqual(votedLog([{ kind: "identity", voterId: "1" }]), []);
   assert.equal(votedLog(log()).length, 2);
 });

@@ -1,10 +1,10 @@
-/** What decisions about a group rest on, where nothing is wrong. */
+/** Default inputs for ownership decisions, which describe a healthy cluster. */
 import type { NodeFacts, OwnershipInput } from "../../src/cluster/ownership/input.ts";
 import type { ReplicaHealth } from "../../src/protocol/messages.ts";
 
 export const GENERATION = "0123456789abcdef";
 
-/** A whole replica with this id. */
+/** Returns the state of an up-to-date replica, with optional overrides. */
 export function healthOf(replicaId: string, change: Partial<ReplicaHealth> = {}): ReplicaHealth {
   return {
     replicaId,
@@ -17,7 +17,7 @@ export function healthOf(replicaId: string, change: Partial<ReplicaHealth> = {})
   };
 }
 
-/** A node that is well. */
+/** Returns the facts about a healthy node, with overrides. */
 export function factsAbout(node: string, change: Partial<NodeFacts>): NodeFacts {
   return {
     node,
@@ -38,7 +38,7 @@ export function factsAbout(node: string, change: Partial<NodeFacts>): NodeFacts 
   };
 }
 
-/** A cluster at rest whose group has no owner any more. */
+/** The input for a stable cluster in which no owner holds a lease for the group. */
 export const CALM: Omit<OwnershipInput, "group" | "volumes" | "self" | "nodes" | "record"> = {
   quorum: true,
   quorumFor: 60_000,

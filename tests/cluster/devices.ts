@@ -1,4 +1,4 @@
-/** A network and fence devices that do what a test says, where the simulator's draw what they do. */
+/** A network and fence devices that a test controls, in place of the simulator's random ones. */
 import type { Frame } from "../../src/protocol/messages.ts";
 import type { Agent } from "../../src/sim/machine/agent.ts";
 import { Fences } from "../../src/sim/machine/fences.ts";
@@ -6,7 +6,10 @@ import type { Machine } from "../../src/sim/machine/machine.ts";
 import { Network } from "../../src/sim/hardware/network.ts";
 import type { World } from "../../src/sim/world.ts";
 
-/** What happens to the target, and what the command says. Milliseconds from the asking. */
+/**
+ * When a fence powers off its target (null for never), and when and what it reports. Times are
+ * milliseconds after the request.
+ */
 export interface FenceDevice {
   readonly offAt: number | null;
   readonly answersAt: number;
@@ -16,20 +19,22 @@ export interface FenceDevice {
 export const FENCE_WORKS: FenceDevice = { offAt: 100, answersAt: 150, confirmed: true };
 export const FENCE_FAILS: FenceDevice = { offAt: null, answersAt: 150, confirmed: false };
 
-/** Every frame passes through this; for codecs and spies. null drops it. */
+/** Intercepts every frame, to inspect or modify it. Returning null drops the frame. */
 export type Wire = (frame: Frame, from: string, to: string) => Frame | null;
 
-/** What a test may change at any time. */
+/** The network and fencing conditions, which a test may change at any time. */
 export class Conditions {
   loss = 0;
   duplication = 0;
-  /** Milliseconds. */
+  /** The minimum and maximum delay of a packet, in milliseconds. */
   delay: [number, number] = [0.5, 2];
-  /** Directed cuts "from>to" or "from>to#link". Replication goes the way of link 0. */
+  /** One-way cuts, written as "from>to" or "from>to#link". Replication uses link 0. */
   readonly cuts = new Set<string>();
-  /** Frames on the wire, newest last, for replay. */
+  /** The recently sent frames, oldest first, for tests that replay them. */
   readonly recorded: { link: number; to: string; frame: Frame }[] = [];
-  /** What a fence command that is asked for does, and when; null: it never ends. */
+  /**
+   * Determines the outcome of each fence request. If it returns null, the request never completes.
+   */
   fenceDevice: (target: string, by: string) => FenceDevice | null = () => FENCE_WORKS;
 
   /** Cuts one node off from others, both ways. */
@@ -45,7 +50,7 @@ export class Conditions {
   }
 }
 
-/** Two links between all machines, also those that come later. */
+/** Connects all machines with two links, including machines that are added later. */
 export class ScriptedNetwork extends Network {
   constructor(readonly world: World, readonly conditions: Conditions, readonly wire?: Wire) {
     super(world, world.chance);
@@ -83,7 +88,7 @@ export class ScriptedNetwork extends Network {
   }
 }
 
-/** A machine that was switched off stays off until the test starts it. */
+/** Fences machines as the test specifies. A fenced machine stays off until the test starts it. */
 export class ScriptedFences extends Fences {
   constructor(readonly world: World, readonly conditions: Conditions) {
     super(world);

@@ -1,4 +1,4 @@
-/** What waits for a vote that a slow disk has not made durable, and what does not. */
+/** Tests which effects wait while a slow disk makes a vote durable. */
 import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
 import { EffectQueue } from "../../src/cluster/effect_queue.ts";
@@ -22,7 +22,7 @@ const LEASE: ClusterEffect = {
 };
 const stop = (forced: boolean): ClusterEffect => ({ type: "stop", group: "web", epoch: 1, forced });
 
-/** A queue whose disk is as slow as the test wants. */
+/** Creates a queue whose votes become durable only when the test calls `durable`. */
 function slowDisk() {
   const state = createCluster({
     config: makeConfig(),
@@ -51,8 +51,8 @@ function slowDisk() {
   return { sent, state, clock, done, written, queue, take };
 }
 
-Deno.test("a lost lease and a forced stop wait for no vote, all else does", () => {
-  // Breaks when two nodes answer for one address while the disk of the older one is slow.
+Deno.test("a suspension and a forced stop overtake a pending vote, but a lease update waits", () => {
+  // Breaks when two nodes have the same address because the previous owner's disk is slow.
   const { done, queue, take } = slowDisk();
   take(vote(), LEASE, SUSPEND, stop(true));
   assert.deepEqual(done, ["suspend", "stop"]);
@@ -61,8 +61,8 @@ Deno.test("a lost lease and a forced stop wait for no vote, all else does", () =
   assert.deepEqual(done, ["suspend", "stop", "lease"]);
 });
 
-Deno.test("what ends a group follows a start that waits, ahead of later votes", () => {
-  // Breaks when a start that is too late brings the address up for as long as the next vote takes.
+Deno.test("a forced stop runs directly after a queued start, without waiting for later votes", () => {
+  // Breaks when a delayed start keeps the address up until the next vote is durable.
   const { done, queue, take } = slowDisk();
   const record = { version: 1, epoch: 1, owner: null, volumes: {} } as unknown as GroupRecord;
   take(vote(), { type: "start", group: "web", record }, vote(2), SUSPEND);
@@ -75,8 +75,8 @@ Deno.test("what ends a group follows a start that waits, ahead of later votes", 
   assert.ok(!queue.isEmpty);
 });
 
-Deno.test("a lost lease takes the addresses of a group that waits to be stopped in order", () => {
-  // Breaks when a move is under way, the disk is slow, and the next owner brings the addresses up.
+Deno.test("a lost lease suspends a group immediately, even if a clean stop is queued", () => {
+  // Breaks when a slow disk keeps the addresses up during a move until the next owner has them too.
   const { done, queue, take } = slowDisk();
   take(vote(), stop(false), SUSPEND);
   assert.deepEqual(done, ["suspend"]);
@@ -85,7 +85,7 @@ Deno.test("a lost lease takes the addresses of a group that waits to be stopped 
   assert.deepEqual(done, ["suspend", "stop"]);
 });
 
-Deno.test("what was to follow a vote does not undo what overtook it", () => {
+Deno.test("a queued resume or clean stop is dropped when a suspension and a forced stop overtake it", () => {
   const { done, queue, take } = slowDisk();
   take(vote(), RESUME, stop(false), SUSPEND, stop(true));
   queue.durable();
@@ -93,7 +93,7 @@ Deno.test("what was to follow a vote does not undo what overtook it", () => {
   assert.deepEqual(done, ["suspend", "stop"]);
 });
 
-Deno.test("a quick disk keeps the order that the core gave", () => {
+Deno.test("the effects and votes of one group keep the order in which the core emitted them", () => {
   const { done, written, queue, take } = slowDisk();
   take(LEASE, vote(1), stop(false), vote(2), RESUME);
   assert.deepEqual([done, written.length], [["lease"], 1]);
@@ -106,7 +106,7 @@ Deno.test("a quick disk keeps the order that the core gave", () => {
   assert.ok(queue.isEmpty);
 });
 
-Deno.test("an owner gives up a disk that hangs, and who owns nothing waits", () => {
+Deno.test("a hung vote times out only on a node that owns a group", () => {
   const { state, clock, queue, take } = slowDisk();
   take(vote());
   clock.now = 10 * DEADTIME + 10_000;
@@ -175,7 +175,7 @@ Deno.test("an effect waits no longer than the votes of its own group", () => {
   assert.deepEqual([done, queue.isEmpty], [["lease"], false]);
 });
 
-Deno.test("a sign of life reports no new grant under an outdated list of voters", () => {
+Deno.test("a substitute heartbeat reports no new grant under an outdated list of voters", () => {
   const { state, clock, sent, queue, take } = slowDisk();
   const first = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
   const grants = { web: { node: "b", incarnation: 1, epoch: 1, seq: 9 } };
@@ -218,7 +218,7 @@ Deno.test("a lease waits for the take of its epoch and for a new file, and for n
   assert.deepEqual(done, []);
 });
 
-Deno.test("a survivor's sign of life reports its latest writes, and withdraws no claim", () => {
+Deno.test("in survivor mode, a substitute heartbeat reports the latest writes and withdraws no claim", () => {
   // Breaks when a reunion takes an outdated claim as final, and decides against the only node that wrote.
   const { state, clock, sent, take } = slowDisk();
   const first = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
@@ -232,7 +232,7 @@ Deno.test("a survivor's sign of life reports its latest writes, and withdraws no
   assert.deepEqual(sent[1]!.claims, { web: wrote, mail: wrote });
 });
 
-Deno.test("a sign of life reports how long the pending vote has taken", () => {
+Deno.test("a substitute heartbeat reports how long the pending vote has taken", () => {
   const { state, clock, sent, take } = slowDisk();
   const heartbeat = step(state, 0, { type: "tick" }).find((effect) => effect.type === "send")!;
   take(heartbeat, vote(1, "web"));

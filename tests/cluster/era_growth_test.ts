@@ -1,10 +1,12 @@
-/** How an era gets its voters back, and the way on where it cannot. */
+/** Tests how nodes rejoin the voters after a new era has begun, and the recovery if they cannot. */
 import assert from "node:assert/strict";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { settled, startAndPromote } from "./promoted_world.ts";
 import type { World } from "./world.ts";
 
-/** `b` serves in an era of its own; all others are down. */
+/**
+ * Returns a cluster in which b serves as the only voter of a new era, and all other nodes are down.
+ */
 function alone(shape: Shape = {}): World {
   const world = settled(shape);
   for (const node of world.nodes.keys()) world.crash(node);
@@ -12,7 +14,7 @@ function alone(shape: Shape = {}): World {
   return world;
 }
 
-/** `b` serves in an era that `w` has joined. */
+/** Returns a cluster in which b serves in a new era that w has joined. */
 function withWitness(shape: Shape = {}): World {
   const world = alone(shape);
   world.start("w");
@@ -21,7 +23,7 @@ function withWitness(shape: Shape = {}): World {
   return world;
 }
 
-Deno.test("an era admits nobody who fell silent just before it began", () => {
+Deno.test("a new era does not admit a node that failed just before the era began", () => {
   // Breaks when the take waits for the vote of a node that is gone.
   const world = settled();
   for (const node of ["a", "w"]) world.crash(node);
@@ -35,7 +37,10 @@ Deno.test("an era admits nobody who fell silent just before it began", () => {
   assert.ok(world.view("b").quorum.have);
 });
 
-/** `b` serves in an era of two voters, of which `w` has lost its state; `a` is back, and outside. */
+/**
+ * Returns a cluster in which b serves in a new era whose only other voter, w, has lost its state.
+ * Node a has returned but is not a voter.
+ */
 function eraWithoutMajority(): World {
   const world = withWitness();
   world.crash("w");
@@ -57,7 +62,7 @@ function promoted(world: World, node: string, group = "web"): string | null {
   return commands.get(2)!;
 }
 
-Deno.test("an era that lost its majority for good says so, and its owner begins another", () => {
+Deno.test("an era that has permanently lost its majority is reported, and the owner can begin another", () => {
   const world = eraWithoutMajority();
   assert.match(world.view("b").quorum.problem ?? "", /needs the vote of w\..*quorum force" on b/);
   assert.match(promoted(world, "a") ?? "", /^b has been running group web since a later forced/);
@@ -66,7 +71,7 @@ Deno.test("an era that lost its majority for good says so, and its owner begins 
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("a promotion does not wait for ever for an era that admits nobody", () => {
+Deno.test("a promotion does not wait forever for admission to a newer era that has no quorum", () => {
   const world = eraWithoutMajority();
   world.crash("b");
   world.node("b").newDisk();
@@ -80,7 +85,7 @@ Deno.test("a promotion does not wait for ever for an era that admits nobody", ()
 });
 
 for (const quorum of ["majority", "fencing", "survivor"] as const) {
-  Deno.test(`${quorum}: a promotion goes on without a node that was lost in its admission`, () => {
+  Deno.test(`${quorum}: a promoted node can continue if a peer fails while it is being readmitted`, () => {
     const pair = quorum === "majority" ? {} : { nodes: ["a", "b"], witnesses: [] };
     let isLost = false;
     const world: World = settled({ quorum, ...pair }, (frame, _, to) => {
@@ -104,7 +109,7 @@ for (const quorum of ["majority", "fencing", "survivor"] as const) {
   });
 }
 
-Deno.test("a promotion of another group does not stop what a newer era serves", () => {
+Deno.test("a promotion is refused while a newer era is serving any other group", () => {
   const world = withWitness({ groups: ["other"] });
   for (const node of ["w", "b"]) world.crash(node);
   for (const node of ["a", "b"]) world.start(node);
@@ -113,7 +118,7 @@ Deno.test("a promotion of another group does not stop what a newer era serves", 
   assert.deepEqual(world.serving(), ["b"]);
 });
 
-Deno.test("a node that hears only the witness of a newer era does not overthrow that", () => {
+Deno.test("a promotion is refused on a node that reaches only the witness of a newer era", () => {
   const world = withWitness();
   world.cut("a", ["b"]);
   world.start("a");
@@ -122,7 +127,7 @@ Deno.test("a node that hears only the witness of a newer era does not overthrow 
   assert.deepEqual(world.serving(), ["b"]);
 });
 
-Deno.test("a voter that has just started does not call the others lost", () => {
+Deno.test("a voter that has just started does not report the other voters as lost", () => {
   const world = withWitness();
   world.crash("w");
   world.start("w");
@@ -130,7 +135,7 @@ Deno.test("a voter that has just started does not call the others lost", () => {
   world.run(3 * DEADTIME);
 });
 
-/** `d` has taken the place of `a`, which the era had left behind. */
+/** Returns a cluster in which d has replaced a, which lost its vote when the era began. */
 function replaced(): World {
   const world = withWitness();
   const config = makeConfig({ hash: "d", nodes: ["d", "b", "w"], prefer: ["b"] });
@@ -142,7 +147,7 @@ function replaced(): World {
   return world;
 }
 
-Deno.test("the name of a node that an era left behind can take the place of a dead voter", () => {
+Deno.test("a node name that an era dropped can be reused to replace a dead voter", () => {
   const world = replaced();
   world.run(2 * DEADTIME);
   world.crash("w");
@@ -160,7 +165,7 @@ Deno.test("the name of a node that an era left behind can take the place of a de
   ]);
 });
 
-Deno.test("an era whose lost node was replaced is as any cluster", () => {
+Deno.test("once its dropped node has been replaced, an era handles a loss of quorum normally", () => {
   const world = replaced();
   world.crash("d");
   world.run(14 * DEADTIME);
@@ -171,7 +176,7 @@ Deno.test("an era whose lost node was replaced is as any cluster", () => {
 });
 
 for (const quorum of ["majority", "fencing", "survivor"] as const) {
-  Deno.test(`${quorum}: new nodes in the place of all lost ones join an era of one voter`, () => {
+  Deno.test(`${quorum}: replacements for all lost nodes join an era that has one voter`, () => {
     const witnesses = (name: string) => quorum === "majority" ? [name] : [];
     const world = alone({
       quorum,
@@ -194,8 +199,9 @@ for (const quorum of ["majority", "fencing", "survivor"] as const) {
   });
 }
 
-Deno.test("a promotion just after a restart in an era without majority is not turned away", () => {
-  // Breaks when the operator is told that all is well, before the lost voter is missed.
+Deno.test("a promotion is accepted just after a restart in an era without a majority", () => {
+  // Breaks when the command reports that the group is running before the lost voter has been
+  // detected.
   const world = withWitness();
   for (const node of ["w", "b"]) world.crash(node);
   world.start("b");
@@ -204,7 +210,7 @@ Deno.test("a promotion just after a restart in an era without majority is not tu
   assert.ok(world.view("b").quorum.have);
 });
 
-Deno.test("a group that another one's promotion is about to stop is not said to run already", () => {
+Deno.test("a promotion succeeds for a running group that another group's promotion is about to stop", () => {
   const world = withWitness({ groups: ["other"] });
   for (const node of ["w", "b"]) world.crash(node);
   world.start("b");

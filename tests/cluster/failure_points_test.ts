@@ -20,13 +20,13 @@ import {
 } from "./operator.ts";
 import type { World } from "./world.ts";
 
-/** Begins an operation; what it returns is called after every event. */
+/** Begins an operation. The function that it returns is called after every event. */
 type Begin = (world: World) => void | (() => void);
 
 interface Operation {
   /** Commands that have succeeded before. */
   readonly before?: readonly OperatorCommand[];
-  /** Whatever else has happened before. */
+  /** Any further preparation before the operation. */
   readonly prepare?: (world: World) => void;
   readonly begin: Begin;
 }
@@ -153,7 +153,10 @@ function undo(world: World, node: string): void {
   }
 }
 
-/** What is wrong after a node is lost at one step; null: nothing; undefined: nothing is promised. */
+/**
+ * Loses a node at one step and returns the resulting problem. Returns null if there is none, and
+ * undefined if no recovery is guaranteed.
+ */
 function loseNode(world: World, victim: string, loss: Loss): string | null | undefined {
   const servers = ["a", "b"].filter((node) => node !== victim);
   if (!servers.every((node) => mayGoOn(world, node, victim, loss))) return undefined;

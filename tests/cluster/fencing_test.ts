@@ -33,8 +33,8 @@ function noted(world: World, node: string, rule: string): number {
   return world.node(node).notes.filter((note) => note.rule === rule).length;
 }
 
-Deno.test("fencing: a dead owner is fenced after deadtime and fence_delay, and only then replaced", () => {
-  // Breaks when a silent peer counts as dead without a confirmed fence, or the survivor never takes.
+Deno.test("fencing: a dead owner is fenced after deadtime plus fence_delay, and only then does the group fail over", () => {
+  // Breaks when the group fails over without a confirmed fence, or never fails over.
   const world = settled();
   world.crash("a");
   const took = world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
@@ -45,7 +45,7 @@ Deno.test("fencing: a dead owner is fenced after deadtime and fence_delay, and o
   assert.deepEqual(members(world, "b"), ["replica-b-1"]);
 });
 
-Deno.test("fencing: an owner whose peer dies fences at once and goes on", () => {
+Deno.test("fencing: an owner fences its dead peer without delay, and resumes after the confirmation", () => {
   // Breaks when the owner waits for fence_delay, or thaws before the fence is confirmed.
   const world = settled();
   world.fenceDevice = () => ({ offAt: 100, answersAt: 900, confirmed: true });
@@ -61,7 +61,7 @@ Deno.test("fencing: an owner whose peer dies fences at once and goes on", () => 
   );
 });
 
-Deno.test("fencing: the fenced node comes back, copies the records, and its vote ends the loan", () => {
+Deno.test("fencing: solo ends when the fenced node has returned and copied the records", () => {
   const world = settled();
   world.crash("a");
   world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
@@ -71,12 +71,12 @@ Deno.test("fencing: the fenced node comes back, copies the records, and its vote
   world.until("a is joint", () => joint(world, "a"), 2 * DEADTIME);
   assert.equal(world.owner(), "b");
   assert.equal(noted(world, "b", "lease-lost"), 0, "giving the vote back interrupts nothing");
-  // And it can take over in its turn.
+  // The returned node can now take over as well.
   world.crash("b");
   world.until("a serves", () => world.owner() === "a", 6 * DEADTIME);
 });
 
-Deno.test("fencing: an unconfirmed fence changes nothing, is shown and tried again", () => {
+Deno.test("fencing: a failed fence causes no failover, and is reported and retried", () => {
   // Breaks when a fence that was only sent counts as done.
   const world = settled();
   world.fenceDevice = () => FENCE_FAILS;
@@ -95,7 +95,7 @@ Deno.test("fencing: an unconfirmed fence changes nothing, is shown and tried aga
   world.until("b serves", () => world.owner() === "b", 70 * DEADTIME);
 });
 
-Deno.test("fencing: a cut pair: the owner fences first and goes on, the other is off", () => {
+Deno.test("fencing: in a partition, the owner fences its peer first and keeps the group", () => {
   const world = settled();
   world.cut("a", ["b"]);
   world.until("a decides alone", () => solo(world, "a") === "a", 3 * DEADTIME);
@@ -103,8 +103,9 @@ Deno.test("fencing: a cut pair: the owner fences first and goes on, the other is
   world.until("a serves", () => world.owner() === "a", DEADTIME);
 });
 
-Deno.test("fencing: a cut pair whose owner has lost its disk: the owner is the one that is fenced", () => {
-  // Breaks when it switches off the only node that has the data: nobody could run the group then.
+Deno.test("fencing: in a partition, an owner whose disk has failed loses the fencing race", () => {
+  // Breaks when the owner fences the only node that has the data, so that no node can run the
+  // group.
   const world = settled();
   world.node("a").disk.failing = EIO;
   world.until("a has no disk", () => world.node("a").plane!.state.disk === "Diskless", DEADTIME);
@@ -115,8 +116,8 @@ Deno.test("fencing: a cut pair whose owner has lost its disk: the owner is the o
   world.until("b serves", () => world.owner() === "b", DEADTIME);
 });
 
-Deno.test("fencing: a fenced node that boots behind a cut may neither fence nor take", () => {
-  // Breaks when the power to fence outlives a restart, or initdead ends the wait.
+Deno.test("fencing: a fenced node that boots during the partition neither fences nor takes over", () => {
+  // Breaks when a node may still fence after a restart, or stops waiting after initdead.
   const world = settled();
   world.cut("a", ["b"]);
   world.until("a decides alone", () => solo(world, "a") === "a", 3 * DEADTIME);
@@ -131,7 +132,7 @@ Deno.test("fencing: a fenced node that boots behind a cut may neither fence nor 
   world.until("b is in sync", () => members(world, "a").length === 2, 6 * DEADTIME);
 });
 
-Deno.test("fencing: both fence each other: both boot, wait, and go on together", () => {
+Deno.test("fencing: nodes that fence each other wait after booting until the partition heals", () => {
   const world = settled();
   world.fenceDevice = () => ({ offAt: 5000, answersAt: 9000, confirmed: true });
   world.cut("a", ["b"]);
@@ -147,7 +148,7 @@ Deno.test("fencing: both fence each other: both boot, wait, and go on together",
   world.until("one serves", () => world.owner() !== null, 6 * DEADTIME);
 });
 
-Deno.test("fencing: a blackout: the node that boots first waits for the other", () => {
+Deno.test("fencing: after both nodes fail, the first one to boot waits for the other", () => {
   const world = settled();
   world.crash("a");
   world.crash("b");
@@ -159,18 +160,18 @@ Deno.test("fencing: a blackout: the node that boots first waits for the other", 
   world.until("one serves", () => world.owner() !== null, 6 * DEADTIME);
 });
 
-Deno.test("fencing: the node that decided alone needs nobody after a restart", () => {
+Deno.test("fencing: the solo node resumes the group without its peer after a restart", () => {
   const world = settled();
   world.crash("a");
   world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
   world.crash("b");
-  // The mark that it is the only member is of another boot.
+  // Remove the `sole` mark, which would not be valid after a reboot.
   world.node("b").plant({ sole: null });
   world.start("b");
   world.until("b serves again", () => world.owner() === "b", 12 * DEADTIME);
 });
 
-Deno.test("fencing: a planned stop leaves the vote to the other, and nobody is fenced", () => {
+Deno.test("fencing: a planned shutdown makes the peer solo without any fencing", () => {
   for (const leaver of ["a", "b"]) {
     const world = settled();
     const stayer = leaver === "a" ? "b" : "a";
@@ -187,7 +188,7 @@ Deno.test("fencing: a planned stop leaves the vote to the other, and nobody is f
   }
 });
 
-Deno.test("fencing: a confirmation that comes after the fenced node voted again is worth nothing", () => {
+Deno.test("fencing: a confirmation is ignored if the fenced node has already rejoined", () => {
   const world = settled();
   world.fenceDevice = () => ({ offAt: 100, answersAt: 15_000, confirmed: true });
   world.crash("a");
@@ -201,7 +202,7 @@ Deno.test("fencing: a confirmation that comes after the fenced node voted again 
   assert.equal(solo(world, "b"), undefined);
 });
 
-Deno.test("fencing: a person's word is worth a confirmed fence, where the node is behind nothing", () => {
+Deno.test("fencing: confirm-off counts as a confirmed fence, but only on a joint node", () => {
   const world = settled();
   world.fenceDevice = () => FENCE_FAILS;
   const confirm = (node: string, id: number) =>
@@ -229,8 +230,8 @@ Deno.test("fencing: a person's word is worth a confirmed fence, where the node i
   assert.match(world.node("a").commands.get(3) ?? "", /volume promote/);
 });
 
-Deno.test("fencing: while a fence is under way the vote of a peer that lost its state changes nothing", () => {
-  // Breaks when what a node may decide to become solo lets it decide anything else by its own vote.
+Deno.test("fencing: the vote of a peer that lost its state cannot be used while a fence is pending", () => {
+  // Breaks when a lent vote can be used for any decision other than becoming solo.
   const world = settled();
   world.fenceDevice = () => null;
   world.crash("b");
@@ -244,7 +245,7 @@ Deno.test("fencing: while a fence is under way the vote of a peer that lost its 
   assert.deepEqual(world.view("a").records.cluster?.standby, []);
 });
 
-Deno.test("fencing: a peer that lost its voter state is admitted anew without a fence", () => {
+Deno.test("fencing: a peer that lost its voter state is readmitted without a successful fence", () => {
   const world = settled();
   world.crash("b");
   world.node("b").voterLog = [];
@@ -256,9 +257,9 @@ Deno.test("fencing: a peer that lost its voter state is admitted anew without a 
 });
 
 for (const lost of ["a", "b"]) {
-  Deno.test(`fencing: ${lost}, admitted anew while it was going down again, hears of it later`, () => {
-    // Breaks when who decides alone writes the record to its own voter only: the other, whose new id
-    // nobody asks and which is blank, can read nothing, and the loan never ends.
+  Deno.test(`fencing: ${lost} learns of its readmission later if it crashed while being readmitted`, () => {
+    // Breaks when the solo node writes the record only to its own voter. The blank peer then cannot
+    // read any register, and `solo` never ends.
     const other = lost === "a" ? "b" : "a";
     const world = settled();
     world.crash(lost);
@@ -279,8 +280,8 @@ for (const lost of ["a", "b"]) {
   });
 }
 
-Deno.test("fencing: an owner's planned stop ends soon after its group has moved", () => {
-  // Breaks when its replica's wish to join rewrites the record faster than it can read that.
+Deno.test("fencing: an owner's agent exits promptly after a planned shutdown has moved its group", () => {
+  // Breaks when its replica's attempts to join change the record faster than the agent can read it.
   for (let seed = 1; seed <= 12; seed++) {
     const world = settled({}, seed);
     world.run(3 * DEADTIME);

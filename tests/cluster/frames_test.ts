@@ -18,7 +18,7 @@ function frames(world: World, from: string, to: string): { link: number; frame: 
   return world.recorded.filter((each) => each.frame.node === from && each.to === to);
 }
 
-Deno.test("copies over the second link are processed once", () => {
+Deno.test("a frame that arrives over both links is processed only once", () => {
   // Breaks when every message counts once per link.
   const world = settled();
   const { frames: counters, nodes } = world.view("b");
@@ -27,8 +27,8 @@ Deno.test("copies over the second link are processed once", () => {
   assert.deepEqual(nodes[0]?.links, [{ index: 0, up: true }, { index: 1, up: true }]);
 });
 
-Deno.test("one of two links down is seen, and nothing else happens", () => {
-  // Breaks when liveness hangs on one link.
+Deno.test("the failure of one of two links is reported, and the node stays online", () => {
+  // Breaks when liveness depends on one particular link.
   const world = settled();
   for (const [from, to] of [["a", "b"], ["b", "a"], ["a", "w"], ["w", "a"]]) {
     world.cuts.add(`${from}>${to}#0`);
@@ -42,7 +42,7 @@ Deno.test("one of two links down is seen, and nothing else happens", () => {
 });
 
 Deno.test("replayed frames of a dead node do not keep it alive", () => {
-  // Breaks when whoever recorded heartbeats can hold a takeover off.
+  // Breaks when an attacker can prevent a failover by replaying heartbeats.
   const world = settled();
   const recorded = frames(world, "a", "b").slice(-200);
   world.crash("a");
@@ -60,8 +60,8 @@ Deno.test("replayed frames of a dead node do not keep it alive", () => {
   assert.ok(world.view("b").frames.replayed > 50);
 });
 
-Deno.test("frames recorded before the own start make nobody alive", () => {
-  // Breaks when a restarted node can be told that a dead owner lives.
+Deno.test("frames recorded before the receiver started do not make their sender appear alive", () => {
+  // Breaks when a replay convinces a restarted node that a dead owner is alive.
   const world = settled();
   const recorded = frames(world, "a", "w").slice(-100);
   world.crash("a");
@@ -76,8 +76,9 @@ Deno.test("frames recorded before the own start make nobody alive", () => {
   assert.ok(world.view("w").frames.unconfirmed > 0);
 });
 
-Deno.test("frames of an older run are dropped and counted once a newer run was heard", () => {
-  // Breaks when an old run's heartbeats are mixed with the new one's.
+Deno.test("frames from an older incarnation are dropped and counted once a newer one is known", () => {
+  // Breaks when the heartbeats of a previous agent process are processed along with the current
+  // ones.
   const world = settled();
   const recorded = frames(world, "a", "b").slice(-50);
   world.crash("a");
@@ -98,7 +99,7 @@ Deno.test("frames of nodes that the configuration does not name are dropped and 
   assert.equal(world.view("b").frames.unknownNode, 2);
 });
 
-Deno.test("late and dead are said once each, by name", () => {
+Deno.test("a failed peer is logged exactly once as late and once as dead", () => {
   const world = settled();
   world.crash("w");
   world.run(5 * DEADTIME);
@@ -118,8 +119,8 @@ Deno.test("late and dead are said once each, by name", () => {
   });
 });
 
-Deno.test("the fullest heartbeat of a cluster that the configuration allows fits a datagram", () => {
-  // Breaks when groups that fail for many words, all at a time, end the agent.
+Deno.test("the largest heartbeat that a valid configuration can produce fits into a datagram", () => {
+  // Breaks when the agent crashes because all groups fail together with long error messages.
   const noise = (seed: string) => createHash("sha512").update(seed).digest();
   const names = (count: number) =>
     Array.from({ length: count }, (_, i) => noise(`${i}`).toString("base64url").slice(0, 64));
@@ -166,8 +167,9 @@ Deno.test("a long frame that fits a datagram is compressed only for a node that 
   assert.deepEqual(openFrame(keys, "c", short!), openFrame(keys, "c", plain!));
 });
 
-Deno.test("a node whose runs were counted anew is told why nobody hears it", () => {
-  // Breaks when a lost state directory and a clock that was set back leave a node offline without a word.
+Deno.test("a node whose incarnation has gone backwards logs why its peers ignore it", () => {
+  // Breaks when a lost state directory and a clock that was set back leave a node offline without
+  // explanation.
   const world = settled();
   for (let i = 0; i < 3; i++) {
     world.crash("b");
@@ -184,13 +186,13 @@ Deno.test("a node whose runs were counted anew is told why nobody hears it", () 
   assert.equal(world.view("a").nodes[1]?.state, "offline");
 });
 
-/** What another machine would send that runs as the sender of this frame, and was started later. */
+/** Returns the frame as a clone of its sender would send it, with a different incarnation. */
 function fromCopy({ frame }: { readonly frame: Frame }, incarnation: number): Frame {
   return { ...frame, incarnation };
 }
 
-Deno.test("a copy of a server that is on takes nothing from it, and both are named", () => {
-  // Breaks when a later run ends the one before though that still speaks.
+Deno.test("a clone of a running node does not displace it, and the duplicate is logged", () => {
+  // Breaks when a higher incarnation replaces one that is still sending heartbeats.
   const world = settled();
   const epoch = world.view("a").groups[0]!.epoch;
   const speak = (milliseconds: number) => {
@@ -215,7 +217,7 @@ Deno.test("a copy of a server that is on takes nothing from it, and both are nam
   assert.equal(world.view("b").nodes[0]?.incarnation, 7, "the one that is left may be it");
 });
 
-Deno.test("a copy of a server that is on is told why nobody hears it", () => {
+Deno.test("a clone of a running node logs why its peers reject it", () => {
   const world = settled();
   world.crash("a");
   world.node("a").incarnation = 6;

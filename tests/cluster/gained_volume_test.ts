@@ -1,4 +1,4 @@
-/** A group with a record gains a volume: who may take it then. */
+/** Tests which node may take an existing group after a volume has been added to it. */
 import assert from "node:assert/strict";
 import { decide } from "../../src/cluster/ownership/decide.ts";
 import type { NodeFacts } from "../../src/cluster/ownership/input.ts";
@@ -17,7 +17,10 @@ function node(name: string, logs: Partial<ReplicaHealth>, change: Partial<NodeFa
   return factsAbout(name, { replicas, ...change });
 }
 
-/** What `a` decides about the released group, whose record names only `data`. */
+/**
+ * Returns the decision of node a about the released group, whose record names only the volume
+ * `data`.
+ */
 function says(a: NodeFacts, b: NodeFacts, upToDate = ["a-data", "b-data"]): string {
   const volumes = { data: { generation: GENERATION, upToDate } };
   const { action, to, why } = decide({
@@ -32,8 +35,8 @@ function says(a: NodeFacts, b: NodeFacts, upToDate = ["a-data", "b-data"]): stri
   return `${action} ${to ?? why.text}`;
 }
 
-// Breaks when the handover that a push asks for leaves the group on no node, for good.
-Deno.test("a group that has gained a volume is taken by who holds the data of old and new", () => {
+// Breaks when the release that a push causes leaves the group permanently stopped.
+Deno.test("a group with an added volume is taken by the node that has the data of all its volumes", () => {
   assert.equal(says(node("a", BLANK), node("b", BLANK)), "take a");
   assert.equal(says(node("a", BLANK), node("b", {})), "wait b");
   assert.equal(says(node("a", { disk: "Outdated" }), node("b", {})), "wait b");
@@ -43,7 +46,7 @@ Deno.test("a group that has gained a volume is taken by who holds the data of ol
 });
 
 // Breaks when a blank replica overwrites data, or two groups serve one volume.
-Deno.test("a volume that a group has gained waits for all its replicas, under one file", () => {
+Deno.test("a group with an added volume waits until all replicas are available under the same configuration", () => {
   const beside = (b: NodeFacts) => says(node("a", {}), b);
   assert.match(beside(node("b", BLANK, { alive: false })), /^wait .*b, which is unreachable/);
   assert.match(beside(node("b", BLANK, { sameConfig: false })), /^wait .*b has a different conf/);

@@ -1,10 +1,10 @@
-/** A server that the file names, and the list of voters does not yet. */
+/** Tests moves to a node that is configured but is not a voter yet. */
 import assert from "node:assert/strict";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-Deno.test("a move to a renamed server that is no voter yet is refused there, too", () => {
-  // Breaks when it records a move that the owner never carries out, and its operator waits.
+Deno.test("a move to a renamed node that is not a voter yet is refused, even on that node", () => {
+  // Breaks when the node records a move that the owner never performs, so that the command hangs.
   const world = new World({ config: makeConfig({ volume: false }) });
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);

@@ -1,10 +1,10 @@
-/** All agents are stopped, and their signals do not come at the same moment. */
+/** Tests a shutdown of all agents in which the signals arrive at different times. */
 import assert from "node:assert/strict";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 import { knownGroup } from "../../src/cluster/state/cluster_state.ts";
 
-/** Witness and standby are told to stop, `between` milliseconds apart. */
+/** Starts a cluster and signals the nodes in `order` to shut down, `between` milliseconds apart. */
 function afterTheOthers(volume: boolean, order: readonly string[], between: number): World {
   const world = new World({ config: makeConfig({ volume }) });
   world.startAll();
@@ -17,8 +17,8 @@ function afterTheOthers(volume: boolean, order: readonly string[], between: numb
   return world;
 }
 
-Deno.test("an owner whose signal comes last still has the votes to release its group", () => {
-  // Breaks when witness and standby each rely on the other, and end at once.
+Deno.test("an owner that is shut down last still has a quorum to release its group", () => {
+  // Breaks when the witness and the passive node each count on the other to stay, and both exit.
   for (const volume of [true, false]) {
     for (const order of [["w", "b"], ["b", "w"]]) {
       const world = afterTheOthers(volume, order, DEADTIME / 20);
@@ -31,15 +31,15 @@ Deno.test("an owner whose signal comes last still has the votes to release its g
   }
 });
 
-Deno.test("the others end though the owner is left serving, and it goes on alone", () => {
+Deno.test("the other agents exit even if the owner keeps running, and the owner continues alone", () => {
   const world = afterTheOthers(true, ["w", "b"], 0);
   world.run(4 * DEADTIME);
   assert.deepEqual([world.node("w").state, world.node("b").state], [null, null]);
   assert.equal(world.owner(), "a");
 });
 
-Deno.test("the voters stay when the owner's heartbeats overtake its release", () => {
-  // Breaks when they stay only while it asks for a lease.
+Deno.test("stopping voters wait for the owner's release even if its messages are delayed", () => {
+  // Breaks when the voters stay only as long as the owner requests a lease.
   let isLossy = false;
   const world = new World({
     config: makeConfig(),
@@ -57,9 +57,9 @@ Deno.test("the voters stay when the owner's heartbeats overtake its release", ()
   assert.ok(world.node("a").notes.some(({ rule }) => rule === "released"), world.story());
 });
 
-Deno.test("when all are stopped at once nobody takes the group, and both replicas stay up to date", () => {
+Deno.test("a simultaneous shutdown of all nodes causes no failover and keeps both replicas in sync", () => {
   const world = afterTheOthers(true, [], 0);
-  // Its stop takes long enough for a change of the in-sync set.
+  // Make the stop slow enough that the in-sync set could change meanwhile.
   world.node("a").ailment.hangs = 1;
   for (const name of world.nodes.keys()) world.event(name, { type: "shutdown" });
   const state = world.node("a").state!;

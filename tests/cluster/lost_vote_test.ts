@@ -1,10 +1,12 @@
-/** What a node says that hears enough machines, and too few votes. */
+/**
+ * Tests the status of a cluster in which enough nodes are reachable, but too few of them can vote.
+ */
 import assert from "node:assert/strict";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-Deno.test("a voter without its state is named while the one who could admit it is away", () => {
-  // Breaks when status says "NO QUORUM, 2 of 3 votes" and nothing else.
+Deno.test("status names a voter that lost its state and the absent node that is needed to readmit it", () => {
+  // Breaks when status shows "NO QUORUM, 2 of 3 votes" without an explanation.
   for (const restarts of [false, true]) {
     const world = new World({ config: makeConfig({ volume: false }) });
     world.startAll();

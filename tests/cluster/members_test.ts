@@ -11,8 +11,9 @@ import type {
 import { DEADTIME, KEEPALIVE, makeConfig } from "./configs.ts";
 
 /**
- * The core of `a`, which owns `web`, with a peer and a witness made of answers: each ACCEPT that it
- * sends waits in `held` until the test lets it through.
+ * The real core of node a, which owns group web, with scripted replies from its peer and the
+ * witness. While `holding` is set, their ACCEPTED replies wait in `held` until the test delivers
+ * them.
  */
 class Owner {
   now = 5000;
@@ -29,11 +30,11 @@ class Owner {
   readonly #accepted = new Map<string, Extract<Message, { type: "ACCEPT" }>>();
   /** Whether the other voters answer ACCEPTs. */
   answering = true;
-  /** Whether they answer PREPAREs. */
+  /** Whether the other voters answer PREPAREs. */
   promising = true;
-  /** The epoch of which the other voters speak in their grants. */
+  /** The epoch that the other voters report in their grants. */
   grantedEpoch = 1;
-  /** What `b` accepted beyond what the others did: a take from this run that `w` refuses. */
+  /** A take of the group from a that only b has accepted, and that w refuses. */
   halfMade: { readonly ballot: Ballot; readonly proposal: Proposal } | null = null;
   /** ACCEPTED answers that were held back. */
   readonly held: (() => void)[] = [];
@@ -138,7 +139,7 @@ class Owner {
     }
   }
 
-  /** It has made the first record, started, and serves. */
+  /** Runs until node a has written the first record and is serving the group. */
   begin(): void {
     this.report({});
     this.pass(KEEPALIVE * 5);
@@ -168,7 +169,7 @@ function members(owner: Owner): readonly string[] {
   return owner.newest().volumes["data"]!.upToDate;
 }
 
-Deno.test("a grow is told by a record of a higher version, and mints nothing", () => {
+Deno.test("a GROW produces a record with a higher version and the same generation", () => {
   const owner = new Owner();
   owner.begin();
   const { generation } = owner.newest().volumes["data"]!;
@@ -179,7 +180,7 @@ Deno.test("a grow is told by a record of a higher version, and mints nothing", (
   assert.equal(owner.newest().volumes["data"]!.generation, generation);
 });
 
-Deno.test("a shrink mints a generation, durable here before the ACCEPT leaves", () => {
+Deno.test("a SHRINK makes a new generation durable before it sends the ACCEPT", () => {
   const owner = new Owner();
   owner.begin();
   owner.ask("grow", 1);
@@ -198,8 +199,9 @@ Deno.test("a shrink mints a generation, durable here before the ACCEPT leaves", 
   assert.match(mint.generation, /^[0-9a-f]{16}$/);
 });
 
-Deno.test("a grow on an older version than the newest is not proposed", () => {
-  // Breaks when a target counts as grown that the volume has dropped since it asked.
+Deno.test("a GROW that is based on an outdated record version is not proposed", () => {
+  // Breaks when a replica joins the in-sync set although the volume has since stopped waiting for
+  // it.
   const owner = new Owner();
   owner.begin();
   owner.ask("shrink", 1, "replica-unknown");
@@ -210,7 +212,7 @@ Deno.test("a grow on an older version than the newest is not proposed", () => {
   assert.deepEqual(members(owner), ["replica-a"]);
 });
 
-Deno.test("no grow is proposed while the sole mark of the epoch stands", () => {
+Deno.test("a GROW is not proposed until the sole mark has been cleared", () => {
   // Breaks when a node serves without a quorum while another may become a member.
   const owner = new Owner();
   owner.begin();
@@ -223,7 +225,7 @@ Deno.test("no grow is proposed while the sole mark of the epoch stands", () => {
   assert.deepEqual(members(owner), ["replica-a", "replica-b"]);
 });
 
-Deno.test("the sole mark of the own epoch makes the lease endless, of another epoch not", () => {
+Deno.test("only a sole mark of the current epoch gives an unlimited lease", () => {
   const owner = new Owner();
   owner.begin();
   const last = () => {
@@ -239,7 +241,7 @@ Deno.test("the sole mark of the own epoch makes the lease endless, of another ep
   assert.ok(last()! < owner.now + DEADTIME);
 });
 
-Deno.test("a grow whose outcome is in doubt is settled by a read before a shrink overtakes it", () => {
+Deno.test("a GROW with an unknown outcome is settled before a following SHRINK is applied", () => {
   // Otherwise the shrink would be built on a record that the grow has already replaced.
   const owner = new Owner();
   owner.begin();
@@ -252,11 +254,12 @@ Deno.test("a grow whose outcome is in doubt is settled by a read before a shrink
   owner.answering = true;
   owner.pass(2 * DEADTIME);
   assert.deepEqual(members(owner), ["replica-a"]);
-  // The grow was chosen and shrunk away, or its absence was confirmed: a newer record says so.
+  // The replica was either added and removed again or never added. A newer record confirms the
+  // outcome in both cases.
   assert.ok(owner.newest().version > 1);
 });
 
-Deno.test("the last member stays, and requests of other epochs are dropped", () => {
+Deno.test("the last member cannot be removed, and a request from another epoch is ignored", () => {
   const owner = new Owner();
   owner.begin();
   owner.ask("shrink", 1, "replica-a");
@@ -273,7 +276,7 @@ Deno.test("the last member stays, and requests of other epochs are dropped", () 
   assert.equal(owner.newest().version, 1);
 });
 
-Deno.test("an owner that lost its own disk leaves the set and lets the others keep their generation", () => {
+Deno.test("an owner with a failed disk leaves the in-sync set without changing the generation", () => {
   // Otherwise the remaining member would not bear the generation that the record names.
   const owner = new Owner();
   owner.begin();
@@ -287,8 +290,8 @@ Deno.test("an owner that lost its own disk leaves the set and lets the others ke
   assert.equal(owner.newest().volumes["data"]!.generation, generation);
 });
 
-Deno.test("grants of another epoch give no lease", () => {
-  // Breaks R16: a deposed or restarted owner would thaw on what was granted to another life.
+Deno.test("grants for another epoch do not renew the lease", () => {
+  // Breaks when a deposed or restarted owner resumes because of grants for a different epoch.
   const owner = new Owner();
   owner.begin();
   owner.pass(DEADTIME);
@@ -309,12 +312,12 @@ function leaseOfTake(delay: number): number | null {
     owner.effects.flatMap((effect) => effect.type === "lease" ? [effect.until] : [])[0];
   owner.report({});
   while (owner.held.length === 0) {
-    // Only the take is held back: the cluster's own record comes before it.
+    // Delay only the replies to the take, and not those to the cluster record that precedes it.
     owner.holding = owner.state.registers.get("cluster")!.known?.record != null;
     owner.pass(50);
   }
   const sent = owner.now;
-  // The voters' grants would give a lease by themselves.
+  // Invalidate the grants in heartbeats, which would otherwise provide a lease.
   owner.grantedEpoch = 7;
   owner.pass(delay);
   owner.holding = false;
@@ -322,8 +325,8 @@ function leaseOfTake(delay: number): number | null {
   return first() === undefined ? null : first()! - sent;
 }
 
-Deno.test("the lease of a take is dated at the sending of its ACCEPT, not at its answers", () => {
-  // Otherwise a slow answer would lengthen the lease beyond the voters' refusal.
+Deno.test("the first lease of a take counts from when its ACCEPT was sent", () => {
+  // Otherwise a slow reply would extend the lease beyond the voters' refusal window.
   const lease = leaseOfTake(DEADTIME / 10)!;
   assert.ok(lease > 0 && lease <= 0.8 * DEADTIME, `${lease} ms`);
   assert.equal(
@@ -333,8 +336,8 @@ Deno.test("the lease of a take is dated at the sending of its ACCEPT, not at its
   );
 });
 
-Deno.test("a half-made take that the others refuse is left out by the owner that holds the lease", () => {
-  // Otherwise every read of the owner would end at a value that may not be completed.
+Deno.test("an owner with a lease disregards a partly accepted take that the other voters refuse", () => {
+  // Otherwise every read by the owner would fail on a value that cannot be completed.
   const owner = new Owner();
   owner.begin();
   const record = owner.newest();
@@ -357,8 +360,8 @@ Deno.test("a half-made take that the others refuse is left out by the owner that
   assert.ok(!owner.effects.some(({ type }) => type === "suspend"));
 });
 
-Deno.test("after an own pause grants alone do not thaw: a quorum read has to come first", () => {
-  // Grants of before the pause wait in the sockets, and others may own the group.
+Deno.test("a paused owner resumes only after a quorum read, even if it receives grants", () => {
+  // Old grants may be waiting in the sockets, although another node has taken the group.
   const owner = new Owner();
   owner.begin();
   owner.pass(DEADTIME);

@@ -1,4 +1,4 @@
-/** A node that was away during a push, and one that comes by it. */
+/** Tests nodes that were unreachable during a configuration push, and nodes that a push adds. */
 import assert from "node:assert/strict";
 import { knownCluster } from "../../src/cluster/state/cluster_state.ts";
 import type { Config } from "../../src/config/types.ts";
@@ -6,7 +6,7 @@ import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-/** Group web has this address; group mail has none. */
+/** Returns a configuration in which group web has this address and group mail has none. */
 function at(address: string): Config {
   const config = makeConfig({ hash: address, groups: ["mail"] });
   const [web, mail] = config.groups;
@@ -74,8 +74,8 @@ Deno.test("no node serves an old address, whichever of two pushes it has missed"
   }
 });
 
-Deno.test("who missed a push takes the groups whose addresses stayed, the others once it runs that file", () => {
-  // Breaks when an address of the past is served, or a group stays down for another one's change.
+Deno.test("a node that missed a push takes unchanged groups, but needs the new file for a changed address", () => {
+  // Breaks when an outdated address is served, or a group stays down because another group changed.
   const world = settled();
   world.cut("b", ["a", "w"]);
   world.run(3 * DEADTIME);
@@ -91,21 +91,21 @@ Deno.test("who missed a push takes the groups whose addresses stayed, the others
   takesOver(world);
 });
 
-Deno.test("who had the file at the push takes over while it waits for its restart", () => {
+Deno.test("a node that has the pushed file can take over before its required restart", () => {
   const world = settled();
   push(world, NEW, ["a", "b", "w"], false);
   restart(world, "w", NEW);
   takesOver(world);
 });
 
-Deno.test("a file that is newer than the last push is not taken for an old one", () => {
+Deno.test("a node whose configuration is newer than the last push can take over", () => {
   const world = settled();
   push(world, OLD, []);
   restart(world, "b", NEW);
   takesOver(world);
 });
 
-Deno.test("a push that names a new server with a replica is done before that is up", () => {
+Deno.test("a push that adds a data node succeeds before that node is online", () => {
   const world = settled();
   world.crash("b");
   world.run(12 * DEADTIME);
@@ -113,7 +113,7 @@ Deno.test("a push that names a new server with a replica is done before that is 
   assert.match(world.view("a").config.waitsFor ?? "", /^d to come online/);
 });
 
-Deno.test("what a standby lacks is known to all, and keeps no group away", () => {
+Deno.test("a passive node's missing prerequisites are reported on all nodes and do not prevent a failover", () => {
   const world = settled();
   world.event("b", { type: "unready", groups: { web: "no program" } });
   world.run(DEADTIME);
@@ -124,7 +124,7 @@ Deno.test("what a standby lacks is known to all, and keeps no group away", () =>
   assert.deepEqual(world.view("b").groups[0]!.unready, {});
 });
 
-Deno.test("a renamed server's replica is no copy of the one under its former name", () => {
+Deno.test("the replica of a renamed node is not mistaken for a copied disk", () => {
   const world = settled();
   const replica = world.node("b").state!.replicas.get("data")!;
   world.crash("b");
@@ -139,8 +139,9 @@ Deno.test("a renamed server's replica is no copy of the one under its former nam
   assert.equal(against, "has no up-to-date replica of volume data");
 });
 
-Deno.test("no group is given up for a new server that is no voter yet", () => {
-  // Breaks when the owner stops for a node that can read no record, and starts again.
+Deno.test("a group is not released to a new node until that node is a voter", () => {
+  // Breaks when the owner stops the group for a node that cannot read the record, and then restarts
+  // it.
   const world = settled();
   world.crash("b");
   world.run(12 * DEADTIME);
@@ -168,8 +169,8 @@ function missedByB(config: Config): World {
   return world;
 }
 
-Deno.test("a missed push bars nothing when all have put the former file back", () => {
-  // Breaks when a group stays down for a file that no node has.
+Deno.test("a missed push does not prevent a failover once all nodes have restored the old file", () => {
+  // Breaks when a group stays down because of a configuration that no node has.
   const world = missedByB(NEW);
   world.copy(OLD, ["w"]);
   world.run(DEADTIME);
@@ -179,16 +180,16 @@ Deno.test("a missed push bars nothing when all have put the former file back", (
   takesOver(world);
 });
 
-Deno.test("who missed a harmless push is in time for the next one", () => {
-  // Breaks when a node that had the file at the push is told to get it.
+Deno.test("a node that missed a harmless push can take over after it has received the next one", () => {
+  // Breaks when a node that already has the pushed file is reported as outdated.
   const world = missedByB({ ...OLD, hash: "timeouts" });
   push(world, NEW, ["a", "b", "w"], false);
   world.run(DEADTIME);
   takesOver(world);
 });
 
-Deno.test("who voted for the first record and left before it read that has missed the next push", () => {
-  // Breaks when a file that was there before any push is taken for a newer one.
+Deno.test("a missed push is detected on a node that was cut off before it read the first record", () => {
+  // Breaks when the initial configuration is mistaken for one that is newer than the push.
   const world = new World({ config: OLD });
   world.startAll();
   const b = world.node("b").state!;

@@ -1,4 +1,4 @@
-/** A machine of the simulator, with what a test wants to see of it and do to it. */
+/** A simulated machine, extended so that tests can inspect and manipulate it. */
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
 import type { Note } from "../../src/protocol/messages.ts";
@@ -15,7 +15,10 @@ import {
   type Superblock,
 } from "../../src/volume/disk/superblock.ts";
 
-/** The services of each group as addresses: those answer only while the core lets them. */
+/**
+ * Replaces the services of each group with IP addresses, which respond only while the core allows
+ * it.
+ */
 export function withAddresses(config: Config): Config {
   const address = { kind: "ip", address: "192.0.2.3", prefix: 24, family: 4 } as const;
   const groups = config.groups.map((group) => ({
@@ -28,13 +31,13 @@ export function withAddresses(config: Config): Config {
 }
 
 export class Node extends Machine {
-  /** What its configuration file holds. */
+  /** The content of the node's configuration file. */
   file: Config;
-  /** Of all its runs. */
+  /** The events that the node has logged, across all restarts. */
   readonly notes: Note[] = [];
   /** Answers to commands, by their ids: the error, or null. */
   readonly commands = new Map<number, string | null>();
-  /** Its last agent ended in order. */
+  /** Whether the node's last agent process exited cleanly. */
   shutdownDone = false;
 
   constructor(world: World, index: number, rate: number, file: Config) {
@@ -52,12 +55,12 @@ export class Node extends Machine {
     this.shutdownDone = true;
   }
 
-  /** Of its core; null: no agent runs. */
+  /** The state of the cluster core, or null if no agent is running. */
   get state(): ClusterState | null {
     return this.agent?.state ?? null;
   }
 
-  /** Of the volume `data`; null: it is not open. */
+  /** The data plane of the volume `data`, or null if the volume is not open. */
   get plane(): DataPlane | null {
     return this.agent?.volumes.get("data")?.plane ?? null;
   }
@@ -70,14 +73,16 @@ export class Node extends Machine {
     return newestSuperblock(this.disk.metadata).superblock!;
   }
 
-  /** A blank replica, `replica-NAME-1` the first time. */
+  /** Installs a blank replica. The first one has the ID `replica-NAME-1`. */
   newDisk(): void {
     const { file: { volumes: [volume] }, name, world: { chance } } = this;
     const disk = createReplica(volume!, name, ++this.diskCount, false, true, chance.fork());
     this.disks.set("data", disk);
   }
 
-  /** The next agent finds this in the superblock; `generation` is the current one. */
+  /**
+   * Modifies the superblock while the agent is stopped. `generation` sets the current generation.
+   */
   plant({ generation, ...change }: Partial<Superblock> & { generation?: string }): void {
     assert.equal(this.agent, null, "an open volume does not read its superblock again");
     const { superblock, disk: { metadata } } = this;

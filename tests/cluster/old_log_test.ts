@@ -1,9 +1,12 @@
-/** A voter's log from a time in which its node decided alone. The world's checkers see a second value of a version. */
+/**
+ * Tests voter logs that are restored from a backup, including from a time when the node decided
+ * alone. The world's checkers fail the test if two values are chosen for one version.
+ */
 import assert from "node:assert/strict";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-/** Copies the log of `a`, lets the group go on at `b`, and starts `a` at once from the copy. */
+/** Backs up the voter log of a, moves the group to b, and then restarts a from the backup. */
 function restoreAfterMove(world: World, others: readonly string[], stall = 0): void {
   const a = world.node("a");
   world.run(DEADTIME);
@@ -32,7 +35,7 @@ function serving(shape: Parameters<typeof makeConfig>[0], seed: number): World {
   return world;
 }
 
-Deno.test("a log that says solo decides nothing before the peer has had its say", () => {
+Deno.test("a node restored from a time when it was solo decides nothing before its peer can object", () => {
   for (let seed = 1; seed <= 6; seed++) {
     const world = serving({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" }, seed);
     world.crash("b");
@@ -41,7 +44,7 @@ Deno.test("a log that says solo decides nothing before the peer has had its say"
   }
 });
 
-Deno.test("nor does one that names the only voter of an era, though its start stalls", () => {
+Deno.test("a node restored as the only voter of an era waits for its peers, even if its start stalls", () => {
   for (let seed = 1; seed <= 6; seed++) {
     const world = serving({}, seed);
     for (const node of ["a", "b", "w"]) world.crash(node);
@@ -54,7 +57,10 @@ Deno.test("nor does one that names the only voter of an era, though its start st
   }
 });
 
-/** `b` serves, and `w` is started from a backup. From `downgrade` on its heartbeats are the released program's. */
+/**
+ * Moves the group to b and restarts w from a backup. After `downgrade`, the heartbeats of w omit
+ * its progress, as in an older release.
+ */
 function restoredWitness({ isTold = true } = {}) {
   let isReleased = false;
   const world = new World({
@@ -79,8 +85,8 @@ function restoredWitness({ isTold = true } = {}) {
   return { world, downgrade: () => isReleased = true };
 }
 
-Deno.test("a restored voter counts under its new id, also if its program states no votes", () => {
-  // Breaks when the node comes back with the released program, and is never trusted again.
+Deno.test("a restored voter counts again under its new ID, even if its release reports no progress", () => {
+  // Breaks when a node that returns with an older release is never trusted again.
   const { world, downgrade } = restoredWitness();
   world.until("w has forgotten", () => !world.node("w").restored, 3 * DEADTIME);
   downgrade();
@@ -90,7 +96,7 @@ Deno.test("a restored voter counts under its new id, also if its program states 
   world.until("a serves", () => world.owner() === "a", 6 * DEADTIME);
 });
 
-Deno.test("under its old id it is mistrusted, whatever its program", () => {
+Deno.test("a restored voter remains distrusted under its old ID, even after a downgrade", () => {
   const { world, downgrade } = restoredWitness({ isTold: false });
   const w = world.node("a").state!.membership.peers.get("w")!;
   world.until("a mistrusts w", () => w.forgetful, 3 * DEADTIME);

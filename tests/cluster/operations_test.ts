@@ -1,4 +1,4 @@
-/** What an operator may rely on: maintenance, calm failback, ageing failures, connectivity. */
+/** Tests maintenance mode, delayed failback, the expiry of bans, ping targets and manual moves. */
 import assert from "node:assert/strict";
 import type { Frame } from "../../src/protocol/messages.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
@@ -35,7 +35,7 @@ function why(world: World, node: string): string {
   return world.view(node).groups[0]!.why.why.rule;
 }
 
-Deno.test("in maintenance a dead owner is not replaced; when it ends the other takes over", () => {
+Deno.test("a dead owner's group fails over only after maintenance mode ends", () => {
   const world = settled();
   maintenance(world, true, 1);
   world.crash("a");
@@ -47,8 +47,8 @@ Deno.test("in maintenance a dead owner is not replaced; when it ends the other t
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
 });
 
-Deno.test("in maintenance an agent that is started alone starts nothing, not even as the only one", () => {
-  // Breaks when a group comes up under the hands of who works on the last node.
+Deno.test("in maintenance mode, a restarted sole owner without a quorum does not start its group", () => {
+  // Breaks when a group starts while an administrator is working on the last remaining node.
   const world = settled();
   world.crash("b");
   world.run(12 * DEADTIME);
@@ -64,7 +64,7 @@ Deno.test("in maintenance an agent that is started alone starts nothing, not eve
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
 });
 
-Deno.test("in maintenance a group that fails is left as it is, and acted upon when that ends", () => {
+Deno.test("a group failure in maintenance mode is handled only after maintenance mode ends", () => {
   const world = settled();
   maintenance(world, true, 1);
   world.event("a", { type: "failed", group: "web", reason: "it was stopped by hand" });
@@ -76,7 +76,7 @@ Deno.test("in maintenance a group that fails is left as it is, and acted upon wh
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
 });
 
-Deno.test("in maintenance nothing moves, not even on command; standby acts afterwards", () => {
+Deno.test("maintenance mode refuses a move and defers the effect of standby", () => {
   const world = settled();
   maintenance(world, true, 1);
   world.event("a", { type: "command", id: 2, command: { type: "move", group: "web", to: "b" } });
@@ -89,7 +89,7 @@ Deno.test("in maintenance nothing moves, not even on command; standby acts after
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
 });
 
-Deno.test("a lost lease freezes in maintenance too, and what comes back goes on", () => {
+Deno.test("in maintenance mode, a group is still suspended without a lease and resumes with one", () => {
   const world = settled({ volume: false });
   maintenance(world, true, 1);
   world.cut("a", ["b", "w"]);
@@ -99,7 +99,7 @@ Deno.test("a lost lease freezes in maintenance too, and what comes back goes on"
   world.until("a serves", () => world.owner() === "a", 3 * DEADTIME);
 });
 
-Deno.test("maintenance is known again after a restart of every agent, and then nothing starts", () => {
+Deno.test("maintenance mode survives a restart of all agents, and no group starts until it ends", () => {
   const world = settled();
   maintenance(world, true, 1);
   for (const name of ["a", "b", "w"]) world.crash(name);
@@ -110,7 +110,7 @@ Deno.test("maintenance is known again after a restart of every agent, and then n
   world.until("somebody serves", () => world.owner() !== null, 5 * DEADTIME);
 });
 
-Deno.test("failback after a calm time waits for that time, and begins anew with every trouble", () => {
+Deno.test("a delayed failback waits for the configured time, which restarts after a link failure", () => {
   const world = settled({ failback: { after: 30_000 } });
   world.crash("a");
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
@@ -118,7 +118,7 @@ Deno.test("failback after a calm time waits for that time, and begins anew with 
   world.run(20_000);
   assert.equal(world.owner(), "b");
   assert.equal(why(world, "b"), "failback-soon");
-  // One of its two links is down for a moment: not calm.
+  // A short outage of one of the two links restarts the delay.
   world.cuts.add("a>b#1");
   world.run(3 * DEADTIME);
   world.heal();
@@ -128,7 +128,7 @@ Deno.test("failback after a calm time waits for that time, and begins anew with 
   assert.ok(took > 1000, `${took} ms`);
 });
 
-Deno.test("a failure ages out, a second one bars for twice as long, and a cleanup forgets all", () => {
+Deno.test("a ban expires, doubles after a second failure, and is reset by a cleanup", () => {
   const world = settled({ failback: "now", failureTimeout: 10_000 });
   const fail = () => {
     world.event("a", { type: "failed", group: "web", reason: "it exited" });
@@ -150,7 +150,7 @@ Deno.test("a failure ages out, a second one bars for twice as long, and a cleanu
   assert.equal(world.view("w").groups[0]?.failures["a"]?.count, 1);
 });
 
-Deno.test("a group runs again where what it lacked has come, later where that comes and goes", () => {
+Deno.test("a restored prerequisite lifts a ban, with a growing delay if it fails repeatedly", () => {
   const world = settled({ failback: "now", failureTimeout: 600_000 });
   const fail = () => {
     world.event("a", { type: "failed", group: "web", reason: "no interface br0" });
@@ -164,7 +164,7 @@ Deno.test("a group runs again where what it lacked has come, later where that co
   assert.ok(waits[1]! - waits[0]! > DEADTIME && waits[2]! - waits[1]! > 3 * DEADTIME, `${waits}`);
 });
 
-Deno.test("what only a cleanup ends is not ended by what has come", () => {
+Deno.test("a restored prerequisite does not lift a ban that requires cleanup", () => {
   const world = settled();
   world.event("a", { type: "failed", group: "web", reason: "no interface br0" });
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
@@ -173,8 +173,8 @@ Deno.test("what only a cleanup ends is not ended by what has come", () => {
   assert.equal(world.view("w").groups[0]?.failures["a"]?.count, 1);
 });
 
-Deno.test("a failure that outlasted a boot bars as one of this run, and a later cleanup ends it", () => {
-  // Breaks when servers are reset in turn, for ever, by a service that none of them can run.
+Deno.test("a failure recorded before a reboot still bans the node, and a later cleanup lifts the ban", () => {
+  // Breaks when a service that no node can run makes the nodes reset themselves in turn forever.
   const world = settled({ failureTimeout: 10_000 });
   const cleanup = { type: "cleanup", group: "web" } as const;
   world.event("a", { type: "command", id: 1, command: cleanup });
@@ -191,7 +191,7 @@ Deno.test("a failure that outlasted a boot bars as one of this run, and a later 
   world.until("b serves", () => world.owner() === "b", 3 * DEADTIME);
 });
 
-Deno.test("a failure long ago does not count", () => {
+Deno.test("the failure count is reset after a long time without failures", () => {
   const world = settled({ failback: "now", failureTimeout: 10_000 });
   for (let round = 0; round < 3; round++) {
     world.event("a", { type: "failed", group: "web", reason: "it exited" });
@@ -202,7 +202,7 @@ Deno.test("a failure long ago does not count", () => {
   }
 });
 
-Deno.test("a group that failed everywhere is failed on every node's status, with the way out", () => {
+Deno.test("if a group has failed on all nodes, every node shows it as failed and status suggests a cleanup", () => {
   const world = settled();
   for (const name of ["a", "b"]) {
     world.until(`${name} serves`, () => world.owner() === name, 3 * DEADTIME);
@@ -216,7 +216,7 @@ Deno.test("a group that failed everywhere is failed on every node's status, with
   world.until("it runs", () => world.owner() !== null, 3 * DEADTIME);
 });
 
-Deno.test("a group moves once to the node that reaches more, after the difference has lasted", () => {
+Deno.test("a group moves to a node that reaches more ping targets after ping_settle, and stays there", () => {
   const world = settled({ ping: [GATE] });
   reach(world, "a", false);
   world.run(3_000);
@@ -229,7 +229,7 @@ Deno.test("a group moves once to the node that reaches more, after the differenc
   assert.equal(world.owner(), "b", "equal again: nothing moves back");
 });
 
-Deno.test("no move when all lose the target, when it flaps, or when a node has not measured", () => {
+Deno.test("a group stays if a ping target fails on all nodes, flaps, or has no result yet", () => {
   const world = settled({ ping: [GATE] });
   for (const name of ["a", "b", "w"]) reach(world, name, false);
   world.run(30_000);
@@ -246,7 +246,7 @@ Deno.test("no move when all lose the target, when it flaps, or when a node has n
   assert.equal(world.owner(), "a");
 });
 
-Deno.test("what an operator moved leaves a badly connected node, and is not taken back to it", () => {
+Deno.test("a manually moved group leaves a node that loses its ping target, and cannot be moved back", () => {
   const world = settled({ ping: [GATE], failback: "now" });
   world.event("w", { type: "command", id: 1, command: { type: "move", group: "web", to: "b" } });
   world.until("b serves", () => world.owner() === "b", DEADTIME);
@@ -259,8 +259,8 @@ Deno.test("what an operator moved leaves a badly connected node, and is not take
   assert.match(world.node("w").commands.get(2) ?? "", /reaches 0 ping targets.*Fix the network/);
 });
 
-Deno.test("a group that was moved goes back once that ends, and another move since counts", () => {
-  // Breaks when a drill leaves its mark in the record.
+Deno.test("unmove lets a moved group fail back, and changes nothing if it is repeated", () => {
+  // Breaks when a failover drill leaves its move target in the record.
   const world = settled({ failback: "now" });
   const ask = (id: number, command: OperatorCommand) => {
     world.event("w", { type: "command", id, command });
@@ -279,7 +279,7 @@ Deno.test("a group that was moved goes back once that ends, and another move sin
   assert.equal(world.newest("group:web"), before, "there is nothing to write");
 });
 
-Deno.test("of two survivors the one that reaches more takes over", () => {
+Deno.test("a group fails over to the node that reaches more ping targets", () => {
   const world = settled({
     nodes: ["a", "b", "c", "w"],
     volume: false,
@@ -293,7 +293,7 @@ Deno.test("of two survivors the one that reaches more takes over", () => {
   world.until("c serves", () => world.owner() === "c", 3 * DEADTIME);
 });
 
-Deno.test("a move gathers the promises for its release while the group stops, not afterwards", () => {
+Deno.test("a move collects the promises for the release while the group is still stopping", () => {
   const sent: string[] = [];
   const wire = (frame: Frame, from: string) => {
     const { body } = frame;
@@ -313,8 +313,8 @@ Deno.test("a move gathers the promises for its release while the group stops, no
   assert.ok(!sent.includes("PREPARE"), "a round more of which the client waits for each fsync");
 });
 
-Deno.test("of two moves that contradict each other the later one counts", () => {
-  // Breaks when each writes over the other until both are given up.
+Deno.test("the later of two conflicting moves wins", () => {
+  // Breaks when the two commands overwrite each other until both time out.
   const world = settled();
   const move = (id: number, to: string) =>
     world.event("w", { type: "command", id, command: { type: "move", group: "web", to } });
@@ -327,8 +327,9 @@ Deno.test("of two moves that contradict each other the later one counts", () => 
   assert.ok(world.newest("group:web") - before < 6);
 });
 
-Deno.test("an owner that is not heard is not said to have stopped: cut off, it may serve on", () => {
-  // Breaks when a person is told "stopped" and promotes the other replica by force beside a live one.
+Deno.test("a group whose owner is unreachable is shown as unknown and not as stopped", () => {
+  // Breaks when an administrator sees "stopped" and forces a promotion while the owner is still
+  // serving.
   const world = settled();
   world.cut("b", ["a", "w"]);
   world.run(3 * DEADTIME);
@@ -338,7 +339,7 @@ Deno.test("an owner that is not heard is not said to have stopped: cut off, it m
   world.until("b knows", () => world.view("b").groups[0]?.state === "running", 3 * DEADTIME);
 });
 
-Deno.test("where votes are slow, a group runs for a while before it goes back", () => {
+Deno.test("with slow votes, a group that has just failed over waits before it fails back", () => {
   const world = settled({ failback: "now" });
   world.node("w").voteDisk.latency = [DEADTIME / 2, DEADTIME / 2];
   world.crash("a");
@@ -349,7 +350,7 @@ Deno.test("where votes are slow, a group runs for a while before it goes back", 
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
 });
 
-Deno.test("where votes are slow, a group runs for a while before it goes to who reaches more", () => {
+Deno.test("with slow votes, a group that has just failed over waits before ping results move it", () => {
   const world = settled({ ping: [GATE] });
   world.node("w").voteDisk.latency = [DEADTIME / 2, DEADTIME / 2];
   world.crash("a");

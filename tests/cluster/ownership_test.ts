@@ -24,7 +24,7 @@ function record(change: Partial<GroupRecord> = {}): GroupRecord {
   };
 }
 
-/** As node `b` sees it: `a` owned the group and is dead. */
+/** Returns the input on node b after the owner, a, has died. */
 function input(change: Partial<OwnershipInput> = {}, shape: Shape = {}): OwnershipInput {
   const config = makeConfig(shape);
   return {
@@ -44,13 +44,13 @@ function says(change: Partial<OwnershipInput>, shape: Shape = {}): string {
   return [action, why.rule, to ?? "-"].join(" ");
 }
 
-Deno.test("a survivor takes from a dead owner, and says from whom", () => {
+Deno.test("a node takes the group from a dead owner, and its reason names that owner", () => {
   assert.equal(says({}), "take take b");
   assert.match(decide(input()).why.text, /The lease of a has expired, so b is taking over/);
   assert.equal(decide(input()).why.known["a"], "is unreachable");
 });
 
-Deno.test("nothing is taken without a quorum, in maintenance, or beside a lease", () => {
+Deno.test("no node takes a group without a quorum, in maintenance mode, or while the owner has a lease", () => {
   assert.equal(says({ quorum: false }), "wait no-quorum -");
   assert.equal(says({ maintenance: true }), "none maintenance -");
   assert.equal(says({ freeFor: null }), "none owned -");
@@ -68,7 +68,7 @@ Deno.test("only members of the in-sync set are eligible, by id and generation", 
   assert.equal(says(b({ disk: "Outdated" })), "take take b", "the record decides, not the word");
 });
 
-Deno.test("a member whose disk was set back leaves the group to one that has newer data", () => {
+Deno.test("a replica restored from an old copy leaves the group to the member with newer data", () => {
   const of = (a: Partial<ReplicaHealth>, b: Partial<ReplicaHealth>) =>
     says({
       record: record({ owner: null }),
@@ -86,14 +86,14 @@ Deno.test("a member whose disk was set back leaves the group to one that has new
   assert.equal(of({ mark: 4 }, { mark: 6, unclean: true }), "wait other-takes b");
 });
 
-Deno.test("a replica that has seen a later epoch than the voters remember does not take", () => {
+Deno.test("a replica with a later epoch than the record cannot take over", () => {
   // Breaks when voters that were all restored from backups let old data be served.
   const seen = (epoch: number) => facts("b", { replicas: { data: health("b", { epoch }) } });
   assert.equal(says({ nodes: [facts("a", { alive: false }), seen(3)] }), "take take b");
   assert.equal(says({ nodes: [facts("a", { alive: false }), seen(4)] }), "wait no-candidate -");
 });
 
-Deno.test("of two nodes with one replica only the original takes", () => {
+Deno.test("if two nodes report the same replica ID, only the original can take over", () => {
   const twin = { data: health("a") };
   const bound = { data: health("a", { bound: true }) };
   const members = { data: { generation: GENERATION, upToDate: ["replica-a"] } };
@@ -111,7 +111,7 @@ Deno.test("of two nodes with one replica only the original takes", () => {
   assert.equal(of({ replicas: left }, { replicas: twin }, null), "take take b", "a has found out");
 });
 
-Deno.test("an unclean replica takes only alone, among its like, or when told to go", () => {
+Deno.test("an unclean replica takes over only if it is sole, all members are unclean, or after_power_loss allows it", () => {
   const unclean = facts("b", { replicas: { data: health("b", { unclean: true }) } });
   const dead = { nodes: [facts("a", { alive: false }), unclean] };
   const sole = record({
@@ -132,7 +132,7 @@ Deno.test("an unclean replica takes only alone, among its like, or when told to 
   assert.equal(says({ nodes: [other, unclean] }), "take take b");
 });
 
-Deno.test("standby, failed, stopping and unheard nodes are no candidates", () => {
+Deno.test("a node cannot take over if it is in standby mode, banned, stopping or has not reported yet", () => {
   for (
     const change of [
       { standby: true },
@@ -146,7 +146,7 @@ Deno.test("standby, failed, stopping and unheard nodes are no candidates", () =>
   }
 });
 
-Deno.test("of two candidates the preferred takes at once, the other a little later", () => {
+Deno.test("the preferred candidate takes a released group immediately, and the other after a delay", () => {
   const free = { record: record({ owner: null }), nodes: [facts("a"), facts("b"), facts("w")] };
   const a = { node: "a", incarnation: 1 };
   assert.equal(says({ ...free, self: a }), "take take a");
@@ -156,7 +156,7 @@ Deno.test("of two candidates the preferred takes at once, the other a little lat
   assert.equal(says({ ...free, self: { node: "w", incarnation: 1 } }), "wait other-takes a");
 });
 
-Deno.test("an operator's choice goes before preference", () => {
+Deno.test("the target of a manual move has priority over the preferred node", () => {
   const free = {
     record: record({ owner: null, wanted: "b" }),
     nodes: [facts("a"), facts("b"), facts("w")],
@@ -165,7 +165,7 @@ Deno.test("an operator's choice goes before preference", () => {
   assert.equal(says({ ...free, self: { node: "a", incarnation: 1 } }), "wait after-you b");
 });
 
-Deno.test("the last owner's new run comes before preference, so that a restart moves nothing", () => {
+Deno.test("a restarted owner has priority over the preferred node", () => {
   const nodes = [facts("a"), facts("b", { incarnation: 2 }), facts("w")];
   const again = record({ owner: { node: "b", incarnation: 1 } });
   assert.equal(says({ nodes, record: again, self: { node: "b", incarnation: 2 } }), "take take b");
@@ -173,18 +173,18 @@ Deno.test("the last owner's new run comes before preference, so that a restart m
   assert.equal(says({ nodes, record: again, self: a }), "wait after-you b");
 });
 
-Deno.test("an owner that lives without a lease is passed over", () => {
-  // It cannot serve, whatever it thinks of itself.
+Deno.test("a group is taken from an owner that is alive but has no lease", () => {
+  // The owner cannot serve without a lease, even though it reports no problem.
   assert.equal(says({ nodes: [facts("a"), facts("b"), facts("w")] }), "take take b");
 });
 
-Deno.test("a node that boots waits, unless it owned the group itself", () => {
+Deno.test("a booting node waits before it takes a group, unless it was the last owner", () => {
   assert.equal(says({ booting: true }), "wait booting -");
   const own = record({ owner: { node: "b", incarnation: 0 } });
   assert.equal(says({ booting: true, record: own }), "take take b");
 });
 
-Deno.test("the owner hands over for standby, a move, or a settled preferred node", () => {
+Deno.test("the owner releases the group for standby mode, a move, or failback to a stable preferred node", () => {
   const nodes = [facts("a"), facts("b"), facts("w")];
   const owner = { serving: true, record: record({ owner: { node: "b", incarnation: 1 } }), nodes };
   assert.equal(says(owner), "none serving -");
@@ -213,7 +213,7 @@ Deno.test("the owner hands over for standby, a move, or a settled preferred node
   assert.equal(says({ ...owner, record: stays }, { failback: "now" }), "none serving -");
 });
 
-Deno.test("the first record waits for every replica and never chooses between histories", () => {
+Deno.test("the first take waits for every replica and never chooses between different data", () => {
   const a = { node: "a", incarnation: 1 };
   const first = (left: Partial<ReplicaHealth>, right: Partial<ReplicaHealth>) => ({
     record: null,

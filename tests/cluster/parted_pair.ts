@@ -37,7 +37,7 @@ function configWith(volumes: readonly string[]): Config {
 export class PartedPair {
   readonly world: World;
   readonly volumes: readonly string[];
-  /** Each to a block of its own, whose number is also its value. */
+  /** Each write goes to its own block, and has the block number as its content. */
   readonly acknowledged: Write[] = [];
   /** Sees every frame; null drops it. */
   wire: (frame: Frame) => Frame | null = (frame) => frame;

@@ -65,7 +65,7 @@ export class Powered {
     this.run(milliseconds);
   }
 
-  /** Lets time pass. */
+  /** Advances the simulation, polling the UPSes and switching machines on and off. */
   run(milliseconds: number): void {
     const { world } = this;
     world.watch = () => {

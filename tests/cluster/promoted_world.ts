@@ -1,4 +1,4 @@
-/** Worlds in which a person forces a promotion. */
+/** Helpers for simulations with a forced promotion. */
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import type { Wire } from "./devices.ts";
 import { World } from "./world.ts";
@@ -16,7 +16,7 @@ export function settled(shape: Shape = {}, wire: Wire = (frame) => frame): World
   return world;
 }
 
-/** `a` serves under its mark. */
+/** Crashes b and waits until a serves as the sole owner. */
 export function leaveAlone(world: World): void {
   world.crash("b");
   world.until("b is out", () => members(world, "a") === 1, 14 * DEADTIME);

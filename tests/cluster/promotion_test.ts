@@ -29,7 +29,7 @@ function inEra(world: World, node: string): boolean {
   return world.node(node).state !== null && world.view(node).records.cluster?.era !== undefined;
 }
 
-/** `b` is cut off and left out of the in-sync set, then `a` is lost for good. */
+/** Returns a cluster in which b has left the in-sync set and a has then been lost permanently. */
 function leftBehind(shape: Shape = {}): World {
   const world = settled(shape);
   world.crash("b");
@@ -41,7 +41,7 @@ function leftBehind(shape: Shape = {}): World {
   return world;
 }
 
-Deno.test("promotion: with a quorum the record gets another owner, epoch and lineage", () => {
+Deno.test("promotion: with a quorum, the record gets a new owner, epoch and lineage", () => {
   const world = leftBehind();
   const { lineage } = world.view("w").records.cluster!;
   const before = record(world, "b")!;
@@ -58,17 +58,18 @@ Deno.test("promotion: with a quorum the record gets another owner, epoch and lin
   assert.ok(after.epoch > before.epoch);
   assert.ok(after.lineage !== undefined && after.lineage !== lineage);
   assert.equal(world.view("b").records.cluster?.era, undefined, "the voters stay what they were");
-  // The old owner comes back: it is a voter, and no owner.
+  // The previous owner returns as a voter, but does not get the group back.
   world.start("a");
   world.run(5 * DEADTIME);
   assert.equal(world.owner(), "b");
   assert.equal(record(world, "a")?.lineage, after.lineage);
-  // What becomes Primary from now on, on any node, says so to the replicas.
+  // From now on, a Primary on either node uses the new lineage.
   for (const node of ["a", "b"]) assert.equal(inWhich(node), after.lineage);
 });
 
-Deno.test("promotion: in place of an owner that is heard, it says what works", () => {
-  // Breaks when a person who wants the other side of a split brain is sent in a circle.
+Deno.test("promotion: it is refused while the owner is online, with instructions to stop that node", () => {
+  // Breaks when an administrator who wants the other side of a split brain gets advice that does
+  // not work.
   const world = settled();
   const { epoch } = record(world, "a")!;
   const replicaId = "replica-b-1";
@@ -80,8 +81,8 @@ Deno.test("promotion: in place of an owner that is heard, it says what works", (
   assert.match(refused!, /^a is online and running .*web\. Run "systemctl stop bascule" on a /);
 });
 
-Deno.test("promotion: without a quorum a new era begins, and whoever returns joins it", () => {
-  // Breaks when the two histories' votes mix, or when those who return are never admitted.
+Deno.test("promotion: without a quorum, a new era begins and returning nodes join it", () => {
+  // Breaks when votes from the two eras are mixed, or returning nodes are never admitted.
   for (const { nodes, witnesses, quorum } of PAIRS) {
     const world = settled({ nodes, witnesses, quorum });
     for (const name of nodes) world.crash(name);
@@ -112,8 +113,8 @@ Deno.test("promotion: without a quorum a new era begins, and whoever returns joi
   }
 });
 
-Deno.test("promotion: who was admitted knows it first, and the one that admitted it learns it", () => {
-  // Breaks when the refusal of a voter that an unfinished change adds says nothing to its proposer.
+Deno.test("promotion: the proposer learns of a readmission even if the new voter's ACCEPTED was lost", () => {
+  // Breaks when the proposer ignores a refusal from the voter that its unfinished change adds.
   for (const quorum of ["fencing", "survivor"] as const) {
     let deaf = true;
     const world: World = new World({
@@ -139,8 +140,8 @@ Deno.test("promotion: who was admitted knows it first, and the one that admitted
   }
 });
 
-Deno.test("promotion: who decides alone in a past era leaves it at that, and joins", () => {
-  // Breaks when it goes on to give the vote back: its ballots outrun those of who admits it.
+Deno.test("promotion: the solo node of an earlier era stops proposing and joins the new era", () => {
+  // Breaks when that node keeps trying to end `solo`, so that its ballots block its own admission.
   const world = settled({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" });
   world.crash("b");
   world.until("a is solo", () => world.view("a").records.cluster?.solo === "a", 5 * DEADTIME);
@@ -160,13 +161,13 @@ Deno.test("promotion: who decides alone in a past era leaves it at that, and joi
   assert.equal(world.node("a").notes.some(({ rule }) => rule === "solo-over"), false);
 });
 
-Deno.test("promotion: where it ends before its take, the first take of the era goes beyond all epochs", () => {
-  // Breaks when the first record of an era begins at epoch 1: every replica has seen more.
+Deno.test("promotion: epochs keep increasing if the agent crashes between the new era and its first take", () => {
+  // Breaks when the new era starts at epoch 1, although every replica has seen a later epoch.
   const world = settled({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" });
   for (const name of ["a", "b"]) world.crash(name);
   world.start("b");
   world.run(5 * DEADTIME);
-  // The era is durable, and the agent ends before it asks for the group.
+  // Crash the agent once the era is durable and before it takes the group.
   world.watch = () => {
     if (inEra(world, "b")) world.node("b").fuse = 0;
   };
@@ -186,8 +187,8 @@ const PAIRS = [
   { nodes: ["a", "b"], witnesses: [], quorum: "survivor" },
 ] as const;
 
-Deno.test("promotion: an isolated owner freezes when it hears of another era, and ends", () => {
-  // It may be sole, and its epoch may be the higher one.
+Deno.test("promotion: a partitioned owner stops serving when it learns of a newer era", () => {
+  // The old owner must stop even if it is sole or has the higher epoch.
   const world = settled();
   world.cut("a", ["b", "w"]);
   world.cut("w", ["b"]);
@@ -211,7 +212,7 @@ Deno.test("promotion: an isolated owner freezes when it hears of another era, an
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("promotion: two persons force both sides: the higher era goes on, the other joins it", () => {
+Deno.test("promotion: if both sides of a partition are promoted, the higher era wins and the other node joins", () => {
   const world = settled();
   world.mayDouble = true;
   world.mayLose();
@@ -235,7 +236,7 @@ Deno.test("promotion: two persons force both sides: the higher era goes on, the 
   assert.equal(world.view(winner).records.cluster?.voters.length, 2);
 });
 
-Deno.test("promotion: what it cannot make good is refused with the reason", () => {
+Deno.test("promotion: it is refused on the owner, beside a live owner, on a witness and on an Inconsistent replica", () => {
   const world = settled();
   promote(world, "a", 1);
   promote(world, "b", 2);
@@ -254,8 +255,9 @@ Deno.test("promotion: what it cannot make good is refused with the reason", () =
   assert.match(world.node("b").commands.get(4) ?? "", /unfinished resync/);
 });
 
-Deno.test("promotion: wherever the agent ends, nothing has happened or its next run carries on", () => {
-  // Breaks when the new era begins without the group that it was begun for: nobody may choose then.
+Deno.test("promotion: after a crash at any step, it either has no effect or is completed by the restarted agent", () => {
+  // Breaks when the new era begins without a record of the promoted group, so that no node may take
+  // it.
   const ends = new Set<string>();
   for (let fuse = 0; fuse < 12; fuse++) {
     const world = leftBehind();
@@ -280,8 +282,9 @@ Deno.test("promotion: wherever the agent ends, nothing has happened or its next 
   assert.deepEqual([...ends].sort(), ["a", "b"], "the agent ends before and after the beginning");
 });
 
-Deno.test("promotion: a node that lost its state does not make its own era again", () => {
-  // Breaks when an era is told by what is known of those before: two histories would be one.
+Deno.test("promotion: a node that has lost its state does not reuse an era number", () => {
+  // Breaks when an era number depends only on the known earlier eras, so that two histories share
+  // one.
   const world = leftBehind();
   world.crash("w");
   world.run(DEADTIME);
@@ -291,7 +294,7 @@ Deno.test("promotion: a node that lost its state does not make its own era again
   const { era } = world.view("b").records.cluster!;
   world.crash("b");
   world.node("b").voterLog = [];
-  // It would serve on, and nobody would force anything.
+  // Remove the `sole` mark, or the node would keep serving without a promotion.
   world.node("b").plant({ sole: null });
   world.start("b");
   world.run(3 * DEADTIME);
@@ -300,8 +303,9 @@ Deno.test("promotion: a node that lost its state does not make its own era again
   assert.notEqual(world.view("b").records.cluster!.era, era);
 });
 
-Deno.test("promotion: the first generation of an era is none that a replica bore before", () => {
-  // Breaks when a replica of the old lineage, once discarded, is resynced by bits that were not kept.
+Deno.test("promotion: a new era does not reuse an earlier data generation", () => {
+  // Breaks when a discarded replica of the old lineage gets a partial resync, although its
+  // differences were not tracked.
   const world = settled();
   const { generation } = record(world, "a")!.volumes["data"]!;
   for (const name of ["a", "b", "w"]) world.crash(name);
@@ -314,8 +318,8 @@ Deno.test("promotion: the first generation of an era is none that a replica bore
   assert.notEqual(record(world, "a")!.volumes["data"]!.generation, generation);
 });
 
-Deno.test("sixteen nodes: a majority goes on, whoever is a witness", () => {
-  // Breaks when anything counts voters with a bound of its own.
+Deno.test("a cluster of 16 nodes needs nine votes, regardless of which nodes are witnesses", () => {
+  // Breaks when any code that counts voters assumes a smaller cluster.
   const nodes = Array.from({ length: 16 }, (_, i) => `n${i + 1}`);
   for (const witnesses of [nodes.slice(2), nodes.slice(5, 9), [...nodes.slice(0, 3), "n9"]]) {
     const data = nodes.filter((name) => !witnesses.includes(name));
@@ -338,8 +342,8 @@ Deno.test("sixteen nodes: a majority goes on, whoever is a witness", () => {
   }
 });
 
-Deno.test("promotion: an owner that has lost its disk is not taken for one that only synchronizes", () => {
-  // Breaks when the only node that has the data is told to wait for a resync that nobody makes.
+Deno.test("promotion: it is not refused if the online owner has lost its disk", () => {
+  // Breaks when the only node with the data is told to wait for a resync that will never happen.
   const world = settled();
   world.node("a").disk.failing = EIO;
   world.until("a is out", () => members(world, "b").join() === "replica-b-1", 2 * DEADTIME);
@@ -350,7 +354,7 @@ Deno.test("promotion: an owner that has lost its disk is not taken for one that 
   assert.equal(world.node("b").commands.get(1) ?? null, null, "nothing is refused");
 });
 
-Deno.test("promotion: those who return are admitted one after the other, each with what there is", () => {
+Deno.test("promotion: returning nodes are admitted only as fast as they receive the records", () => {
   // Breaks when voters join faster than they are written to, so that the record cannot be read.
   const nodes = ["a", "b", "u", "v", "w"];
   for (let seed = 1; seed <= sized(1, 5); seed++) {
@@ -376,8 +380,8 @@ Deno.test("promotion: those who return are admitted one after the other, each wi
   }
 });
 
-Deno.test("promotion: what a voter promised in a past era does not keep it out of the next", () => {
-  // Breaks when who admits it has to outrun ballots of a time that is over.
+Deno.test("promotion: a high promise from an earlier era does not delay a voter's admission", () => {
+  // Breaks when the admitting node must first exceed the ballots of the earlier era.
   const world = settled();
   const ballot = { n: 5000, node: "w", incarnation: 1 };
   for (const name of ["a", "b", "w"]) world.crash(name);
@@ -392,7 +396,7 @@ Deno.test("promotion: what a voter promised in a past era does not keep it out o
   world.run(DEADTIME);
   world.start("w");
   world.until("w joins", () => inEra(world, "w"), 1.5 * DEADTIME);
-  // Its log is whole, and the promise stands for what comes.
+  // The voter's log is still valid after a restart, and the promise applies to later requests.
   world.crash("w");
   world.start("w");
   assert.ok(world.node("w").state!.acceptor.promised.get("cluster")!.n >= 5000);

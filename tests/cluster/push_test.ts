@@ -1,4 +1,7 @@
-/** `config push`: the file proposes, the record decides; voters change one at a time. */
+/**
+ * Tests `config push`, which stores a configuration's hash in the record and changes the voters one
+ * at a time.
+ */
 
 import assert from "node:assert/strict";
 import type { Config } from "../../src/config/types.ts";
@@ -24,7 +27,7 @@ function push(world: World, config: Config, id: number, at = "a"): void {
   world.event(at, { type: "command", id, command: { type: "push", hash: config.hash } });
 }
 
-/** The answer, once there is one. */
+/** Waits for the result of a command, and returns its error or null. */
 function answer(world: World, id: number, at = "a", limit = 20 * DEADTIME): string | null {
   world.until("the push is answered", () => world.node(at).commands.has(id), limit);
   return world.node(at).commands.get(id) ?? null;
@@ -34,7 +37,7 @@ function rules(world: World, node: string): string[] {
   return world.node(node).notes.map(({ rule }) => rule);
 }
 
-/** The node runs a program that speaks version 3 as well. */
+/** Restarts a node with a program that also supports protocol version 3. */
 function upgrade(world: World, name: string): void {
   world.node(name).speaks = { least: 1, newest: 3 };
   world.crash(name);
@@ -66,7 +69,7 @@ Deno.test("a witness is replaced while the group runs, and the new one's vote co
   }
 });
 
-Deno.test("a dead witness is replaced, and so is one that nobody hears any more", () => {
+Deno.test("a push replaces a dead witness", () => {
   const world = settled();
   world.crash("w");
   world.run(3 * DEADTIME);
@@ -78,7 +81,7 @@ Deno.test("a dead witness is replaced, and so is one that nobody hears any more"
   assert.equal(voters(world), "a b v");
 });
 
-Deno.test("a push waits for the file at every heard node, and then refuses by name", () => {
+Deno.test("a push waits for the file to reach every live node, and fails with the name of a node that lacks it", () => {
   const world = settled();
   world.addNode("v", SWAPPED);
   world.start("v");
@@ -97,7 +100,7 @@ Deno.test("a push waits for the file at every heard node, and then refuses by na
   assert.match(answer(world, 3) ?? "", /has read a different configuration/);
 });
 
-Deno.test("the old witness stays until the new one is up, and the push goes on by itself", () => {
+Deno.test("the old witness keeps its vote until the new one is online, and the push then completes automatically", () => {
   const world = settled();
   world.addNode("v", SWAPPED);
   world.copy(SWAPPED, ["a", "b"]);
@@ -106,7 +109,7 @@ Deno.test("the old witness stays until the new one is up, and the push goes on b
   assert.equal(voters(world), "a b w");
   assert.deepEqual(world.view("a").config.leaving, ["w"]);
   assert.match(world.view("b").config.waitsFor ?? "", /v to come online and join the voters/);
-  // It still votes: the loss of b stops nothing.
+  // The old witness still votes, so the group survives the loss of b.
   world.crash("b");
   world.run(4 * DEADTIME);
   assert.equal(world.owner(), "a");
@@ -117,7 +120,7 @@ Deno.test("the old witness stays until the new one is up, and the push goes on b
   assert.equal(world.view("a").config.waitsFor, null);
 });
 
-Deno.test("a crash of any node in the middle of a push leaves a push that ends", () => {
+Deno.test("a repeated push completes after any node has crashed during the first one", () => {
   for (let seed = 1; seed <= 30; seed++) {
     const world = settled({}, seed);
     pushSwap(world);
@@ -136,8 +139,8 @@ Deno.test("a crash of any node in the middle of a push leaves a push that ends",
   }
 });
 
-Deno.test("a new voter holds what the registers hold within a few round trips", () => {
-  // Until then the loss of one voter more stops the cluster.
+Deno.test("a new voter receives all records within a few round trips", () => {
+  // Until it has them, the loss of one more voter would stop the cluster.
   for (let seed = 1; seed <= 10; seed++) {
     const world = settled({}, seed);
     pushSwap(world);
@@ -149,8 +152,8 @@ Deno.test("a new voter holds what the registers hold within a few round trips", 
   }
 });
 
-Deno.test("what a, and the witness that leaves, alone knew is not forgotten for a blank new voter", () => {
-  // b missed the newest record; it and a new witness that holds nothing are no quorum for it.
+Deno.test("the newest record is not lost if the owner crashes just after a witness was replaced", () => {
+  // If b missed the newest record, b and the blank new witness must not form a quorum for it.
   for (let seed = 1; seed <= 20; seed++) {
     const world = settled({}, seed);
     const newest = () => world.newest("group:web");
@@ -165,8 +168,9 @@ Deno.test("what a, and the witness that leaves, alone knew is not forgotten for 
   }
 });
 
-Deno.test("who was a voter before does not join with what it held then", () => {
-  // Its old records count as if they were new: with another that lags they would outvote the newest.
+Deno.test("a former voter cannot rejoin until its old state has been removed", () => {
+  // Its old records would count as current, and together with a lagging voter could hide the newest
+  // one.
   const world = settled();
   pushSwap(world);
   assert.equal(answer(world, 1), null);
@@ -223,7 +227,7 @@ Deno.test("nodes are added and removed one at a time", () => {
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
 });
 
-Deno.test("a node that is needed is not removed; nor by itself", () => {
+Deno.test("a push cannot remove the owner, a node with an in-sync replica, or the node that runs the push", () => {
   const world = settled();
   const without = (nodes: string[], hash: string) => makeConfig({ hash, nodes, volume: false });
   const withoutA = without(["b", "w"], "no a");
@@ -239,7 +243,7 @@ Deno.test("a node that is needed is not removed; nor by itself", () => {
   assert.match(answer(world, 3, "b") ?? "", /b is not in the new .* node that remains/);
 });
 
-Deno.test("what needs a restart is in the record and runs after it; what is live runs at once", () => {
+Deno.test("a pushed change that needs a restart is only recorded, and any other is applied immediately", () => {
   const world = settled();
   const slow = makeConfig({ hash: "slow", prefer: ["b"], failback: "now" });
   world.copy(slow, ["a", "b", "w"], false);
@@ -258,7 +262,7 @@ Deno.test("what needs a restart is in the record and runs after it; what is live
   for (const name of ["a", "b", "w"]) assert.equal(world.view(name).config.running, "fast");
 });
 
-Deno.test("a new group waits until all run the same configuration, the others go on", () => {
+Deno.test("a new group waits until all nodes run the same configuration, while existing groups keep running", () => {
   const world = settled();
   const more = makeConfig({ hash: "more", groups: ["mail"] });
   world.copy(more, ["a", "b", "w"], false);
@@ -274,7 +278,7 @@ Deno.test("a new group waits until all run the same configuration, the others go
   world.until("mail runs", () => world.serving("mail").length === 1, 5 * DEADTIME);
 });
 
-Deno.test("a rolling upgrade: the new version is in force when the last node speaks it", () => {
+Deno.test("a rolling upgrade activates the new protocol version when the last node supports it", () => {
   const world = settled();
   const inForce = () => ["a", "b", "w"].map((name) => world.view(name).protocol.inForce);
   for (const name of ["w", "b", "a"]) {
@@ -289,13 +293,13 @@ Deno.test("a rolling upgrade: the new version is in force when the last node spe
   assert.throws(() => world.start("w"), /uses version 3 .* Reinstall the newer version/);
 });
 
-Deno.test("the version is not raised while a node is silent, and an unreadable one is said by name", () => {
+Deno.test("the protocol version is not raised while a node is down, and an incompatible node is logged", () => {
   const world = settled();
   for (const name of ["a", "b"]) upgrade(world, name);
   world.crash("w");
   world.run(10 * DEADTIME);
   assert.equal(world.view("a").protocol.inForce, 1);
-  // A program that speaks only what is not in force yet is not understood by the others.
+  // The other nodes cannot understand a program that supports only a future version.
   world.node("w").speaks = { least: 4, newest: 4 };
   world.node("w").voterLog = [];
   world.start("w");
@@ -306,7 +310,7 @@ Deno.test("the version is not raised while a node is silent, and an unreadable o
   assert.match(said[0]!.text, /w uses version 4 .* Upgrade bascule on a/);
 });
 
-Deno.test("an agent that was started with another deadtime is not heard, and all say why", () => {
+Deno.test("an agent with a different deadtime is ignored, and its peer logs the reason", () => {
   const world = settled();
   world.crash("b");
   world.node("b").file = makeConfig({ hash: "long", deadtime: 3 * DEADTIME });
@@ -323,8 +327,9 @@ Deno.test("an agent that was started with another deadtime is not heard, and all
   world.until("b is back", () => world.view("a").nodes[1]?.state === "online", 3 * DEADTIME);
 });
 
-Deno.test("a swap that only one of the voters before holds is decided by nobody else", () => {
-  // Breaks when the new voters' majority alone completes it: the voters before may decide otherwise.
+Deno.test("a voter swap that only one former voter has accepted cannot be completed by the new voter", () => {
+  // Breaks when a majority of the new list completes the swap alone, while the former voters choose
+  // a different value.
   for (let seed = 1; seed <= 10; seed++) {
     let cut = false;
     const world = new World({
@@ -359,8 +364,9 @@ Deno.test("a swap that only one of the voters before holds is decided by nobody 
   }
 });
 
-Deno.test("nobody takes a voter's place before enough of those that stay hold what the registers hold", () => {
-  // Breaks when a blank voter counts: with the one that leaves goes the last majority that knows.
+Deno.test("a voter is not replaced until enough of the remaining voters hold all records", () => {
+  // Breaks when a blank voter is counted, so that no majority holds the records after the
+  // replacement.
   let blank = true;
   const world = new World({
     config: makeConfig(),
@@ -381,8 +387,9 @@ Deno.test("nobody takes a voter's place before enough of those that stay hold wh
   world.until("v takes its place", () => voters(world) === "a b v", 8 * DEADTIME);
 });
 
-Deno.test("a new node that was started with another file follows its file until it is in the cluster", () => {
-  // Breaks when it waits for a record that nobody lets it read, and so never runs what was pushed.
+Deno.test("a node that has not joined yet applies changes to its configuration file without a push", () => {
+  // Breaks when the node waits for a record that it cannot read, and so never runs the pushed
+  // configuration.
   const world = settled();
   const first = { ...SWAPPED, hash: "first" };
   world.addNode("v", first);
@@ -398,7 +405,7 @@ Deno.test("a new node that was started with another file follows its file until 
   );
 });
 
-Deno.test("a node whose program is too old for the protocol in force does not become a voter", () => {
+Deno.test("a node that does not support the cluster's protocol version is not admitted as a voter", () => {
   // Breaks when a voter is admitted that refuses every frame of the others.
   const world = settled();
   for (const name of ["w", "b", "a"]) upgrade(world, name);
@@ -412,8 +419,9 @@ Deno.test("a node whose program is too old for the protocol in force does not be
   world.until("it has joined", () => voters(world) === "a b v", 10 * DEADTIME);
 });
 
-Deno.test("of two pushes that contradict each other the later one counts", () => {
-  // Breaks when each writes over the other: where one node decides, that never ends within a step.
+Deno.test("the later of two conflicting pushes wins", () => {
+  // Breaks when the pushes overwrite each other, which on a solo node is an infinite loop within
+  // one step.
   const world = settled({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" });
   world.crash("b");
   world.until("a is solo", () => world.view("a").records.cluster?.solo === "a", 5 * DEADTIME);
@@ -425,15 +433,16 @@ Deno.test("of two pushes that contradict each other the later one counts", () =>
   world.run(100);
   assert.equal(world.node("a").commands.has(1), false, "it waits for v");
   world.copy(other, ["a"]);
-  // From now on the agent takes no other configuration over.
+  // An agent that is shutting down does not apply a new configuration.
   world.event("a", { type: "shutdown" });
   push(world, other, 2);
   world.run(50);
   assert.match(world.node("a").commands.get(1) ?? "", /has since been pushed/);
 });
 
-Deno.test("an owner that missed a change of voters holds no lease by the grants of the old ones", () => {
-  // Breaks when {a, w} go on by the list before while {b, v} are a majority of the new one.
+Deno.test("an owner that missed a change of voters cannot keep its lease with grants from the old list", () => {
+  // Breaks when {a, w} act as a majority of the old list while {b, v} are a majority of the new
+  // one.
   const config = makeConfig({ hash: "swapped", nodes: ["b", "a", "v"], witnesses: ["v"] });
   let swapped = false;
   let cut = false;
@@ -472,8 +481,9 @@ Deno.test("an owner that missed a change of voters holds no lease by the grants 
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("who takes a voter's place lets nobody take a group before the leases of that one's time end", () => {
-  // Breaks when {b, c, v} take while the owner still serves by what the voter before has granted.
+Deno.test("a replacement voter refuses takes until its predecessor's grants have expired", () => {
+  // Breaks when the new voter allows a take while the owner still has a lease from the replaced
+  // voter.
   const world = settled();
   world.addNode("v", SWAPPED);
   world.start("v");

@@ -1,4 +1,7 @@
-/** Another quorum mode: all agents are stopped and started with another file, which is pushed then. */
+/**
+ * Tests a change of the quorum mode: all agents restart with the new configuration, which is then
+ * pushed.
+ */
 import assert from "node:assert/strict";
 import type { Config } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
@@ -6,7 +9,7 @@ import { World } from "./world.ts";
 
 const PAIR = { hash: "pair", nodes: ["a", "b"], witnesses: [] };
 
-/** Stops everybody and starts the nodes of this configuration with it, until one of them serves. */
+/** Restarts the cluster with this configuration and waits until a node serves the group. */
 function restart(world: World, config: Config): void {
   for (const [name, { state }] of world.nodes) if (state !== null) world.crash(name);
   for (const { name } of config.nodes) {
@@ -18,7 +21,10 @@ function restart(world: World, config: Config): void {
   world.run(4 * DEADTIME);
 }
 
-/** The voters are those of the file only after a push, which the status asks for; then one node may die. */
+/**
+ * Checks that status asks for a push, that the push updates the voters, and that a failover then
+ * works.
+ */
 function pushAndOutlive(world: World, config: Config, asksFor: string): void {
   const view = () => world.view("a");
   assert.equal(view().config.voters, asksFor);
@@ -40,16 +46,17 @@ for (const quorum of ["survivor", "fencing"] as const) {
   const pair = makeConfig({ ...PAIR, quorum });
   const three = makeConfig({ hash: "three" });
 
-  Deno.test(`${quorum}: a pair gets a witness, whose vote counts after a push`, () => {
-    // Breaks when nobody says that the witness has no vote: the loss of one node then stops the other.
+  Deno.test(`${quorum}: a witness that is added to a two-node cluster gets its vote after a push`, () => {
+    // Breaks when status does not report that the witness has no vote, although the loss of one
+    // node would stop the other.
     const world = new World({ config: pair });
     restart(world, pair);
     restart(world, three);
     pushAndOutlive(world, three, "w has no vote yet");
   });
 
-  Deno.test(`${quorum}: a pair gives its witness up, which counts no more after a push`, () => {
-    // Breaks when a witness that is gone counts for ever: then nobody ever takes over.
+  Deno.test(`${quorum}: a removed witness no longer counts as a voter after a push`, () => {
+    // Breaks when a removed witness remains a voter forever, which prevents every failover.
     const world = new World({ config: pair });
     restart(world, three);
     restart(world, pair);

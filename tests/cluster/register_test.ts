@@ -7,9 +7,9 @@ function cleanups(world: World, node: string): number {
   return world.view(node).records.groups["web"]?.cleanups ?? 0;
 }
 
-Deno.test("a register is linearizable under loss, doubling, reordering and crashes", () => {
-  // Breaks when a read is no read (no write-back), a promise is forgotten, a ballot used twice, or an
-  // outcome in doubt is decided upon: an answered change would be missing from a later one.
+Deno.test("a register is linearizable under packet loss, duplication, reordering and crashes", () => {
+  // Breaks when a read skips its write-back, a promise is forgotten, a ballot is reused, or a node
+  // acts on an unknown outcome. An acknowledged change would then be missing from a later value.
   const plan = fc.record({
     seed: fc.nat(1_000_000),
     steps: fc.array(
@@ -33,7 +33,7 @@ Deno.test("a register is linearizable under loss, doubling, reordering and crash
       world.duplication = 0.2;
       world.delay = [0.5, 60];
       const names = ["a", "b", "w"];
-      /** Highest count that any answered change is known to have reached. */
+      /** The highest cleanup count that an acknowledged change has produced. */
       let answered = 0;
       const asked = new Map<string, { node: string; id: number; floor: number }>();
       const collect = () => {
@@ -82,8 +82,8 @@ Deno.test("a register is linearizable under loss, doubling, reordering and crash
   );
 });
 
-Deno.test("a value accepted by a minority and never chosen does not count", () => {
-  // Breaks when a node believes its own acceptor: the record it then serves under may vanish.
+Deno.test("a change on a node without a quorum fails and does not appear in its known record", () => {
+  // Breaks when a node trusts a value that only its own voter holds, which may later disappear.
   const world = new World({ config: makeConfig({ volume: false }) });
   world.startAll();
   world.until("started", () => world.owner() === "a", 5 * DEADTIME);
@@ -97,8 +97,8 @@ Deno.test("a value accepted by a minority and never chosen does not count", () =
   assert.match(world.node("w").commands.get(1) ?? "", /^no quorum/);
 });
 
-Deno.test("a take accepted by the taker alone, whose taker dies, does not freeze the owner for ever", () => {
-  // Breaks when the owner reads a half-made take that its own voter forbids to complete.
+Deno.test("a partly accepted take is completed after its proposer has died", () => {
+  // Breaks when the owner's own voter forever refuses to complete the partly accepted take.
   for (let seed = 1; seed <= 12; seed++) {
     let armed = false;
     const world: World = new World({
@@ -107,7 +107,7 @@ Deno.test("a take accepted by the taker alone, whose taker dies, does not freeze
       wire: (frame, from, to) => {
         const takes = frame.body.type === "ACCEPT" && frame.body.proposal.takes !== undefined;
         if (armed && takes && from === "b" && to === "w") {
-          // This frame leaves, then the taker is gone before its own voter accepts.
+          // Deliver this ACCEPT, and crash the proposer before its own voter accepts.
           armed = false;
           world.crash("b");
         }
@@ -121,7 +121,7 @@ Deno.test("a take accepted by the taker alone, whose taker dies, does not freeze
     armed = true;
     world.until("the taker is gone", () => world.node("b").state === null, 3 * DEADTIME);
     world.heal();
-    // With {a, w} alone the take may have been chosen: it has to be completed.
+    // Nodes a and w cannot rule out that the take was chosen, so they must complete it.
     world.until(
       "the record is settled",
       () => world.view("a").records.groups["web"]?.epoch === 2,
@@ -133,8 +133,9 @@ Deno.test("a take accepted by the taker alone, whose taker dies, does not freeze
   }
 });
 
-Deno.test("a value whose acceptance was told to nobody stays in doubt, though all refuse it when asked again", () => {
-  // Breaks when a promise that came after the acceptance is taken for proof that there was none.
+Deno.test("a change stays in doubt if its ACCEPTED replies are lost and its retransmission is refused", () => {
+  // Breaks when a later, higher promise is treated as proof that the voter never accepted the
+  // value.
   let deaf = false;
   const world = new World({
     config: makeConfig(),

@@ -1,4 +1,4 @@
-/** Holds and adoption, rule by rule. */
+/** Tests the holds and the adoption of resources that allow an agent to restart in place. */
 import assert from "node:assert/strict";
 import type { Frame } from "../../src/protocol/messages.ts";
 import { HOLD, refusalLasts } from "../../src/cluster/register/windows.ts";
@@ -16,7 +16,7 @@ function serving(shape: Shape = {}, wire: Wire = (frame) => frame): World {
   return world;
 }
 
-/** Until the run of a has ended. */
+/** Begins a restart in place on a, and waits until its old agent process has ended. */
 function leave(world: World): void {
   restartInPlace(world.node("a").agent!, () => {});
   world.until("a has left", () => world.node("a").state === null, DEADTIME);
@@ -34,7 +34,7 @@ const hasNoted = (world: World, node: string, rule: string) =>
   world.node(node).notes.some((note) => note.rule === rule);
 const ofReleasedVoters = (frame: Frame) => frame.node === "a" ? frame : withoutHolds(frame);
 
-Deno.test("a restart may take longer than deadtime, in maintenance too", () => {
+Deno.test("a restart in place may take longer than deadtime, with or without maintenance mode", () => {
   for (const on of [false, true]) {
     const world = serving();
     world.event("a", { type: "command", id: 1, command: { type: "maintenance", on } });
@@ -49,13 +49,13 @@ Deno.test("a restart may take longer than deadtime, in maintenance too", () => {
   }
 });
 
-Deno.test("a program that does not come back loses the group within 4.2 s", () => {
+Deno.test("the group fails over within 4.2 s if the agent does not return from a restart in place", () => {
   const world = serving();
   leave(world);
   assert.ok(world.until("b serves", () => world.owner() === "b", 4200) > 0.8 * HOLD);
 });
 
-Deno.test("what an operator asks meanwhile is done in order", () => {
+Deno.test("a move or standby during a restart in place leads to an adoption and a clean release", () => {
   const move = { type: "move", group: "web", to: "b" } as const;
   for (const command of [move, { type: "standby", node: "a", on: true } as const]) {
     const world = serving({ volume: false });
@@ -68,7 +68,7 @@ Deno.test("what an operator asks meanwhile is done in order", () => {
   }
 });
 
-Deno.test("a sole group goes on without anybody", () => {
+Deno.test("a sole owner restarts in place without any other node", () => {
   const world = serving();
   world.crash("b");
   world.run(5 * DEADTIME);
@@ -80,13 +80,13 @@ Deno.test("a sole group goes on without anybody", () => {
   assert.equal(adoptions(world), 1);
 });
 
-Deno.test("a restart is refused where nobody would hold the group", () => {
+Deno.test("a restart in place is refused if the voters are too old or the peer would fence the node", () => {
   assert.match(refusalOf(serving({}, ofReleasedVoters)), /older version: b, w/);
   const pair = { nodes: ["a", "b"], witnesses: [], quorum: "fencing" } as const;
   assert.match(refusalOf(serving(pair)), /would consider a dead/);
 });
 
-Deno.test("nothing outlives its run on the votes of the first release", () => {
+Deno.test("resources are not adopted after a crash if the voters run the first release", () => {
   const world = serving({}, ofReleasedVoters);
   world.crash("a");
   world.start("a");
@@ -95,7 +95,7 @@ Deno.test("nothing outlives its run on the votes of the first release", () => {
   assert.equal(adoptions(world), 0);
 });
 
-Deno.test("the take of the next run leaves the hold as it is", () => {
+Deno.test("the restarted agent's take does not shorten the hold", () => {
   const world = serving();
   leave(world);
   world.start("a");
@@ -104,7 +104,7 @@ Deno.test("the take of the next run leaves the hold as it is", () => {
   assert.ok(refusalLasts(world.node("w").state!, "web", takes) > 2 * DEADTIME);
 });
 
-Deno.test("a voter that is stopped ends after its hold", () => {
+Deno.test("a voter that is shut down exits only after its hold has expired", () => {
   const world = serving();
   leave(world);
   world.event("w", { type: "shutdown" });
@@ -113,7 +113,7 @@ Deno.test("a voter that is stopped ends after its hold", () => {
   );
 });
 
-Deno.test("a new voter refuses for as long as its predecessor may have held", () => {
+Deno.test("a readmitted voter refuses takes for the length of a hold", () => {
   const world = serving();
   world.crash("w");
   world.node("w").loseVoter(null);
@@ -123,7 +123,7 @@ Deno.test("a new voter refuses for as long as its predecessor may have held", ()
   assert.ok(refusalLasts(state, "web", { node: "a", incarnation: 1, epoch: 1 }) > 0.9 * HOLD);
 });
 
-Deno.test("what is of an earlier epoch of this very node is not adopted", () => {
+Deno.test("resources left from an earlier epoch on the same node are not adopted", () => {
   const world = serving({ volume: false });
   const a = world.node("a");
   for (const [id, to] of ["b", "a"].entries()) {
@@ -138,7 +138,7 @@ Deno.test("what is of an earlier epoch of this very node is not adopted", () => 
   assert.equal(adoptions(world), 0);
 });
 
-/** The run of a is new, and has sent the ACCEPT of its take. */
+/** Restarts a in place, and runs until the new agent has sent the ACCEPT for its take. */
 function takingAgain(): World {
   const world = serving({ volume: false });
   leave(world);
@@ -149,10 +149,10 @@ function takingAgain(): World {
   return world;
 }
 
-Deno.test("nothing is adopted without a lease in the new epoch", () => {
+Deno.test("resources are adopted only once the node has a lease in the new epoch", () => {
   const world = takingAgain();
   assert.equal(adoptions(world), 0);
-  // The answers come when the lease that they give is over.
+  // Backdate the ACCEPT, so that the lease from its replies has already expired.
   world.node("a").state!.registers.get("group:web")!.attempt!.acceptSentAt -= DEADTIME;
   const group = world.node("a").state!.groups.get("web")!;
   world.node("a").world.schedule.run(60 * DEADTIME, () => group.phase !== "idle");
@@ -160,14 +160,14 @@ Deno.test("nothing is adopted without a lease in the new epoch", () => {
   world.until("it is adopted", () => adoptions(world) === 1, DEADTIME);
 });
 
-Deno.test("nothing is released before what is left has been swept", () => {
+Deno.test("a restarted agent stops leftover resources before it releases the group", () => {
   const world = takingAgain();
   world.event("a", { type: "shutdown" });
   world.until("a has released", () => hasNoted(world, "a", "released"), DEADTIME);
   assert.ok(!world.node("a").guards.runsOn("web"));
 });
 
-Deno.test("a crash loop gives the group away, if anybody can take it", () => {
+Deno.test("a group leaves a node in a crash loop only if another node can take it", () => {
   for (const heir of ["b", "a"]) {
     const world = serving();
     if (heir === "a") world.crash("b");
@@ -181,7 +181,7 @@ Deno.test("a crash loop gives the group away, if anybody can take it", () => {
   }
 });
 
-Deno.test("a sole group goes on though its last voter dies during the restart", () => {
+Deno.test("a sole owner adopts its group even if the last other voter dies during the restart", () => {
   const world = serving();
   world.crash("b");
   world.run(5 * DEADTIME);
@@ -192,7 +192,7 @@ Deno.test("a sole group goes on though its last voter dies during the restart", 
   assert.equal(adoptions(world), 1);
 });
 
-Deno.test("a voter on which another node's lease rests is not restarted in place", () => {
+Deno.test("a restart in place is refused if another node's lease depends on this voter", () => {
   const world = serving();
   world.crash("w");
   world.run(2 * DEADTIME);

@@ -44,7 +44,7 @@ Deno.test("a move succeeds immediately after a restart of the target's agent", (
   }
 });
 
-// Breaks when the error blames a takeover, although the group has stayed on its node.
+// Breaks when the error blames a failover, although the group has stayed on its node.
 Deno.test("a move to a node that has just died reports where the group is", () => {
   assert.match(answerTo(withCrashedTarget(), MOVE)!, /abandoned: b .*Group web is on a$/);
 });

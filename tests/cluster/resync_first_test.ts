@@ -1,4 +1,7 @@
-/** A group of two volumes of which no node holds all the newest data: who takes what, and for whom. */
+/**
+ * Tests the decisions for a group with two volumes when no eligible node has the newest data of
+ * both.
+ */
 import assert from "node:assert/strict";
 import { decide } from "../../src/cluster/ownership/decide.ts";
 import type { NodeFacts, OwnershipInput } from "../../src/cluster/ownership/input.ts";
@@ -19,7 +22,7 @@ function facts(node: string, change: Partial<NodeFacts> = {}): NodeFacts {
   return factsAbout(node, { incarnation: 2, replicas, ...change });
 }
 
-/** `a` alone is up to date of data, `b` alone of logs. */
+/** Returns a record in which only a is in sync for volume data, and only b for volume logs. */
 function record(change: Partial<GroupRecord> = {}): GroupRecord {
   const generation = GENERATION;
   return {
@@ -34,7 +37,7 @@ function record(change: Partial<GroupRecord> = {}): GroupRecord {
   };
 }
 
-/** As `a` sees it: its own earlier run owned the group. */
+/** Returns the input on node a, whose previous agent process owned the group. */
 function input(change: Partial<OwnershipInput> = {}): OwnershipInput {
   return {
     group: CONFIG.groups[0]!,
@@ -54,10 +57,10 @@ function says(change: Partial<OwnershipInput>): string {
   return [action, why.rule, to ?? "-", ...left].join(" ");
 }
 
-/** For as long as a part is waited for. */
+/** Overrides the input so that the delay before a take for a resync has passed. */
 const LASTS = { waitedFor: 1000 };
 
-Deno.test("the last owner takes its part first, and says for whom; the other lets it, for a while", () => {
+Deno.test("the last owner takes the group for a resync first, and the other node only after a longer delay", () => {
   assert.equal(says({}), "wait resync-first-soon a", "it may be only a moment");
   assert.equal(says(LASTS), "take resync-first a logs=b-logs");
   const { why } = decide(input(LASTS));
@@ -67,8 +70,9 @@ Deno.test("the last owner takes its part first, and says for whom; the other let
   assert.equal(says({ ...b, waitedFor: 1400 }), "take resync-first b data=a-data");
 });
 
-Deno.test("nobody takes a part before all its replicas have told how they are", () => {
-  // Breaks when a restart takes a part, and leaves the rest to others, because one volume opened first.
+Deno.test("no node takes the group for a resync until all of its replicas have reported", () => {
+  // Breaks when a restarted node gives up some of its volumes only because another volume opened
+  // first.
   const early = facts("a", { replicas: { data: health("a-data") } });
   assert.equal(says({ ...LASTS, nodes: [early, facts("b")] }), "wait no-candidate -");
   const unread = facts("a", { replicas: { data: health("a-data"), logs: health("") } });
@@ -78,7 +82,7 @@ Deno.test("nobody takes a part before all its replicas have told how they are", 
   assert.equal(says({ ...LASTS, volumes: go }), "take resync-first a logs=b-logs");
 });
 
-Deno.test("whoever holds everything takes as ever", () => {
+Deno.test("a node with the newest data of all volumes takes the group normally", () => {
   const both = record({
     volumes: {
       ...record().volumes,
@@ -88,7 +92,7 @@ Deno.test("whoever holds everything takes as ever", () => {
   assert.equal(says({ record: both }), "take take a");
 });
 
-Deno.test("nobody takes a part that leads nowhere", () => {
+Deno.test("no node takes the group for a resync that would not let any node run it", () => {
   const b = (change: Partial<NodeFacts>) => ({ nodes: [facts("a"), facts("b", change)] });
   const logs = health("b-logs");
   assert.equal(says(b({ alive: false })), "wait no-candidate -", "the other half is away");
@@ -98,7 +102,7 @@ Deno.test("nobody takes a part that leads nowhere", () => {
     "wait no-candidate -",
     "a blank disk is in its place",
   );
-  // It could not receive data; but a may receive logs.
+  // Node b has no disk for a resync of data, but a can still receive logs.
   const noDisk = { data: health("b-data", { disk: "Diskless" }), logs };
   assert.equal(says({ ...b({ replicas: noDisk }), ...LASTS }), "wait other-takes b");
   const noLogs = facts("a", {
@@ -110,7 +114,7 @@ Deno.test("nobody takes a part that leads nowhere", () => {
   );
 });
 
-Deno.test("the owner of a part keeps it until another node holds everything, then lets it have it", () => {
+Deno.test("the source of a resync releases the group once the target has all data or cannot receive it", () => {
   const owner = {
     serving: true,
     part: ["data"],
@@ -135,7 +139,7 @@ Deno.test("the owner of a part keeps it until another node holds everything, the
   );
 });
 
-Deno.test("who failed the group, or is in standby, brings the newest data to a node that can run it", () => {
+Deno.test("a node that is banned or in standby mode resyncs its data to a node that can run the group", () => {
   const alone = record({
     owner: null,
     volumes: {

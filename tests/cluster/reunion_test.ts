@@ -20,7 +20,7 @@ function state(quorum: "survivor" | "fencing") {
   });
 }
 
-/** What a voter holds: epochs name their owner by their remainder, `a` owns the even ones. */
+/** Generates the record that one voter holds. Node a owns the even epochs and b the odd ones. */
 const side: fc.Arbitrary<NonNullable<Found>> = fc.record({
   epoch: fc.integer({ min: 1, max: 6 }),
   released: fc.boolean(),
@@ -39,8 +39,9 @@ const side: fc.Arbitrary<NonNullable<Found>> = fc.record({
   return { ballot: { n, node: by, incarnation: 1 }, proposal: { value } };
 });
 
-Deno.test("reunion: both nodes come to the same record, whoever asks, and take it for news", () => {
-  // Breaks when each side would let its own go on, or when one would not see that anything changed.
+Deno.test("reunion: both nodes choose the same record, with a version that is not lower than either", () => {
+  // Breaks when each node prefers its own record, or one node does not notice that the record
+  // changed.
   fc.assert(
     fc.property(side, side, (one, other) => {
       fc.pre(one.ballot.n !== other.ballot.n || one.ballot.node !== other.ballot.node);
@@ -62,8 +63,9 @@ Deno.test("reunion: both nodes come to the same record, whoever asks, and take i
   );
 });
 
-Deno.test("reunion: within an epoch what its owner wrote goes on, a release too, however old", () => {
-  // Only the owner knows who lacks writes; the other may have written newer versions.
+Deno.test("reunion: within one epoch the owner's record wins, even if it is a release or has a lower version", () => {
+  // Only the owner knows which replicas lack writes, although its peer may have written newer
+  // versions.
   fc.assert(
     fc.property(side, side, (one, other) => {
       const [a, b] = [one, other].map(({ proposal }) => proposal.value as GroupRecord);
@@ -77,7 +79,7 @@ Deno.test("reunion: within an epoch what its owner wrote goes on, a release too,
   );
 });
 
-Deno.test("reunion: no other mode makes records one, and what is the same stays as it is", () => {
+Deno.test("reunion: records are not merged in fencing mode or if they are identical", () => {
   fc.assert(
     fc.property(side, side, (one, other) => {
       assert.equal(reunite(state("fencing"), "group:web", [one, other]), null);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-Deno.test("voters promise now and then, though nothing happens: so an old backup of one shows", () => {
+Deno.test("voters make new promises in an idle cluster, so that an old backup can be detected", () => {
   const world = new World({ config: makeConfig() });
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DEADTIME, KEEPALIVE, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-Deno.test("silences between frames are counted, and show how near a node came to be taken for dead", () => {
+Deno.test("status reports a histogram and the maximum of the gaps between a peer's frames", () => {
   // Breaks when an operator cannot see that a deadtime is too short for a network.
   const world = new World({ config: makeConfig(), seed: 1 });
   world.startAll();
@@ -17,7 +17,7 @@ Deno.test("silences between frames are counted, and show how near a node came to
   const { longestMs, counts } = heard();
   assert.ok(longestMs >= 0.7 * DEADTIME, `${longestMs} ms`);
   assert.equal(counts.length - 1, Math.floor(longestMs / calm.stepMs));
-  // What follows deadtime is a death, and no silence of somebody who lives.
+  // A gap longer than deadtime is a node failure, and is not counted.
   world.crash("b");
   world.run(3 * DEADTIME);
   world.start("b");

@@ -10,8 +10,8 @@ function started(shape: Shape = {}, seed = 1): World {
   return world;
 }
 
-Deno.test("a new cluster makes its records and starts the group where it is preferred", () => {
-  // Breaks when the first record, the first take or the lease of a new epoch does not come about.
+Deno.test("a new cluster creates its records and starts the group on the preferred node", () => {
+  // Breaks when the first record, the first take or the first lease fails.
   const world = started();
   world.run(DEADTIME / 5);
   const { records, quorum } = world.view("b");
@@ -26,7 +26,7 @@ Deno.test("a new cluster makes its records and starts the group where it is pref
   );
 });
 
-Deno.test("a new group begins on the preferred node though its disk is busy", () => {
+Deno.test("a new group starts on the preferred node even if that node's disk is slow", () => {
   // Breaks when the second candidate takes while the first one writes its superblock.
   const world = new World({ config: makeConfig() });
   world.node("a").disk.latency = [DEADTIME / 4, DEADTIME / 4];
@@ -35,7 +35,7 @@ Deno.test("a new group begins on the preferred node though its disk is busy", ()
   assert.ok(!world.node("b").notes.some(({ rule }) => rule === "first-take"));
 });
 
-Deno.test("everything the core sends passes the wire's checks", () => {
+Deno.test("every message that the core sends passes the codec's validation", () => {
   // Breaks when the core and the codec disagree about a message: frames would be dropped as forged.
   const kinds = new Set<string>();
   const world = new World({
@@ -65,8 +65,8 @@ Deno.test("everything the core sends passes the wire's checks", () => {
   }
 });
 
-Deno.test("the first record of a cluster needs every configured voter once", () => {
-  // Breaks when a part of the cluster may begin a history of its own.
+Deno.test("the first record of a cluster requires every configured node", () => {
+  // Breaks when a subset of the nodes can form a separate cluster.
   const world = new World({ config: makeConfig() });
   world.start("a");
   world.start("b");
@@ -77,7 +77,7 @@ Deno.test("the first record of a cluster needs every configured voter once", () 
   world.until("served", () => world.owner() === "a", 5 * DEADTIME);
 });
 
-Deno.test("a half-made first record is completed whoever goes on", () => {
+Deno.test("a cluster forms even if its first node crashes at any step of writing the first record", () => {
   // Breaks when a crash between the first voters' accepts leaves a cluster that can never start.
   for (let fuse = 0; fuse < 40; fuse++) {
     const world = new World({ config: makeConfig(), seed: fuse + 1 });
@@ -89,7 +89,7 @@ Deno.test("a half-made first record is completed whoever goes on", () => {
   }
 });
 
-Deno.test("two nodes that both carry data of different generations are not chosen between", () => {
+Deno.test("a new group does not start if its replicas have data of different generations", () => {
   // Breaks when a cluster that lost its records overwrites one of two histories.
   const world = new World({ config: makeConfig() });
   world.node("a").plant({ blank: "no", generation: "aaaaaaaaaaaaaaaa" });
@@ -101,8 +101,9 @@ Deno.test("two nodes that both carry data of different generations are not chose
   assert.ok(world.node("a").notes.some(({ rule }) => rule === "first-take-conflict"));
 });
 
-Deno.test("the first record goes above every epoch that a replica has seen", () => {
-  // Breaks when a cluster that lost its records takes in epoch 1: the replicas refuse that for ever.
+Deno.test("the first epoch of a group is higher than every epoch on its replicas", () => {
+  // Breaks when a cluster that lost its records restarts at epoch 1, which the replicas always
+  // refuse.
   const world = new World({ config: makeConfig() });
   world.node("a").plant({ blank: "no", epoch: 7 });
   world.node("b").plant({ blank: "no", epoch: 9 });
@@ -111,16 +112,17 @@ Deno.test("the first record goes above every epoch that a replica has seen", () 
   assert.equal(world.view("a").records.groups["web"]?.epoch, 10);
 });
 
-Deno.test("a replica that carries data takes before a preferred blank one", () => {
-  // Breaks when an existing volume that is put under the cluster is overwritten with nothing.
+Deno.test("a new group starts on the replica with data, even if the preferred node is blank", () => {
+  // Breaks when an existing volume is overwritten from a blank replica when it is added to the
+  // cluster.
   const world = new World({ config: makeConfig() });
   world.node("b").plant({ blank: "no", generation: "bbbbbbbbbbbbbbbb" });
   world.startAll();
   world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
 });
 
-Deno.test("a half-synchronized replica does not make blank ones look safe", () => {
-  // Breaks when a first take starts from zeroes although data exist, if only half of them.
+Deno.test("a new group does not start from a blank replica while the other is partly synchronized", () => {
+  // Breaks when the first take starts from zeroes although partial data exists.
   const world = new World({ config: makeConfig() });
   world.node("b").plant({ blank: "no", inconsistent: true });
   world.startAll();
@@ -128,7 +130,7 @@ Deno.test("a half-synchronized replica does not make blank ones look safe", () =
   assert.equal(world.owner(), null);
 });
 
-Deno.test("after a boot of everything the last owner takes again, without waiting for a dead peer", () => {
+Deno.test("after a cold start, the last owner resumes the group without waiting for a dead peer", () => {
   // Breaks when a cold start waits for initdead although the record names a node that is up.
   const world = started();
   world.run(5 * DEADTIME);
@@ -140,7 +142,7 @@ Deno.test("after a boot of everything the last owner takes again, without waitin
   assert.ok(took < DEADTIME, `${took} ms`);
 });
 
-Deno.test("a node that booted waits for the others before it takes what another owned", () => {
+Deno.test("after a cold start, a node waits for initdead before it takes another node's group", () => {
   // Breaks when the node that boots first grabs every group in a cold start.
   const world = started();
   world.run(3 * DEADTIME);
@@ -155,7 +157,7 @@ Deno.test("a node that booted waits for the others before it takes what another 
 });
 
 Deno.test("groups without a volume start and fail over too", () => {
-  // Breaks when rules for replicas are asked of groups that have none.
+  // Breaks when the rules for replicas are applied to groups without volumes.
   const world = started({ volume: false, groups: ["mail", "dns"] });
   const groups = ["web", "mail", "dns"];
   world.until("all start", () => groups.every((group) => world.owner(group) === "a"), DEADTIME);
@@ -167,7 +169,7 @@ Deno.test("groups without a volume start and fail over too", () => {
   );
 });
 
-Deno.test("five voters decide by three", () => {
+Deno.test("a cluster of five voters has a quorum with three, but not with two", () => {
   // Breaks when a quorum is counted for three voters only.
   const world = started({ nodes: ["a", "b", "v", "w", "x"], witnesses: ["v", "w", "x"] });
   world.run(3 * DEADTIME);
@@ -180,7 +182,7 @@ Deno.test("five voters decide by three", () => {
   assert.equal(world.view("a").quorum.have, false);
 });
 
-Deno.test("a quiet cluster persists nothing and sends heartbeats alone", () => {
+Deno.test("an idle cluster writes no votes and sends only heartbeats", () => {
   // Breaks when nodes keep reading registers: each read costs every voter an fsync.
   const world = started();
   world.run(5 * DEADTIME);
@@ -195,8 +197,8 @@ Deno.test("a quiet cluster persists nothing and sends heartbeats alone", () => {
 
 for (const changed of [false, true]) {
   const first = changed ? "a later" : "the first";
-  Deno.test(`voters without a memory beside ${first} record are named, with the mend`, () => {
-    // Breaks when three voters of three are heard, none decides, and nobody says why.
+  Deno.test(`status names the nodes and a remedy if most voters lose their state after ${first} record`, () => {
+    // Breaks when all three voters are reachable but have no quorum, and status gives no reason.
     const world = started();
     const command = { type: "maintenance", on: true } as const;
     if (changed) world.event("b", { type: "command", id: 1, command });

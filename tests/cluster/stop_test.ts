@@ -1,4 +1,4 @@
-/** `stop` and `start` of a group, and a group that a push brings. */
+/** Tests the `stop` and `start` commands, and adding a group with a push. */
 import assert from "node:assert/strict";
 import { knownGroup } from "../../src/cluster/state/cluster_state.ts";
 import { ask, count, places, settled, tied } from "./tied_world.ts";
@@ -7,8 +7,9 @@ const TWO = tied({ app: {} });
 const stop = (group: string) => ({ type: "stop", group } as const);
 const start = (group: string) => ({ type: "start", group } as const);
 
-Deno.test("only the first stop raises the protocol, and it names who is too old for that", () => {
-  // Breaks when an upgrade alone bars the way back, or an old voter is sent what it refuses.
+Deno.test("the first stop raises the protocol version, and fails if a node may not support it", () => {
+  // Breaks when an upgrade alone prevents a downgrade, or an old voter receives a record that it
+  // rejects.
   const mixed = settled(TWO, ["b"]);
   assert.match(ask(mixed, stop("web"))!, /version 2 .*: b runs an older version \(upgrade it\)$/);
   assert.equal(ask(mixed, start("web")), null);
@@ -24,7 +25,7 @@ Deno.test("only the first stop raises the protocol, and it names who is too old 
   assert.deepEqual([places(world), world.view("a").protocol.inForce], ["- a", 2]);
 });
 
-Deno.test("a stop outlasts all agents and a takeover, and the volume is served meanwhile", () => {
+Deno.test("a group stays stopped through restarts and a failover, while its volume is still served", () => {
   const world = settled(TWO);
   for (const group of ["web", "app"]) {
     assert.equal(ask(world, stop(group)), null);
@@ -41,7 +42,7 @@ Deno.test("a stop outlasts all agents and a takeover, and the volume is served m
   world.crash("a");
   places(world);
   assert.equal(world.node("b").plane!.state.role, "Primary");
-  // Alone and sole, b would serve on by its mark.
+  // Even as a sole owner without a quorum, b must not start the stopped group.
   for (const name of ["b", "w"]) world.crash(name);
   world.start("b");
   places(world);
@@ -51,7 +52,7 @@ Deno.test("a stop outlasts all agents and a takeover, and the volume is served m
   assert.deepEqual([ask(world, start("web")), world.owner()], [null, "b"]);
 });
 
-Deno.test("only the record of an epoch that was taken while stopped says so", () => {
+Deno.test("the record has the bare flag only in an epoch that was taken for a stopped group's volumes", () => {
   const world = settled(TWO);
   const bare = (group: string) => {
     places(world);
@@ -73,7 +74,7 @@ Deno.test("a group starts again where it was stopped, not where it is preferred"
   assert.equal(places(world), "b b");
 });
 
-Deno.test("stop and start say why they cannot be done", () => {
+Deno.test("stop, start and move report why they fail for an unknown, stopped or banned group, or in maintenance", () => {
   const world = settled(TWO);
   assert.match(ask(world, stop("wbe"))!, /no group wbe/);
   ask(world, { type: "maintenance", on: true });
@@ -85,7 +86,7 @@ Deno.test("stop and start say why they cannot be done", () => {
   assert.match(ask(world, start("app"))!, /is not running\. No node .* a is banned after/);
 });
 
-Deno.test("a push brings a new group and new ties, and what need not move stays", () => {
+Deno.test("a push adds a group and constraints without restarting the groups that need not move", () => {
   const world = settled(tied({ app: { prefer: ["b"] } }));
   const next = tied({ app: { togetherWith: ["web"] }, batch: { neverWith: ["web"] } }, {
     hash: "next",

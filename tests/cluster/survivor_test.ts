@@ -28,7 +28,7 @@ function noted(world: World, node: string, rule: string): number {
   return world.node(node).notes.filter((note) => note.rule === rule).length;
 }
 
-/** Lets a cut pair run until both serve, then hear each other again. */
+/** Partitions a two-node cluster and runs it until both nodes are serving. */
 function parted(shape: Shape = {}): World {
   const world = settled(shape);
   world.mayDouble = true;
@@ -39,7 +39,7 @@ function parted(shape: Shape = {}): World {
   return world;
 }
 
-Deno.test("survivor: a dead owner is replaced after deadtime, by nobody's leave", () => {
+Deno.test("survivor: the group fails over after deadtime without fencing or a witness", () => {
   const world = settled();
   world.crash("a");
   const took = world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
@@ -50,7 +50,7 @@ Deno.test("survivor: a dead owner is replaced after deadtime, by nobody's leave"
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("survivor: the death of the other does not interrupt an owner", () => {
+Deno.test("survivor: the failure of the passive node does not interrupt the owner", () => {
   // Breaks when its lease runs out before the silent peer counts as dead.
   const world = settled();
   world.crash("b");
@@ -60,7 +60,7 @@ Deno.test("survivor: the death of the other does not interrupt an owner", () => 
   assert.deepEqual(members(world, "a"), ["replica-a-1"]);
 });
 
-Deno.test("survivor: while both hear each other a move is a release, and no epoch has two owners", () => {
+Deno.test("survivor: a move keeps both replicas in sync, and the nodes use disjoint epochs", () => {
   const world = settled();
   for (const to of ["b", "a", "b"]) {
     const before = world.view("a").groups[0]!.epoch;
@@ -72,8 +72,9 @@ Deno.test("survivor: while both hear each other a move is a release, and no epoc
   }
 });
 
-Deno.test("survivor: a cut pair serves twice; one side ends when they hear each other, and keeps its data", () => {
-  // Breaks when both go on, when the parted records are mixed, or when nothing says so.
+Deno.test("survivor: after a split brain, one node stops the group and keeps its data", () => {
+  // Breaks when both nodes continue, their diverged records are mixed, or the split brain is not
+  // logged.
   const world = parted();
   world.client.stop();
   world.run(DEADTIME);
@@ -98,7 +99,7 @@ Deno.test("survivor: a cut pair serves twice; one side ends when they hear each 
   assert.deepEqual(disks(), data);
 });
 
-Deno.test("survivor: addresses without data: after the cut one node serves, within a keepalive or two", () => {
+Deno.test("survivor: a group without volumes runs on one node within two keepalives after a partition heals", () => {
   const world = parted({ volume: false });
   world.heal();
   const took = world.until("one serves", () => world.serving().length === 1, DEADTIME);
@@ -108,8 +109,8 @@ Deno.test("survivor: addresses without data: after the cut one node serves, with
   assert.equal(world.serving().length, 1);
 });
 
-Deno.test("survivor: a node that boots alone waits for its peer, however long", () => {
-  // What the other wrote alone is not known here.
+Deno.test("survivor: a node that boots alone waits indefinitely for its peer", () => {
+  // The node cannot know what its peer wrote in the meantime.
   const world = settled();
   world.crash("b");
   world.run(15 * DEADTIME);
@@ -123,8 +124,8 @@ Deno.test("survivor: a node that boots alone waits for its peer, however long", 
   world.until("b is in sync", () => members(world, "a").length === 2, 6 * DEADTIME);
 });
 
-Deno.test("survivor: one heartbeat of the peer is no knowledge of what it wrote", () => {
-  // Breaks when having heard the peer is enough to take its silence for death.
+Deno.test("survivor: a booted node does not take over if it has only received a heartbeat from its peer", () => {
+  // Breaks when a node may decide alone before it has read the records together with its peer.
   const world = settled();
   world.crash("b");
   world.run(15 * DEADTIME);
@@ -138,7 +139,7 @@ Deno.test("survivor: one heartbeat of the peer is no knowledge of what it wrote"
   assert.deepEqual(world.serving(), []);
 });
 
-Deno.test("survivor: boot_alone serves after initdead, and only a replica that may be up to date", () => {
+Deno.test("survivor: with boot_alone, a node that boots alone takes over after initdead", () => {
   const world = settled({ bootAlone: true });
   world.crash("b");
   world.crash("a");
@@ -148,8 +149,8 @@ Deno.test("survivor: boot_alone serves after initdead, and only a replica that m
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
 });
 
-Deno.test("survivor: a replica that knows itself outside the in-sync set never takes", () => {
-  // Breaks when boot_alone, or a silent peer, goes before what the own record says.
+Deno.test("survivor: a replica that is known to be outside the in-sync set never takes over", () => {
+  // Breaks when boot_alone or a silent peer overrides the node's own record.
   const world = settled({ bootAlone: true });
   world.crash("a");
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
@@ -168,7 +169,7 @@ Deno.test("survivor: a replica that knows itself outside the in-sync set never t
   assert.deepEqual(world.serving(), []);
 });
 
-Deno.test("survivor: a planned stop hands over at once", () => {
+Deno.test("survivor: a planned shutdown moves the group without waiting for deadtime", () => {
   const world = settled();
   world.event("a", { type: "shutdown" });
   const took = world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
@@ -176,7 +177,7 @@ Deno.test("survivor: a planned stop hands over at once", () => {
   assert.equal(noted(world, "b", "lease-lost"), 0);
 });
 
-Deno.test("survivor: loss and one-way links do not make two owners while one hears the other", () => {
+Deno.test("survivor: a one-way cut does not cause two owners", () => {
   const world = settled();
   world.cuts.add("a>b");
   world.run(10 * DEADTIME);
@@ -184,8 +185,9 @@ Deno.test("survivor: loss and one-way links do not make two owners while one hea
   world.until("one serves", () => world.owner() !== null, 4 * DEADTIME);
 });
 
-Deno.test("survivor: who ends right after its take is not written to before its next run knows of it", () => {
-  // Breaks when the owner before makes a mixture of the only replica that the newest record names.
+Deno.test("survivor: the cluster recovers if a node crashes just after its take during a partition", () => {
+  // Breaks when the previous owner resyncs, and so corrupts, the only replica that the newest
+  // record lists.
   for (let seed = 1; seed <= 10; seed++) {
     const world = settled({}, seed);
     world.mayDouble = true;

@@ -1,4 +1,7 @@
-/** Voters before a swap meet what those after it have decided. */
+/**
+ * Tests requests under the voter list from before a swap, when the new list has already chosen
+ * further records.
+ */
 import assert from "node:assert/strict";
 import type { ClusterRecord } from "../../src/protocol/messages.ts";
 import { handleAccept } from "../../src/cluster/register/acceptor.ts";
@@ -8,7 +11,10 @@ import { votersAfter } from "../../src/cluster/register/voter_swap.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-/** b, which knows the first record alone; the swap of w for v; and what was decided after that. */
+/**
+ * Returns the state of b, which knows only the first record, a record that replaces w with v, and a
+ * later record.
+ */
 function swapped() {
   const world = new World({ config: makeConfig() });
   world.startAll();
@@ -25,8 +31,8 @@ function swapped() {
   return { state, ballot, first, swap, later };
 }
 
-Deno.test("a voter that holds what was decided after a swap does not go back to the swap", () => {
-  // Breaks when the voters before complete it late: what was decided since would be gone.
+Deno.test("a late ACCEPT for a swap does not overwrite a later record", () => {
+  // Breaks when the former voters complete the swap late and so erase later decisions.
   const { state, ballot, swap, later } = swapped();
   const { accepted } = state.acceptor;
   accepted.set("cluster", { ballot, proposal: { value: later } });
@@ -40,8 +46,9 @@ Deno.test("a voter that holds what was decided after a swap does not go back to 
   assert.equal(accepted.get("cluster")!.proposal.value, later);
 });
 
-Deno.test("who asks the voters before a swap and finds what came after it asks those after", () => {
-  // Breaks when it completes that record by voters who have no say in it any more.
+Deno.test("a reader that finds a record from after a swap restarts with the new voters", () => {
+  // Breaks when the reader completes that record with the former voters, whose votes no longer
+  // count.
   const { state, ballot, first, later } = swapped();
   const register = state.registers.get("cluster")!;
   startRead(state, register, majorityIn(first));
@@ -60,8 +67,9 @@ Deno.test("who asks the voters before a swap and finds what came after it asks t
   assert.equal(register.attempt!.phase, "prepare");
 });
 
-Deno.test("who finds the first record completes it, whichever nodes its own file names", () => {
-  // Breaks when it asks the listed voters alone: none has accepted the record yet, so all refuse.
+Deno.test("the first record is not mistaken for a swap if the reader's configuration has different nodes", () => {
+  // Breaks when the reader asks only the listed voters, which all refuse because none has accepted
+  // the record yet.
   const voters = (...nodes: string[]) => nodes.map((node) => ({ node, voterId: `${node}-1` }));
   const value: ClusterRecord = {
     version: 1,

@@ -16,8 +16,8 @@ function members(world: World, node: string): readonly string[] {
   return world.view(node).records.groups["web"]?.volumes["data"]?.upToDate ?? [];
 }
 
-Deno.test("a crashed owner is replaced within deadtime and a little", () => {
-  // Breaks when candidates wait longer than the voters make them, or duel.
+Deno.test("the group fails over within deadtime plus two keepalives after its owner crashes", () => {
+  // Breaks when candidates wait longer than the voters require, or compete with each other.
   const times: number[] = [];
   for (let seed = 1; seed <= 20; seed++) {
     const world = settled({}, seed);
@@ -30,8 +30,8 @@ Deno.test("a crashed owner is replaced within deadtime and a little", () => {
   assert.ok(worst <= DEADTIME + 2 * KEEPALIVE, `${worst} ms`);
 });
 
-Deno.test("everybody sees that the survivor runs the group, also when no third vote is left", () => {
-  // Breaks when the witness counts its own grant alone and believes the owner without a lease.
+Deno.test("the witness shows the group as running after a failover, with only two voters left", () => {
+  // Breaks when the witness counts only its own grant, and concludes that the owner has no lease.
   const world = settled();
   world.crash("a");
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
@@ -40,8 +40,9 @@ Deno.test("everybody sees that the survivor runs the group, also when no third v
   assert.ok(!world.node("w").notes.some(({ rule }) => rule === "no-candidate"));
 });
 
-Deno.test("an owner that stood still never says that it runs what another node has taken", () => {
-  // Breaks when a load balancer is answered before the first timer after the pause.
+Deno.test("a paused owner reports its group as frozen after another node has taken it", () => {
+  // Breaks when a load balancer's health check succeeds after the pause, before the first timer has
+  // fired.
   const world = settled();
   world.pause("a", 10 * DEADTIME);
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
@@ -61,7 +62,7 @@ Deno.test("a move does not wait for deadtime, keeps both replicas in sync and is
   assert.equal(world.node("w").commands.get(7), null);
 });
 
-Deno.test("a move takes a few round trips, however long the keepalive", () => {
+Deno.test("a move takes a few round trips and does not wait for a heartbeat", () => {
   // Breaks when the successor waits for a heartbeat, a tick or a read to learn of the release.
   for (let seed = 1; seed <= 10; seed++) {
     const world = settled({ volume: false }, seed);
@@ -96,8 +97,8 @@ Deno.test("failback never: the group stays where it is", () => {
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("an owner that is cut off freezes, is replaced, and is deposed by force when it returns", () => {
-  // The old owner must be silent before the new one speaks (the world checks that).
+Deno.test("a partitioned owner freezes, is replaced, and stops the group by force when it returns", () => {
+  // The world checks that the old owner stops serving before the new one begins.
   const world = settled();
   world.cut("a", ["b", "w"]);
   world.until("a is frozen", () => world.serving().length === 0, DEADTIME);
@@ -112,8 +113,8 @@ Deno.test("an owner that is cut off freezes, is replaced, and is deposed by forc
   world.until("a is in sync again", () => members(world, "b").length === 2, 5 * DEADTIME);
 });
 
-Deno.test("an owner that is cut off while nobody can take over thaws and goes on", () => {
-  // Breaks when losing the lease is taken for losing the group.
+Deno.test("a partitioned owner resumes in the same epoch if no other node could take over", () => {
+  // Breaks when the loss of the lease is treated as the loss of the group.
   const world = settled();
   world.cut("a", ["b", "w"]);
   world.cut("b", ["w"]);
@@ -125,7 +126,7 @@ Deno.test("an owner that is cut off while nobody can take over thaws and goes on
   assert.ok(world.node("a").notes.some(({ rule }) => rule === "lease-back"));
 });
 
-Deno.test("the loss of the witness changes nothing", () => {
+Deno.test("the loss of the witness does not interrupt the group", () => {
   // Breaks when the witness is needed while two data nodes hear each other.
   const world = settled();
   world.crash("w");
@@ -136,8 +137,9 @@ Deno.test("the loss of the witness changes nothing", () => {
   assert.deepEqual(rules.filter((rule) => rule === "lease-lost"), []);
 });
 
-Deno.test("an idle pair: one node goes, then the witness reboots, and the survivor serves on", () => {
-  // Breaks when a dead or stopped member is not shrunk away: the owner would not be sole.
+Deno.test("an idle owner keeps serving after it loses first its peer and then the witness", () => {
+  // Breaks when a dead or stopped member stays in the in-sync set, so that the owner does not
+  // become sole.
   for (const planned of [true, false]) {
     const world = settled();
     world.client.stop();
@@ -156,7 +158,7 @@ Deno.test("an idle pair: one node goes, then the witness reboots, and the surviv
   }
 });
 
-Deno.test("a sole owner whose agent restarts without a quorum serves on under its mark", () => {
+Deno.test("a sole owner resumes its group after a restart without a quorum", () => {
   // Breaks when the only up-to-date replica waits for voters that could not overrule it.
   const world = settled();
   world.crash("b");
@@ -174,8 +176,8 @@ Deno.test("a sole owner whose agent restarts without a quorum serves on under it
   assert.equal(world.owner(), "a");
 });
 
-Deno.test("the mark of an epoch that is past gives way: a newer owner has written to the replica", () => {
-  // Breaks when the mark alone counts: what is served under it is refused, or two serve.
+Deno.test("a sole mark is ignored if the replica has since seen a later epoch", () => {
+  // Breaks when an outdated mark is trusted, so that the promotion fails or two nodes serve.
   const world = settled();
   world.crash("b");
   world.run(12 * DEADTIME);
@@ -188,7 +190,7 @@ Deno.test("the mark of an epoch that is past gives way: a newer owner has writte
   assert.deepEqual(world.serving(), []);
 });
 
-Deno.test("an owner restarted in place takes again at once, in a new epoch", () => {
+Deno.test("an owner whose agent restarts takes its group again immediately, in a new epoch", () => {
   // Breaks when a restarted agent waits out the window that its own earlier run was granted.
   const world = settled();
   world.crash("a");
@@ -199,8 +201,8 @@ Deno.test("an owner restarted in place takes again at once, in a new epoch", () 
   assert.equal(world.view("a").groups[0]?.epoch, 2);
 });
 
-Deno.test("an agent that keeps crashing does not hold the others off", () => {
-  // Breaks when refusals are by node instead of by run: heard every 300 ms, owner for ever.
+Deno.test("an agent that keeps crashing does not prevent a failover", () => {
+  // Breaks when the heartbeats of each short-lived agent process keep its node the owner forever.
   const world = settled();
   const end = world.now + 6 * DEADTIME;
   while (world.now < end && world.owner() !== "b") {
@@ -212,7 +214,7 @@ Deno.test("an agent that keeps crashing does not hold the others off", () => {
   assert.equal(world.owner(), "b", world.story());
 });
 
-Deno.test("an owner that hears nobody does not block the others for ever", () => {
+Deno.test("an owner that can send but not receive frames does not prevent a failover", () => {
   // Breaks when voters grant, or candidates wait for, an owner that is heard but cannot hear.
   const world = settled();
   world.cuts.add("w>a");
@@ -224,7 +226,7 @@ Deno.test("an owner that hears nobody does not block the others for ever", () =>
   deaf.until("b serves", () => deaf.owner() === "b", 4 * DEADTIME);
 });
 
-Deno.test("a cut between the data nodes alone moves nothing", () => {
+Deno.test("a partition between the data nodes causes no failover while the witness reaches both", () => {
   // Breaks when a candidate that does not hear the owner may take while the witness grants it.
   const world = settled();
   world.cut("a", ["b"]);
@@ -234,7 +236,7 @@ Deno.test("a cut between the data nodes alone moves nothing", () => {
   assert.deepEqual(members(world, "a"), ["replica-a-1"]);
 });
 
-Deno.test("an owner that was paused is frozen until it has read, and its group moved on", () => {
+Deno.test("the group fails over during a long pause of its owner, which does not serve again afterwards", () => {
   // Breaks when a resumed process answers from a lease that ran out while it slept.
   const world = settled();
   world.pause("a", 4 * DEADTIME);
@@ -244,8 +246,8 @@ Deno.test("an owner that was paused is frozen until it has read, and its group m
   assert.equal(world.owner(), "b");
 });
 
-Deno.test("a short pause longer than the lease freezes, reads and thaws in the same epoch", () => {
-  // Breaks when a pause without a takeover costs the group.
+Deno.test("an owner that is paused for slightly longer than its lease resumes in the same epoch", () => {
+  // Breaks when a pause stops the group although no failover has happened.
   const world = settled();
   const a = world.node("a");
   const sinceHeartbeat = () => a.now - a.state!.lastHeartbeat;
@@ -259,8 +261,8 @@ Deno.test("a short pause longer than the lease freezes, reads and thaws in the s
   assert.equal(world.view("a").groups[0]?.epoch, 1);
 });
 
-Deno.test("a candidate that was paused does not take the groups of those it did not hear", () => {
-  // Breaks when own sleep is mistaken for everybody else's death.
+Deno.test("a passive node that was paused does not declare its peers dead or take over", () => {
+  // Breaks when a node mistakes its own pause for the failure of all other nodes.
   const world = settled();
   world.pause("b", 3 * DEADTIME);
   world.run(6 * DEADTIME);
@@ -300,7 +302,7 @@ Deno.test("a group that fails on one node goes to the other, and back only after
   assert.deepEqual(world.view("w").groups[0]?.failed, {});
 });
 
-Deno.test("a group that cannot start where it was moved goes back", () => {
+Deno.test("a moved group returns to its previous node if it fails to start on the target", () => {
   // Breaks when a failed start leaves the group owned by a node that does not run it.
   const world = settled();
   world.node("b").ailment.fails = 1;
@@ -312,7 +314,7 @@ Deno.test("a group that cannot start where it was moved goes back", () => {
 Deno.test("a group that was stopped by force is not released, and the other node takes it", () => {
   // Breaks when `released` is claimed for a volume that was not drained: it would keep upToDate.
   const world = settled();
-  // The last flush takes longer than a stop may.
+  // Make the final flush take longer than the stop timeout.
   const stopTime = replicaWait(world.config.volumes, "data");
   world.node("a").disk.latency = [3 * stopTime, 3 * stopTime];
   world.event("a", { type: "failed", group: "web", reason: "disk" });
@@ -321,9 +323,9 @@ Deno.test("a group that was stopped by force is not released, and the other node
   assert.ok(!world.node("a").notes.some(({ rule }) => rule === "released"));
 });
 
-Deno.test("shutdown of the owner releases, the other node takes at once, then the agent may end", () => {
-  // Breaks when a planned stop costs deadtime, the agent ends before it has released, or it ends
-  // before it has told that to the others.
+Deno.test("the shutdown of an owner releases its group, which the other node takes immediately", () => {
+  // Breaks when a planned shutdown costs a deadtime, or the agent exits before it has released the
+  // group and informed the other nodes.
   for (let seed = 1; seed <= 20; seed++) {
     const world = settled({}, seed);
     world.run(world.random() * KEEPALIVE);
@@ -336,7 +338,7 @@ Deno.test("shutdown of the owner releases, the other node takes at once, then th
   }
 });
 
-Deno.test("shutdown without a quorum ends within a bound", () => {
+Deno.test("a shutdown without a quorum finishes in bounded time", () => {
   // Breaks when an agent that cannot release hangs the machine's shutdown.
   const world = settled();
   world.crash("b");
@@ -364,7 +366,7 @@ Deno.test("a move to a node that cannot run the group is refused with the reason
   assert.equal(world.owner(), "a");
 });
 
-Deno.test("a replica that lost power and another that did not: the clean one takes", () => {
+Deno.test("a replica that lost power waits for the clean replica, which then takes the group", () => {
   // Breaks when a replica that may miss acknowledged writes is promoted.
   const world = settled();
   world.run(DEADTIME);
@@ -379,8 +381,8 @@ Deno.test("a replica that lost power and another that did not: the clean one tak
   world.until("a serves", () => world.owner() === "a", 3 * DEADTIME);
 });
 
-Deno.test("when all members lost power the group starts; after_power_loss = go starts without the other", () => {
-  // Breaks P4 after a power cut of the whole site.
+Deno.test("after both replicas lost power, the group waits for both unless after_power_loss is go", () => {
+  // Breaks when the group stays down after a power failure of the whole site (P4).
   const world = settled();
   for (const name of ["a", "b"]) {
     world.crash(name);
@@ -401,7 +403,7 @@ Deno.test("when all members lost power the group starts; after_power_loss = go s
   go.until("b serves", () => go.owner() === "b", 15 * DEADTIME);
 });
 
-Deno.test("a blank disk or a restored snapshot in a member's place is no member", () => {
+Deno.test("a node cannot take over after its disk was replaced or restored from a snapshot", () => {
   // Breaks when the in-sync set is read as node names.
   for (const change of [{ replicaId: "another" }, { generation: "00000000000000aa" }]) {
     const world = settled();
@@ -414,8 +416,9 @@ Deno.test("a blank disk or a restored snapshot in a member's place is no member"
   }
 });
 
-Deno.test("a node that may run no group takes none, says why to the others, and takes when it may", () => {
-  // Breaks when a node without the watchdog that it needs serves, or is waited for in silence.
+Deno.test("a node that is unfit to run groups reports the reason, and takes over only once it is fit", () => {
+  // Breaks when a node serves without its required watchdog, or the cluster waits for it without
+  // explanation.
   const world = settled();
   world.event("b", { type: "unfit", reason: "it has no watchdog" });
   world.run(DEADTIME);

@@ -1,4 +1,6 @@
-/** The textbook's part of the register alone: simple majorities, and a network that does what it likes. */
+/**
+ * Tests the basic CASPaxos proposer in isolation, with simple majorities and an unreliable network.
+ */
 import assert from "node:assert/strict";
 import { compareBallots } from "../../src/protocol/ballot.ts";
 import type { Ballot, GroupRecord } from "../../src/protocol/messages.ts";
@@ -29,7 +31,7 @@ const MAJORITY: Strategy = {
   },
 };
 
-/** Voters that keep the rules of Paxos, and proposers that know nothing of each other. */
+/** A model of correct Paxos acceptors, which independent proposers use concurrently. */
 class Register {
   readonly random: SeededRandom;
   readonly voters: { promised: Ballot | null; accepted: Found }[];
@@ -43,7 +45,7 @@ class Register {
     this.voters = Array.from({ length: voters }, () => ({ promised: null, accepted: null }));
   }
 
-  /** Begins an operation; its steps are taken by {@linkcode step}, in any order with those of others. */
+  /** Begins an operation. {@linkcode step} advances it, interleaved with other operations. */
   begin(node: string, change: Change | null): Attempt {
     const voters = this.voters.map((_, index) => ({ node: `${index}`, voterId: `${index}` }));
     const needed = Math.floor(voters.length / 2) + 1;
@@ -51,7 +53,10 @@ class Register {
     return createAttempt(ballot, { voters, votersVersion: 1, needed }, change, 0);
   }
 
-  /** One message goes there and back, or is lost on either way; what is known in the end, or null. */
+  /**
+   * Exchanges one request and reply with a random voter; either may be lost. Returns the result if
+   * the operation has finished, and otherwise null.
+   */
   step(attempt: Attempt): { readonly known: Found } | null {
     const index = this.random.below(this.voters.length);
     const voter = this.voters[index]!;
@@ -87,9 +92,9 @@ class Register {
   }
 }
 
-Deno.test("one value a version is chosen, and only what was chosen is known", () => {
-  // Breaks when a change is built on anything but its base, the newest value is not completed, or a read
-  // takes what one voter holds for chosen.
+Deno.test("at most one value is chosen for each version, and operations return only chosen values", () => {
+  // Breaks when a change builds on the wrong version, the newest value is not completed, or a read
+  // treats the value of a single voter as chosen.
   fc.assert(fc.property(fc.nat(1_000_000), fc.integer({ min: 1, max: 5 }), (seed, voters) => {
     const register = new Register(seed, voters);
     const { random, chosen } = register;

@@ -1,4 +1,4 @@
-/** Worlds with several groups, for tests of stops and ties. */
+/** Helpers for simulations with several groups, used to test stopped groups and constraints. */
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import type { Config, GroupConfig } from "../../src/config/types.ts";
@@ -6,7 +6,7 @@ import { checkMessage } from "../../src/wire/messages.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 
-/** Group web has the volume; the others that are named have none. */
+/** Builds a configuration with these groups and their settings. Only group web has a volume. */
 export function tied(ties: Record<string, Partial<GroupConfig>>, shape: Shape = {}): Config {
   const config = makeConfig({
     ...shape,
@@ -15,7 +15,7 @@ export function tied(ties: Record<string, Partial<GroupConfig>>, shape: Shape = 
   return { ...config, groups: config.groups.map((group) => ({ ...group, ...ties[group.name] })) };
 }
 
-/** A cluster at rest; `old`: nodes that speak only the first version. */
+/** Starts a cluster and lets it settle. The nodes in `old` support only protocol version 1. */
 export function settled(config: Config, old: readonly string[] = []): World {
   const world = new World({
     config,
@@ -29,7 +29,7 @@ export function settled(config: Config, old: readonly string[] = []): World {
   return world;
 }
 
-/** The answer of the witness: an error, or null. */
+/** Runs a command on the witness, and returns its error or null. */
 export function ask(world: World, command: OperatorCommand): string | null {
   const { commands } = world.node("w");
   const id = commands.size;
@@ -38,13 +38,15 @@ export function ask(world: World, command: OperatorCommand): string | null {
   return commands.get(id)!;
 }
 
-/** Where the groups run after a while, in the order of the file: `a b -`. */
+/**
+ * Lets the cluster settle and lists the node of each group in configuration order, such as `a b -`.
+ */
 export function places(world: World): string {
   world.run(4 * DEADTIME);
   return world.config.groups.map(({ name }) => world.owner(name) ?? "-").join(" ");
 }
 
-/** How often a node has noted a rule about a group. */
+/** Counts the events with this rule that all nodes have logged for a group. */
 export function count(world: World, rule: string, group: string): number {
   return [...world.nodes.values()].flatMap(({ notes }) => notes)
     .filter((note) => note.rule === rule && note.group === group).length;

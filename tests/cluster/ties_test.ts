@@ -1,4 +1,7 @@
-/** `after`, `together_with` and `never_with`. The order of the steps is in `tests/scenarios/ties_*.txt`. */
+/**
+ * Tests the constraints `after`, `together_with` and `never_with`. `tests/scenarios/ties_*.txt`
+ * shows the sequence of steps.
+ */
 import assert from "node:assert/strict";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME } from "./configs.ts";
@@ -8,14 +11,14 @@ const FOLLOWS = { after: ["web"], togetherWith: ["web"] };
 const AVOIDS = { neverWith: ["web"] };
 const failed = (group: string) => ({ type: "failed", group, reason: "broken" } as const);
 
-Deno.test("after alone stops nothing when the earlier group moves or is stopped", () => {
+Deno.test("an ordering constraint alone does not restart a group when its predecessor moves or stops", () => {
   const world = settled(tied({ app: { after: ["web"] } }));
   assert.equal(ask(world, { type: "move", group: "web" }), null);
   assert.equal(ask(world, { type: "stop", group: "web" }), null);
   assert.deepEqual([places(world), count(world, "start", "app")], ["- a", 1]);
 });
 
-Deno.test("a group starts without one that cannot come, and is tried again when that does", () => {
+Deno.test("a group starts if its predecessor cannot run, and after a failure is retried when the predecessor starts", () => {
   const world = settled(tied({
     db: { candidates: ["a"] },
     app: { after: ["db"], candidates: ["b"], failureTimeout: 600_000 },
@@ -29,7 +32,7 @@ Deno.test("a group starts without one that cannot come, and is tried again when 
   assert.equal(places(world), "b a b b");
 });
 
-Deno.test("partners move together whichever is moved or fails, until one can run nowhere", () => {
+Deno.test("colocated groups move together when either is moved or fails, until one cannot run on any node", () => {
   const world = settled(tied({ app: { ...FOLLOWS, prefer: ["b"] } }));
   assert.equal(places(world), "a a");
   assert.deepEqual([ask(world, { type: "move", group: "web" }), places(world)], [null, "b b"]);
@@ -41,7 +44,7 @@ Deno.test("partners move together whichever is moved or fails, until one can run
   assert.deepEqual([places(world), count(world, "start", "web")], ["b -", 4]);
 });
 
-Deno.test("partners fail back once, as the named one prefers", () => {
+Deno.test("colocated groups fail back once, to the preferred node of the group that together_with names", () => {
   // Breaks when each pulls the other to its own preferred node.
   const world = settled(tied({ app: { ...FOLLOWS, prefer: ["b"] } }, { failback: "now" }));
   world.crash("a");
@@ -52,7 +55,7 @@ Deno.test("partners fail back once, as the named one prefers", () => {
   assert.deepEqual(["web", "app"].map((group) => count(world, "start", group)), [3, 3]);
 });
 
-Deno.test("rivals change places for a move, and so that both can run", () => {
+Deno.test("groups with never_with swap nodes after a move or a failure, so that both can run", () => {
   const world = settled(tied({ batch: AVOIDS }, { failback: "now" }));
   assert.deepEqual([ask(world, { type: "move", group: "web" }), places(world)], [null, "b a"]);
   assert.deepEqual([ask(world, { type: "move", group: "batch" }), places(world)], [null, "a b"]);
@@ -66,14 +69,14 @@ Deno.test("rivals change places for a move, and so that both can run", () => {
   assert.deepEqual([ask(world, { type: "start", group: "web" }), places(world)], [null, "a -"]);
 });
 
-Deno.test("a rival is not driven away while another node is free", () => {
+Deno.test("a failover uses a free node rather than displacing a never_with group", () => {
   const world = settled(tied({ batch: AVOIDS }, { nodes: ["a", "b", "c", "w"], volume: false }));
   world.crash("a");
   assert.deepEqual([places(world), count(world, "start", "batch")], ["c b", 1]);
 });
 
-Deno.test("an owner that only the witness hears, or that restarts in place, stops no tied group", () => {
-  // Breaks when silence is taken for a group that needs another node.
+Deno.test("a constrained group keeps running while the other group's owner is partitioned or restarts in place", () => {
+  // Breaks when an unreachable owner is assumed to need another node for its group.
   const world = settled(tied({ batch: { ...AVOIDS, after: ["web"] } }, { volume: false }));
   world.cut("a", ["b"]);
   assert.equal(places(world), "a b");

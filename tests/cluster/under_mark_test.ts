@@ -1,11 +1,14 @@
-/** A group that is served under the `sole` mark of an earlier run, where nobody can grant it a lease. */
+/**
+ * Tests a group that a restarted agent serves without a quorum, under the `sole` mark of its
+ * previous process.
+ */
 import assert from "node:assert/strict";
 import type { Config, ResourceConfig } from "../../src/config/types.ts";
 import { createReplica } from "../../src/sim/hardware/replica.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
 
-/** The others go one after the other, then `a` restarts. */
+/** Crashes the other nodes one at a time, and then restarts the agent on a. */
 function serveUnderMark(world: World, others: readonly string[]): void {
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 9 * DEADTIME);
@@ -36,7 +39,7 @@ function withTwoVolumes(seed: number): World {
   return world;
 }
 
-Deno.test("under the mark: the first volume drains after the second has given up its mark", () => {
+Deno.test("a sole owner stops cleanly if one volume is still draining after another has cleared its mark", () => {
   for (let seed = 1; seed <= 8; seed++) {
     const world = withTwoVolumes(seed);
     serveUnderMark(world, ["b", "w"]);
@@ -50,7 +53,7 @@ Deno.test("under the mark: the first volume drains after the second has given up
   }
 });
 
-Deno.test("under the mark: a survivor goes on after a pause, though no read can end", () => {
+Deno.test("a sole owner in survivor mode resumes after a pause, although it cannot complete a read", () => {
   const config = makeConfig({ nodes: ["a", "b"], witnesses: [], quorum: "survivor" });
   const world = new World({ config });
   serveUnderMark(world, ["b"]);

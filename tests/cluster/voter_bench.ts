@@ -1,4 +1,4 @@
-/** One voter, and the messages that tests make up for it. */
+/** A test harness for a single voter, and builders for the messages that it receives. */
 import assert from "node:assert/strict";
 import { createCluster, step } from "../../src/cluster/cluster.ts";
 import type { ClusterEffect } from "../../src/protocol/events.ts";
@@ -13,7 +13,7 @@ import type {
 } from "../../src/protocol/messages.ts";
 import { DEADTIME, KEEPALIVE, makeConfig } from "./configs.ts";
 
-/** One voter `w`, driven by hand: what it answers to `a` and `b`, whose frames are made up here. */
+/** Runs the core of the voter w, and feeds it synthetic frames from a and b. */
 export class Bench {
   now = 10_000;
   readonly log: VoterLogRecord[] = [];
@@ -21,7 +21,9 @@ export class Bench {
   #seq = new Map<string, number>();
   readonly #incarnations = new Map([["a", 1], ["b", 1]]);
   heardSeq = 0;
-  /** Whether the peers say the ids that the record lists, so that this node may ask them too. */
+  /**
+   * Whether the peers report their listed voter IDs, which allows w to start operations of its own.
+   */
   peersVote = false;
 
   constructor(log: readonly VoterLogRecord[] = clusterLog()) {
@@ -48,7 +50,9 @@ export class Bench {
     this.hello();
   }
 
-  /** Both peers show that they are no recordings. */
+  /**
+   * Sends heartbeats from both peers that echo this voter, so that they pass its replay protection.
+   */
   hello(): void {
     this.tick();
     for (const node of ["a", "b"]) this.send(node, heartbeat({ hears: this.heardSeq }));
@@ -82,7 +86,7 @@ export class Bench {
     return { node, incarnation: this.#incarnations.get(node)!, seq, protocol: 1, body };
   }
 
-  /** A new run of that node, after the one before has fallen silent. */
+  /** Restarts a peer with a new incarnation, after the previous one has fallen silent. */
   reborn(node: string): void {
     this.now += 2 * KEEPALIVE;
     this.#incarnations.set(node, this.#incarnations.get(node)! + 1);
@@ -97,7 +101,7 @@ export class Bench {
     return this.run({ type: "frame", link: 0, frame: this.frame(node, body) });
   }
 
-  /** The answer of the voter to one message, as words. */
+  /** Sends a request and returns the voter's reply as text, such as "REFUSED ballot". */
   ask(node: string, body: Message): string {
     const answers = this.send(node, body).flatMap((effect) =>
       effect.type === "send" && effect.to === node && effect.frame.body.type !== "HEARTBEAT" &&
@@ -112,7 +116,7 @@ export class Bench {
     return answer!.type === "REFUSED" ? `REFUSED ${answer!.why}` : answer!.type;
   }
 
-  /** What the next heartbeats say is granted for `web`, by sequence number; null: nothing. */
+  /** Returns the sequence number that the voter's next heartbeat grants for group web, or null. */
   granted(): number | null {
     this.now += KEEPALIVE;
     for (const effect of this.tick()) {
@@ -124,12 +128,12 @@ export class Bench {
   }
 }
 
-/** Of the node's first run. */
+/** Builds a ballot of the node's first incarnation. */
 export function ballot(n: number, node: string): Ballot {
   return { n, node, incarnation: 1 };
 }
 
-/** The log of a voter that the first record lists. */
+/** Builds the log of a voter that has accepted a cluster record which lists it. */
 export function clusterLog(votersVersion = 1): VoterLogRecord[] {
   const voters = ["a", "b", "w"].map((node) => ({ node, voterId: `voter-${node}` }));
   const value = {
@@ -146,7 +150,7 @@ export function clusterLog(votersVersion = 1): VoterLogRecord[] {
   ];
 }
 
-/** One that echoes frame `hears` of the voter. */
+/** Builds a heartbeat that echoes the voter's frame with the sequence number `hears`. */
 export function heartbeat(
   { hears = 0, asks = {} }: { hears?: number; asks?: Record<string, number> } = {},
 ): Heartbeat {
@@ -169,15 +173,15 @@ export function heartbeat(
   };
 }
 
-/** A record of the group. */
+/** Builds a record of group web in which both replicas are in sync. */
 export function record(version: number, epoch: number, owner: string | null): GroupRecord {
   const volumes = { data: { generation: "g", upToDate: ["replica-a-1", "replica-b-1"] } };
   return { version, epoch, owner: owner ? { node: owner, incarnation: 1 } : null, volumes };
 }
 
-/** Of the one group. */
+/** The register of the only group. */
 export const register = "group:web" as const;
-/** What a take from the first owner states. */
+/** The `takes` field for a take from a in epoch 1. */
 export const fromA: Takes = { node: "a", incarnation: 1, epoch: 1 };
 
 /** A PREPARE in the group's register. */
@@ -198,7 +202,9 @@ export function accept(
   return { type: "ACCEPT", register, votersVersion, ballot: ballot(n, node), proposal };
 }
 
-/** `a` owns epoch 1, past the voter's wait after its own start. */
+/**
+ * Returns a voter that has accepted a as the owner of epoch 1, and whose startup refusal has ended.
+ */
 export function owned(): Bench {
   const bench = new Bench();
   bench.pass(DEADTIME + 50);

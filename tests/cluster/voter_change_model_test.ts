@@ -1,41 +1,47 @@
 /**
- * Changes of the voters, in three models apart from the code: a swap with a takeover, an addition and a
- * removal with a takeover, and any sequence of steps with the value of a register. In the first two the
- * voters are a, b and w, and v replaces w; a owns the group, and b wants to take it. Whatever a message
- * could delay is a step that may come at any time, or never.
+ * Checks changes of the voters in three abstract models: a swap during a failover, an addition and
+ * a removal during a failover, and the value of a register under any sequence of changes.
+ *
+ * In the first two models, the voters are a, b and w, and v replaces w. Node a owns the group, and
+ * b tries to take it. Each message delivery is a step that may happen at any time, or never.
  */
 import assert from "node:assert/strict";
 import { answersNeeded } from "../../src/cluster/register/blank_voters.ts";
 import { majorityOf } from "../../src/cluster/register/quorum.ts";
 
-/** Ticks that a voter refuses a take from whom it granted; a lease is one shorter. */
+/**
+ * The number of ticks for which a voter refuses takes after a grant. A lease is one tick shorter.
+ */
 const WINDOW = 3;
 
 interface Rules {
-  /** A grant states the version of the voters that its giver holds; later ones than known do not count. */
+  /**
+   * A grant carries the voter's version of the list, and does not count if the owner does not know
+   * that version.
+   */
   readonly statesVersion: boolean;
-  /** A new voter is asked when a majority of those before has accepted. */
+  /** The new voter is asked only after a majority of the former voters has accepted. */
   readonly formerFirst: boolean;
-  /** It refuses every take for one window. */
+  /** The new voter refuses every take for one window. */
   readonly newcomerWaits: boolean;
 }
 
 type VoterName = "a" | "b" | "w" | "v";
 
 interface State {
-  /** Who has accepted the list a, b, v. */
+  /** Whether each voter has accepted the new list {a, b, v}. */
   readonly accepted: Readonly<Record<VoterName, boolean>>;
-  /** a knows that it is chosen. */
+  /** Node a knows that the new list is chosen. */
   readonly known: boolean;
-  /** Ticks of refusal left, by voter: a's newest heartbeat was granted that long ago. */
+  /** For each voter, the remaining ticks of the window that its last grant to a opened. */
   readonly refuses: Readonly<Record<VoterName, number>>;
   /** Voters that held the new list when they granted. */
   readonly newly: Readonly<Record<VoterName, boolean>>;
-  /** Ticks of refusal left at v, for takes from anybody. */
+  /** The remaining ticks for which v, as a new voter, refuses all takes. */
   readonly joining: number;
   /** v was told that a owns the group. */
   readonly told: boolean;
-  /** Who has accepted b's take, under the list before or the new one. */
+  /** Whether each voter has accepted the take by b, and under which list. */
   readonly takes: Readonly<Record<VoterName, "" | "before" | "after">>;
 }
 
@@ -51,25 +57,27 @@ const START: State = {
 
 const VOTERS = ["a", "b", "w", "v"] as const;
 
-/** Majorities of both lists hold the new one. */
+/** Whether majorities of both the old and the new list have accepted the new list. */
 function isChosen({ accepted: { a, b, w, v } }: State): boolean {
   const count = (...votes: boolean[]) => votes.filter(Boolean).length;
   return count(a, b, w) >= 2 && count(a, b, v) >= 2;
 }
 
-/** By two grants of the voters that a knows; its own counts like any other. */
+/**
+ * Whether a has valid grants from two voters of the list that it knows, which may include itself.
+ */
 function isLeased({ refuses, newly, known }: State, { statesVersion }: Rules): boolean {
   const listed = known ? ["a", "b", "v"] as const : ["a", "b", "w"] as const;
   return listed.filter((voter) => refuses[voter] > 1 && (!statesVersion || !newly[voter] || known))
     .length >= 2;
 }
 
-/** a accepts no take from itself while it serves. */
+/** Whether a majority has accepted the take by b. Node a never accepts it while it is serving. */
 function isTaken({ takes: { b, w, v } }: State): boolean {
   return (b === "before" && w === "before") || (b === "after" && v === "after");
 }
 
-/** What can happen next. */
+/** Yields every possible next step, with its description. */
 function* steps(
   state: State,
   { formerFirst, newcomerWaits }: Rules,
@@ -90,7 +98,7 @@ function* steps(
   }
   const chosen = isChosen(state);
   if (chosen && !known) yield ["a learns of it", { ...state, known: true }];
-  // Whoever tells v has asked the two others under the new list.
+  // The node that writes the group's record to v has first read it from a and b under the new list.
   if (chosen && !told && accepted.a && accepted.b && takes.b === "") {
     yield ["v is told of the group", { ...state, told: true }];
   }
@@ -140,12 +148,12 @@ function toTwoOwners(rules: Rules): string[] | null {
 
 const RULES: Rules = { statesVersion: true, formerFirst: true, newcomerWaits: true };
 
-Deno.test("a change of voters and a takeover never make two owners", () => {
+Deno.test("a failover during a voter swap never produces two owners", () => {
   assert.deepEqual(toTwoOwners(RULES), null);
 });
 
 for (const rule of ["statesVersion", "formerFirst", "newcomerWaits"] as const) {
-  Deno.test(`a change of voters needs the rule ${rule}`, () => {
+  Deno.test(`a voter swap can produce two owners without the rule ${rule}`, () => {
     assert.notEqual(toTwoOwners({ ...RULES, [rule]: false }), null);
   });
 }

@@ -17,7 +17,7 @@ import {
 } from "./voter_bench.ts";
 import { World } from "./world.ts";
 
-Deno.test("a voter keeps what it promised and accepted, before it answers", () => {
+Deno.test("a voter persists its votes before it answers, and remembers them after a restart", () => {
   const bench = new Bench();
   const effects = bench.send("a", prepare(5, "a"));
   const kinds = effects.filter(({ type }) => type === "persist" || type === "send")
@@ -45,7 +45,7 @@ Deno.test("retransmitted requests are answered again without another write", () 
   assert.equal(bench.log.length, length);
 });
 
-Deno.test("a voter refuses other voters' versions", () => {
+Deno.test("a voter refuses requests with a different version of the voter list", () => {
   const bench = new Bench();
   assert.equal(bench.ask("a", prepare(5, "a", undefined, 2)), "REFUSED votersVersion");
   assert.equal(bench.ask("a", prepare(5, "a", undefined, 0)), "REFUSED votersVersion");
@@ -55,8 +55,8 @@ Deno.test("a voter refuses other voters' versions", () => {
   );
 });
 
-Deno.test("voters before a swap complete it nowhere where something was decided since", () => {
-  // Breaks when they write the swap over what those after have decided.
+Deno.test("a voter refuses an older record that is proposed under the previous voter list", () => {
+  // Breaks when the former voters overwrite a decision of the new voters by completing the swap.
   const [, held] = clusterLog(2);
   const bench = new Bench([
     ...clusterLog(),
@@ -77,7 +77,7 @@ Deno.test("voters before a swap complete it nowhere where something was decided 
 });
 
 Deno.test("a voter that the record does not list has no vote", () => {
-  // Otherwise a voter that lost its state would forget for the others.
+  // Otherwise a voter that lost its state could help a quorum overlook a chosen value.
   const [, cluster] = clusterLog();
   const bench = new Bench([{ kind: "identity", voterId: "another" }, cluster!]);
   assert.equal(bench.ask("a", prepare(5, "a")), "REFUSED votersVersion");
@@ -87,8 +87,8 @@ Deno.test("a voter that the record does not list has no vote", () => {
   assert.equal(blank.log[0]?.kind, "identity");
 });
 
-Deno.test("who was granted is not taken from for deadtime, at PREPARE and at ACCEPT", () => {
-  // Otherwise a take, or a reader's completion of one, would pass beside a valid lease.
+Deno.test("a voter refuses a take for deadtime after a grant, in both PREPARE and ACCEPT", () => {
+  // Otherwise a take could be chosen, or completed by a reader, while the lease is still valid.
   const bench = owned();
   bench.pass(2 * DEADTIME);
   bench.send("a", heartbeat({ hears: bench.heardSeq, asks: { web: 1 } }));
@@ -105,15 +105,15 @@ Deno.test("who was granted is not taken from for deadtime, at PREPARE and at ACC
   assert.equal(bench.ask("b", accept(21, "b", take, fromA)), "ACCEPTED");
 });
 
-Deno.test("the own voter obeys the refusal too when its node completes another's take", () => {
-  // With one other vote the take would be chosen beside the lease that this voter granted.
+Deno.test("a voter refuses a take after a grant even when its own node completes that take", () => {
+  // Otherwise one more vote would choose the take while the lease that this voter granted is valid.
   const bench = owned();
   bench.pass(2 * DEADTIME);
   bench.send("a", heartbeat({ hears: bench.heardSeq, asks: { web: 1 } }));
   const take = { value: record(2, 2, "b"), takes: fromA };
   const half = { ballot: ballot(20, "b"), proposal: take };
   let completed = 0;
-  /** The two others promise what this node's reads ask, and show the half-made take. */
+  /** Answers this node's reads with promises from both peers that show the partly accepted take. */
   const answer = (effects: readonly ClusterEffect[]) => {
     for (const effect of effects) {
       if (effect.type !== "send") continue;
@@ -144,7 +144,7 @@ Deno.test("the own voter obeys the refusal too when its node completes another's
   assert.deepEqual(accepted.filter((each) => "register" in each && each.register === register), []);
 });
 
-Deno.test("once a voter was replaced, a voter that holds nothing in a register says so", () => {
+Deno.test("after a change of voters, a voter answers noState for a register in which it holds no value", () => {
   // Otherwise its promise would count although it may have forgotten a chosen value.
   const bench = new Bench(clusterLog(2));
   assert.equal(bench.ask("a", prepare(5, "a", undefined, 2)), "REFUSED noState");
@@ -153,7 +153,7 @@ Deno.test("once a voter was replaced, a voter that holds nothing in a register s
   assert.equal(bench.ask("a", prepare(6, "a", undefined, 2)), "PROMISE");
 });
 
-Deno.test("the refusal goes by what the message states, not by the voter's older record", () => {
+Deno.test("a voter accepts a new owner if the proposal has no takes, regardless of its own older record", () => {
   // Otherwise a voter that missed a release would refuse for ever.
   const bench = owned();
   bench.send("a", heartbeat({ hears: bench.heardSeq, asks: { web: 1 } }));
@@ -161,15 +161,16 @@ Deno.test("the refusal goes by what the message states, not by the voter's older
   assert.equal(bench.granted(), null, "nor is the old grant said again");
 });
 
-Deno.test("an accepted take is a grant: it starts the refusal window", () => {
+Deno.test("an accepted take counts as a grant and opens the refusal window", () => {
   const bench = owned();
   assert.equal(bench.ask("b", prepare(20, "b", fromA)), "REFUSED granted");
   bench.pass(DEADTIME);
   assert.equal(bench.ask("b", prepare(20, "b", fromA)), "PROMISE");
 });
 
-Deno.test("a voter that is itself to be taken from says how long it refuses", () => {
-  // Otherwise it is asked again at once, thousands of times, each with an fsync of every voter.
+Deno.test("a voter reports the duration of its refusal even for a take from its own node", () => {
+  // Otherwise the proposer retries immediately, thousands of times, and every voter syncs its log
+  // each time.
   const bench = new Bench();
   const fromW: Takes = { node: "w", incarnation: 1, epoch: 1 };
   const waits = bench.send("b", prepare(20, "b", fromW)).flatMap((effect) =>
@@ -178,15 +179,16 @@ Deno.test("a voter that is itself to be taken from says how long it refuses", ()
   assert.deepEqual(waits, [DEADTIME]);
 });
 
-Deno.test("a newer run of the owner's node is never refused", () => {
+Deno.test("a voter never refuses a take by a newer incarnation of the owner's node", () => {
   const bench = owned();
   bench.reborn("a");
   const again = { ...record(2, 2, "a"), owner: { node: "a", incarnation: 2 } };
   assert.equal(bench.ask("a", accept(30, "a", again, fromA)), "ACCEPTED");
 });
 
-Deno.test("the window of a run holds for its node, whatever take is accepted meanwhile", () => {
-  // Breaks when b takes from a new run's half-made take while the old run's services have their lease.
+Deno.test("a refusal window protects the owner's node even if a later take is accepted meanwhile", () => {
+  // Breaks when b takes the group from a restarted agent while the previous agent's services still
+  // have a lease.
   const again = { ...record(2, 2, "a"), owner: { node: "a", incarnation: 2 } };
   const fromNext: Takes = { ...again.owner, epoch: 2 };
   const own = { ...accept(20, "a", again, fromA), ballot: { n: 20, ...again.owner } };
@@ -215,7 +217,7 @@ Deno.test("an accepted release ends the window", () => {
   assert.equal(bench.ask("b", prepare(21, "b", fromA)), "PROMISE");
 });
 
-Deno.test("a voter that accepted a newer epoch grants the old one no more", () => {
+Deno.test("a voter that has accepted a newer epoch no longer grants the old one", () => {
   // Otherwise the old owner's lease would come back after it was taken.
   const bench = owned();
   bench.send("a", heartbeat({ hears: bench.heardSeq, asks: { web: 1 } }));
@@ -226,8 +228,8 @@ Deno.test("a voter that accepted a newer epoch grants the old one no more", () =
   assert.equal(bench.granted(), null);
 });
 
-Deno.test("a grant needs the right epoch, and an owner that has heard this voter lately", () => {
-  // Otherwise an owner that cannot hear would hold everybody off.
+Deno.test("a grant requires the current epoch and a recent echo of the voter's frames", () => {
+  // Otherwise an owner that receives nothing would block every failover.
   const bench = owned();
   bench.send("a", heartbeat({ hears: bench.heardSeq, asks: { web: 2 } }));
   assert.equal(bench.granted(), null);
@@ -239,8 +241,8 @@ Deno.test("a grant needs the right epoch, and an owner that has heard this voter
   assert.notEqual(bench.granted(), null);
 });
 
-Deno.test("a voter takes nothing from anybody for deadtime after its start and after its pause", () => {
-  // It has forgotten, or slept over, whom it granted what.
+Deno.test("a voter refuses all takes for deadtime after a restart or a pause", () => {
+  // The voter no longer knows which of its grants are still valid.
   const bench = owned();
   bench.pass(2 * DEADTIME);
   bench.restart();
@@ -254,15 +256,15 @@ Deno.test("a voter takes nothing from anybody for deadtime after its start and a
   assert.equal(bench.ask("b", prepare(22, "b", fromA)), "REFUSED restarted");
 });
 
-Deno.test("a log that goes backwards or holds no identity is refused with the way out", () => {
+Deno.test("a voter log with decreasing ballots or without an ID is rejected as damaged", () => {
   const [identity, cluster] = clusterLog();
   const later: VoterLogRecord = { kind: "promise", register: "cluster", ballot: ballot(9, "a") };
   assert.throws(() => new Bench([identity!, later, cluster!]), /out of order.*readmit the node/s);
   assert.throws(() => new Bench([cluster!]), /no voter ID/);
 });
 
-Deno.test("a voter that lost its state is admitted anew by the others, then counts", () => {
-  // Breaks P4 when a reinstalled witness never votes again, P2 when it votes before.
+Deno.test("a voter that lost its state is readmitted automatically, and its vote then counts", () => {
+  // Breaks when a reinstalled witness never votes again (P4), or votes before its admission (P2).
   for (let seed = 1; seed <= 10; seed++) {
     const world = new World({ config: makeConfig(), seed });
     world.startAll();
@@ -283,7 +285,7 @@ Deno.test("a voter that lost its state is admitted anew by the others, then coun
   }
 });
 
-Deno.test("one voter after the other may lose its state, data nodes too", () => {
+Deno.test("the cluster recovers when each node in turn loses its voter state", () => {
   // Breaks when a replaced voter votes in a register whose value it has not been given.
   const world = new World({ config: makeConfig({ groups: ["aux"] }), seed: 5 });
   world.startAll();
@@ -309,8 +311,8 @@ Deno.test("one voter after the other may lose its state, data nodes too", () => 
   }
 });
 
-Deno.test("a group whose register nobody ever wrote starts after a voter was replaced", () => {
-  // Breaks P4 when voters that hold nothing can never make the first record again.
+Deno.test("a group with an empty register starts after a voter was replaced", () => {
+  // Breaks when blank voters prevent the group's first record forever (P4).
   const world = new World({ config: makeConfig() });
   world.node("b").disks.clear();
   world.startAll();
@@ -330,7 +332,7 @@ Deno.test("a group whose register nobody ever wrote starts after a voter was rep
   world.until("a serves", () => world.owner() === "a", 10 * DEADTIME);
 });
 
-Deno.test("two voters without their state: nothing is decided, data are not given away", () => {
+Deno.test("no group starts after two of three voters have lost their state", () => {
   // Breaks when a cluster that forgot its records starts a new history by itself.
   const world = new World({ config: makeConfig() });
   world.startAll();

@@ -1,7 +1,7 @@
 /**
- * The simulator's machines, with the production core, volume and runner, led step by step: a test says
- * what is cut, who crashes and when. A client writes all the while, and the simulator's checkers watch.
- * Everything follows from one seed.
+ * A scripted simulation that runs the production cluster core, volume and group runner. The test
+ * controls partitions and crashes, while a client writes continuously and the simulator's checkers
+ * verify the guarantees. One seed determines the whole run.
  */
 import type { ClusterEvent } from "../../src/protocol/events.ts";
 import { type ClusterView, view } from "../../src/cluster/view.ts";
@@ -22,13 +22,13 @@ export interface WorldOptions {
   /** Clocks run up to 10 % fast or slow. */
   readonly drift?: boolean;
   readonly wire?: Wire;
-  /** What an agent started outlives it. */
+  /** Simulate guards, so that resources keep running after their agent has ended. */
   readonly guards?: boolean;
   /** `power`: both replicas may lose power together, and with it the unflushed writes. */
   readonly loses?: "nothing" | "power";
 }
 
-/** Nothing is asked of data that a person gives up. */
+/** Disables the checks for lost writes, for tests in which an administrator discards data. */
 class GivenUp extends Survivors {
   override promoted(): void {}
   override acknowledged(): void {}
@@ -37,9 +37,9 @@ class GivenUp extends Survivors {
 export class World extends Conditions {
   readonly config: Config;
   readonly nodes = new Map<string, Node>();
-  /** Writes to `data` wherever that is served. */
+  /** Writes to the volume `data` on whichever node serves it. */
   readonly client: Client;
-  /** Nodes may serve at the same time: they do not hear each other, and the mode allows it. */
+  /** Allows several nodes to serve a group at once, for tests that expect a split brain. */
   mayDouble = false;
   /** Called after every event; throw to fail. */
   watch: (() => void) | null = null;
@@ -67,12 +67,12 @@ export class World extends Conditions {
     this.client.start();
   }
 
-  /** Data and records may have two histories from now on, of which a person gives one up. */
+  /** From now on, tolerates diverging histories and the loss of the writes in one of them. */
   mayLose(): void {
     this.#world.survivors = new GivenUp(this.#world);
   }
 
-  /** A machine more, with this configuration; not started yet. */
+  /** Adds a machine with this configuration, without starting its agent. */
   addNode(name: string, file: Config): void {
     this.#world.nodes.push(file.nodes.find((node) => node.name === name)!);
     this.#add(file, 1);
@@ -84,7 +84,10 @@ export class World extends Conditions {
     this.nodes.set(node.name, node);
   }
 
-  /** The file is copied to a node, whose running agent can take it over without a restart, or not. */
+  /**
+   * Copies a configuration file to these nodes. `live` means that it can be applied without a
+   * restart.
+   */
   copy(config: Config, names: readonly string[], live = true): void {
     for (const name of names) {
       this.node(name).file = config;
@@ -96,7 +99,7 @@ export class World extends Conditions {
     }
   }
 
-  /** The newest chosen version of a register; 0: none is. */
+  /** Returns the newest chosen version of a register, or 0 if no value has been chosen. */
   newest(register: string): number {
     return this.#world.registers.newest(register)?.version ?? 0;
   }
@@ -118,7 +121,7 @@ export class World extends Conditions {
     return view(state!, now);
   }
 
-  /** Lets time pass. */
+  /** Advances the simulation, calling `watch` after every event. */
   run(milliseconds: number): void {
     this.#world.schedule.run(this.now + milliseconds, () => {
       this.watch?.();
@@ -126,7 +129,10 @@ export class World extends Conditions {
     });
   }
 
-  /** Lets time pass until something is so; fails after `limit` milliseconds. Gives how long it took. */
+  /**
+   * Runs until the condition holds, and returns the elapsed time. Throws after `limit`
+   * milliseconds.
+   */
   until(what: string, is: () => boolean, limit: number): number {
     const start = this.now;
     while (!is()) {
@@ -138,7 +144,7 @@ export class World extends Conditions {
     return this.now - start;
   }
 
-  /** The last notes of every node, for a failed test. */
+  /** Formats the last logged events of every node, for the message of a failed test. */
   story(): string {
     return [...this.nodes.values()].map(({ name, notes }) =>
       notes.slice(-12).map(({ rule, text, known }) =>
@@ -156,12 +162,15 @@ export class World extends Conditions {
     this.node(name).start();
   }
 
-  /** kill -9: what is durable stays. */
+  /** Kills the agent as SIGKILL would. Its durable state is preserved. */
   crash(name: string): void {
     this.node(name).kill(false);
   }
 
-  /** Not scheduled for a while; `clockStops`: its clock stands still too, as a paused VM's may. */
+  /**
+   * Suspends the agent's threads. With `clockStops`, its clock stops too, as in a paused virtual
+   * machine.
+   */
   pause(name: string, milliseconds: number, clockStops = false): void {
     const node = this.node(name);
     if (clockStops) node.freeze(milliseconds);
@@ -176,7 +185,7 @@ export class World extends Conditions {
     });
   }
 
-  /** A person gives up this node's data, when it says that they have parted from the other's. */
+  /** Waits until the node reports a split brain, and then discards its data. */
   discard(name: string): void {
     const node = this.node(name);
     const isApart = () => node.plane?.state.peers[0]?.connection === "StandAlone";
@@ -184,7 +193,10 @@ export class World extends Conditions {
     node.agent!.volumes.get("data")!.order({ type: "operate", id: 0, what: "discard" });
   }
 
-  /** Nodes that answer clients of a group now; not one whose clock stood still, a stated limit. */
+  /**
+   * Returns the nodes that answer clients of a group. A node whose clock was stopped is excluded,
+   * because that case is a documented limit.
+   */
   serving(group = "web"): string[] {
     return this.#world.machines.filter((node) => node.holdsAddress(group) && !node.stale)
       .map(({ name }) => name);
@@ -200,7 +212,7 @@ export class World extends Conditions {
     }
   }
 
-  /** The one node that serves the group, in its core's and its runner's opinion; null: none. */
+  /** Returns the node that has the group's address and whose core shows it as running, or null. */
   owner(group = "web"): string | null {
     const [name] = this.serving(group);
     if (name === undefined) return null;

@@ -1,4 +1,7 @@
-/** The commands of transcripts. Each acts on the stage; what it shows are lines of the stage. */
+/**
+ * The commands that transcripts can use. Each acts on the simulated cluster, and its output is the
+ * lines logged meanwhile.
+ */
 import { statusDocument } from "../../src/agent/status_document.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import type { ClusterRecord, GroupRecord } from "../../src/protocol/messages.ts";
@@ -15,9 +18,9 @@ import { configure, optionsOf } from "./configuration.ts";
 import { parseDuration } from "./language.ts";
 import { Stage, VOLUME } from "./stage.ts";
 
-/** Milliseconds that a client's request is waited for before others go on. */
+/** How many milliseconds a command waits for a client request before the transcript continues. */
 const PATIENCE = 100;
-/** Milliseconds after which a new cluster is at rest. */
+/** The milliseconds that a new cluster needs to settle. */
 const SETTLING = 5000;
 /** Milliseconds between the starts of agents that are started together. */
 const STAGGER = 3;
@@ -28,8 +31,9 @@ const SWAPPED = 3;
 type Command = (stage: Stage, words: readonly string[]) => void;
 
 /**
- * Begins a transcript. Words as in `configuration.ts`, and `cache=volatile`; `rates=0.9,1.1,1.1`: how
- * fast clocks run; `spare=yes`: one more witness, `w2`, that another file names in the place of the last.
+ * Creates the cluster for a transcript. In addition to the options in `configuration.ts`, it
+ * accepts `cache=volatile`, `rates=0.9,1.1,1.1` for the clock speeds, and `spare=yes`, which adds a
+ * witness `w2` that replaces the last node in an alternative configuration.
  */
 export function createStage(words: readonly string[], more: readonly string[]): Stage {
   const { options } = optionsOf(words);
@@ -42,7 +46,7 @@ export function createStage(words: readonly string[], more: readonly string[]): 
   return new Stage(config, extra, rates);
 }
 
-/** Carries a command out. Throws what is wrong with it. */
+/** Runs one command of a transcript. Throws if the command is invalid. */
 export function perform(stage: Stage, line: string): void {
   const [name = "", ...words] = line.split(/\s+/);
   const command = COMMANDS[name];
@@ -53,7 +57,7 @@ export function perform(stage: Stage, line: string): void {
 }
 
 const COMMANDS: Readonly<Record<string, Command>> = {
-  /** Agents start: all that do not run, or those named. */
+  /** `start [NODE…]`: starts the named agents, or all agents that are not running. */
   start(stage, words) {
     const down = stage.machines.filter(({ agent }) => agent === null);
     const machines = words.length === 0 ? down : words.map((word) => stage.machine(word));
@@ -62,7 +66,9 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     });
     stage.pass(STAGGER * machines.length);
   },
-  /** All agents start and have 5 s; shown are warnings, and where the groups answer in the end. */
+  /**
+   * Starts all agents and runs for 5 s. Shows only warnings and the final location of each group.
+   */
   boot(stage) {
     const { lines } = stage;
     const before = lines.level;
@@ -78,13 +84,16 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   run(stage, [duration = ""]) {
     stage.pass(parseDuration(duration));
   },
-  /** `until web node2 10s`: until the group answers there, `nobody`, or the time is over. */
+  /**
+   * `until web node2 10s`: runs until the group is available on that node (or on `nobody`), or the
+   * time is up.
+   */
   until(stage, [group = "", node = "", duration = ""]) {
     const where = node === "nobody" ? "" : node;
     if (stage.pass(parseDuration(duration), () => stage.answersAt(group) === where)) return;
     stage.line("clients", "", `${group} is not available on ${node} after ${duration}`);
   },
-  /** `until-note node1 shrink 5s`: until a machine notes a decision by this rule. */
+  /** `until-note node1 shrink 5s`: runs until the node logs an event with this rule. */
   "until-note"(stage, [node = "", rule = "", duration = ""]) {
     let seen = false;
     stage.onNote = (who, note) => seen ||= who === node && note.rule === rule;
@@ -92,16 +101,16 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     stage.onNote = () => {};
     if (!seen) stage.line("clients", "", `${node} logs no ${rule} event within ${duration}`);
   },
-  /** kill -9. */
+  /** `crash NODE…`: kills the agents as SIGKILL would. */
   crash: (stage, words) => words.forEach((word) => stage.machine(word).kill(false)),
   power: (stage, words) => words.forEach((word) => stage.machine(word).kill(true)),
-  /** SIGTERM. */
+  /** `stop NODE…`: shuts the agents down as SIGTERM would. */
   stop: (stage, words) =>
     words.forEach((word) => {
       const machine = stage.machine(word);
       machine.onMain(() => machine.agent!.dispatch({ type: "shutdown" }));
     }),
-  /** `pause node1 3s [main|volume]`: not scheduled for so long. */
+  /** `pause node1 3s [main|volume]`: suspends one or both threads of the agent. */
   pause(stage, [node = "", duration = "", thread]) {
     const machine = stage.machine(node);
     const threads = thread === "main"
@@ -111,7 +120,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       : [machine.main, machine.worker];
     machine.hold(threads, parseDuration(duration));
   },
-  /** `freeze node1 3s`: the whole machine stands still, and its clock with it. */
+  /** `freeze node1 3s`: suspends the whole machine, including its clock. */
   freeze: (stage, [node = "", duration = ""]) =>
     stage.machine(node).freeze(parseDuration(duration)),
   cut: (stage, words) => stage.network.cut(routesOf(stage, words)),
@@ -119,7 +128,9 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     if (words.length > 0) return stage.network.repair(routesOf(stage, words));
     stage.network.heal();
   },
-  /** The operator's commands, asked of the first node that runs unless `at=NODE` says where. */
+  /**
+   * The administrator's commands run on the first running node, unless `at=NODE` selects another.
+   */
   standby: (stage, words) => ask(stage, words, ([node]) => standby(node, true)),
   unstandby: (stage, words) => ask(stage, words, ([node]) => standby(node, false)),
   move: (stage, words) =>
@@ -127,28 +138,28 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   cleanup: (stage, words) => ask(stage, words, ([group = ""]) => ({ type: "cleanup", group })),
   "stop-group": (stage, words) => ask(stage, words, ([group = ""]) => ({ type: "stop", group })),
   "start-group": (stage, words) => ask(stage, words, ([group = ""]) => ({ type: "start", group })),
-  /** The next runs on these machines speak version 2 of the cluster protocol. */
+  /** `upgrade NODE…`: these agents support protocol version 2 after their next start. */
   upgrade: (stage, words) => words.forEach((word) => stage.machine(word).upgrade(2)),
   maintenance: (stage, words) =>
     ask(stage, words, ([on]) => ({ type: "maintenance", on: on === "on" })),
-  /** `file NODE… spare`: the file with the spare witness is copied there. */
+  /** `file NODE… spare`: copies the configuration with the spare witness to these nodes. */
   file(stage, words) {
     for (const word of words) {
       if (word !== "spare") stage.machine(word).replaceFile(SWAPPED);
     }
   },
-  /** The same file is pushed. */
+  /** Pushes the configuration with the spare witness. */
   push: (stage, words) =>
     ask(stage, words, () => ({ type: "push", hash: stage.variants[SWAPPED]!.hash })),
-  /** A person states that a node is off. */
+  /** `confirm-off NODE`: the administrator confirms that the node is powered off. */
   "confirm-off": (stage, words) =>
     ask(stage, words, ([node = ""]) => ({ type: "confirmOff", node })),
-  /** A person forces the data of the node that is asked. */
+  /** `promote GROUP`: forces a promotion on the node that runs the command. */
   promote(stage, words) {
     stage.forgive();
     ask(stage, words, ([group = ""]) => ({ type: "promote", group }));
   },
-  /** `volume node1 discard`: what `bascule volume` asks of the volume on a node. */
+  /** `volume node1 discard`: runs a `bascule volume` operation on that node. */
   volume(stage, [node = "", word = ""]) {
     const operation = VOLUME_OPERATIONS.find((each) => each === word);
     if (operation === undefined) throw new Error(`volume: ${word} is no operation of a volume`);
@@ -160,8 +171,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   read: (stage, words) => request(stage, RequestKind.Read, words),
   flush: (stage, words) => request(stage, RequestKind.Flush, words),
   /**
-   * `disk NODE fails|works|replaced [volume=logs]`, `disk NODE slow 300ms`; `disk NODE copied|adopted`: it is
-   * a copy of the other replica's, or is made a replica of the node; `copied by=4ba41b5`: of one that knew no node.
+   * Changes a disk: `disk NODE fails|works|replaced [volume=logs]` or `disk NODE slow 300ms`.
+   *
+   * `disk NODE copied` replaces it with a copy of the other replica, and `adopted` makes such a
+   * copy the node's own replica. With `copied by=4ba41b5`, the copy is from a release that did not
+   * label disks with their node.
    */
   disk(stage, words) {
     const { names: [node = "", what, latency = ""], options } = optionsOf(words);
@@ -209,24 +223,26 @@ const COMMANDS: Readonly<Record<string, Command>> = {
         throw new Error(`disk: ${what} is none of fails, works, slow, replaced, copied, adopted`);
     }
   },
-  /** `switch NODE works|fails|hangs`: its power switch, in mode fencing. */
+  /** `switch NODE works|fails|hangs`: sets the behaviour of the node's fence device. */
   switch(stage, [node = "", state]) {
     if (state !== "works" && state !== "fails" && state !== "hangs") {
       throw new Error(`switch: ${state} is none of works, fails, hangs`);
     }
     stage.switches.states.set(node, state);
   },
-  /** The state of a voter is lost while its agent is down. */
+  /** `forget NODE`: erases the voter state of a node whose agent is stopped. */
   forget(stage, [node = ""]) {
     const machine = stage.machine(node);
     if (machine.agent !== null) throw new Error(`forget: the agent of ${node} runs`);
     machine.voterLog = [];
   },
-  /** `restore NODE 0.3`: the voter's state is put back from a backup, with this share of its records. */
+  /**
+   * `restore NODE 0.3`: restores the voter log from a backup that has this fraction of its records.
+   */
   restore: (stage, [node = "", share]) => stage.machine(node).restoreVoter(Number(share)),
-  /** `clone NODE OTHER`: the voter's state of a node is a copy of the other's. */
+  /** `clone NODE OTHER`: replaces the voter state of NODE with a copy from OTHER. */
   clone: (stage, [node = "", other = ""]) => stage.machine(node).cloneVoter(stage.machine(other)),
-  /** One bit of a voter's log turns over while its agent is down. */
+  /** `rot NODE`: flips one bit in the voter log of a node whose agent is stopped. */
   rot: (stage, [node = ""]) => stage.machine(node).loseVoter(0.5),
   /** `services NODE fail|hang|work` */
   services(stage, [node = "", what]) {
@@ -234,21 +250,21 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     ailment.fails = what === "fail" ? 1 : 0;
     ailment.hangs = what === "hang" ? 1 : 0;
   },
-  /** `die NODE GROUP`: the group's process ends by itself. */
+  /** `die NODE GROUP`: the group's process exits unexpectedly. */
   die(stage, [node = "", group = ""]) {
     const machine = stage.machine(node);
     machine.onMain(() => machine.agent!.groups.get(group)!.services[0]!.die());
   },
   /** What `bascule status` shows on a node. */
   status: (stage, words) => words.forEach((word) => status(stage, stage.machine(word))),
-  /** What is agreed, seen from outside. */
+  /** Shows the chosen record of each register, regardless of which nodes know it. */
   records: (stage) => {
     for (const register of ["cluster", ...stage.config.groups.map(({ name }) => `group:${name}`)]) {
       const record = stage.registers.newest(register);
       stage.lines.push(`${register}: ${record === undefined ? "nothing" : describe(record)}`);
     }
   },
-  /** From which level on notes are shown; `info` at first. */
+  /** `log LEVEL`: sets the lowest level of the events that are shown. The default is `info`. */
   log(stage, [level]) {
     if (level !== "debug" && level !== "info" && level !== "warning") {
       throw new Error(`log: ${level} is none of debug, info, warning`);
@@ -258,8 +274,9 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 /**
- * `a b`: between these two, `a`: between it and all others, `a>b`: one direction; then `link=N` or
- * `link=replication` for one path.
+ * Parses the arguments of `cut` and `heal`. `a b` selects the routes between two nodes, `a` those
+ * to all other nodes, and `a>b` one direction. `link=N` or `link=replication` limits them to one
+ * link.
  */
 function routesOf(stage: Stage, words: readonly string[]): Route[] {
   const { names, options } = optionsOf(words);
@@ -377,7 +394,7 @@ function describe(record: ClusterRecord | GroupRecord): string {
     (wanted === undefined ? "" : `, wanted on ${wanted}`);
 }
 
-/** As a program leaves it that writes no additions. */
+/** Removes the node name from a superblock, as if an older release had written it. */
 function forgetNode(region: Uint8Array): void {
   const found = newestSuperblock(region);
   if (found.error !== undefined) throw new Error(found.error);

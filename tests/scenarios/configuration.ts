@@ -1,7 +1,8 @@
 /**
- * The configuration of a transcript, from one line: `cluster node1 node2 witness:witness`.
- * Options stand behind the names (`links=2`), further keys on lines of their own
- * (`groups.web.failback = "now"`). It becomes a file that passes the production parser.
+ * Builds the configuration of a transcript from a line such as `cluster node1 node2
+ * witness:witness`. Options such as `links=2` follow the names, and further keys such as
+ * `groups.web.failback = "now"` follow on separate lines. The result goes through the production
+ * parser.
  */
 
 import assert from "node:assert/strict";
@@ -26,7 +27,7 @@ class Tables {
   }
 }
 
-/** Words `key=value` of a command, taken out of the others. */
+/** Separates the `key=value` options of a command from its other arguments. */
 export function optionsOf(words: readonly string[]): {
   readonly names: string[];
   readonly options: Map<string, string>;
@@ -42,9 +43,10 @@ export function optionsOf(words: readonly string[]): {
 }
 
 /**
- * `quorum=fencing` gives every node a fence device. Two nodes with a volume `data` in group `web`, unless `volume=none`;
- * `volumes=data,logs` has both there. `groups=mail,db` are more groups,
- * of a process and an address, that every data node may run.
+ * Builds the configuration. By default, group web has a volume `data` on the first two data nodes.
+ * `volume=none` removes it, and `volumes=data,logs` lists several. `groups=mail,db` adds groups
+ * that have a process and an address and may run on any data node. `quorum=fencing` gives every
+ * node a fence device.
  */
 export function configure(words: readonly string[], more: readonly string[]): Config {
   const { names, options } = optionsOf(words);

@@ -1,8 +1,8 @@
 /**
- * Transcripts: what a cluster did, as text that is checked in.
+ * Parses transcripts, which are text files that record the behaviour of a simulated cluster.
  *
- * A transcript is comments (`# …`), and blocks of a command, perhaps some lines of input, a line
- * `----`, and what the command showed. Blank lines stand between blocks.
+ * A transcript has comments (`# …`), and blocks of a command, perhaps some lines of input, a line
+ * `----`, and the output of the command. Blank lines separate blocks.
  *
  *     cut node1
  *     ----
@@ -12,9 +12,9 @@
  *       4.2  node2  peer-dead   Node node1 is down: …
  */
 
-/** A command and what it showed. */
+/** One command of a transcript, with its input and output. */
 export interface Block {
-  /** Of the command, from 1 on. */
+  /** The line number of the command, starting at 1. */
   readonly line: number;
   readonly command: string;
   readonly input: readonly string[];
@@ -26,7 +26,7 @@ export type Piece = { readonly text: string } | Block;
 
 const SEPARATOR = "----";
 
-/** Throws with the line if the text is no transcript. */
+/** Parses a transcript. A syntax error throws with its line number. */
 export function parseTranscript(text: string): Piece[] {
   const pieces: Piece[] = [];
   const lines = text.replace(/\n$/, "").split("\n");
@@ -50,7 +50,7 @@ export function parseTranscript(text: string): Piece[] {
   return pieces;
 }
 
-/** The text of a transcript. */
+/** The inverse of {@linkcode parseTranscript}. */
 export function formatTranscript(pieces: readonly Piece[]): string {
   const lines = pieces.flatMap((piece) =>
     "text" in piece ? [piece.text] : [piece.command, ...piece.input, SEPARATOR, ...piece.output]
@@ -58,7 +58,7 @@ export function formatTranscript(pieces: readonly Piece[]): string {
   return lines.join("\n") + "\n";
 }
 
-/** Milliseconds of `200ms`, `3s`, `2m`. */
+/** Converts a duration such as `200ms`, `3s` or `2m` to milliseconds. */
 export function parseDuration(text: string): number {
   const [, value, unit] = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(text) ?? [];
   if (value === undefined) throw new Error(`"${text}" is no duration such as 200ms, 3s or 2m`);

@@ -1,6 +1,6 @@
 /**
- * Every transcript of this folder is performed again and must show what stands in it, to the letter.
- * `BASCULE_REWRITE=1` writes down what it shows instead: look at the difference before it is committed.
+ * Replays every transcript in this folder and requires exactly the recorded output.
+ * `BASCULE_REWRITE=1` updates the files instead; review the difference before you commit it.
  */
 
 import assert from "node:assert/strict";
@@ -11,7 +11,7 @@ import type { Stage } from "./stage.ts";
 const FOLDER = new URL(".", import.meta.url).pathname;
 const REWRITE = Deno.env.get("BASCULE_REWRITE") === "1";
 
-/** The transcript with what its commands show now. */
+/** Runs the commands of a transcript, and returns it with their current output. */
 function performAll(pieces: readonly Piece[]): Piece[] {
   let stage: Stage | null = null;
   const result = pieces.map((piece): Piece => {
@@ -52,7 +52,7 @@ for (const name of names) {
   });
 }
 
-Deno.test("every transcript says in its first line what it shows, and ends in a look at the whole", () => {
+Deno.test("every transcript begins with a comment and has some output", () => {
   for (const name of names) {
     const pieces = parseTranscript(Deno.readTextFileSync(`${FOLDER}${name}`));
     const [first] = pieces;
@@ -62,7 +62,7 @@ Deno.test("every transcript says in its first line what it shows, and ends in a 
   }
 });
 
-Deno.test("a transcript's text comes back as it was", () => {
+Deno.test("a transcript survives parsing and formatting unchanged", () => {
   const text = '# what\n\ncluster a b\ngroups.web.failback = "now"\n----\n\nrun 3s\n----\n  1  x\n';
   assert.equal(formatTranscript(parseTranscript(text)), text);
   assert.throws(() => parseTranscript("run 3s\n\nrun 4s\n"), /line 2: "run 3s" has no ----/);

@@ -1,6 +1,6 @@
 /**
- * The stage of a transcript: a simulated cluster (the production cores on simulated machines) in which
- * nothing is left to chance, and everything that an observer sees becomes a line.
+ * The simulated cluster on which a transcript runs. It uses the production cores without any
+ * randomness, and records every observable event as a line of text.
  */
 import type { Note } from "../../src/protocol/messages.ts";
 import { type Config, devicesOf } from "../../src/config/types.ts";
@@ -17,7 +17,9 @@ import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";
 import { createReplica } from "../../src/sim/hardware/replica.ts";
 import { World } from "../../src/sim/world.ts";
 
-/** Chance without surprises: the middle of everything, and seeds that differ. */
+/**
+ * A generator that always returns the middle of the range, except that seeds and IDs are distinct.
+ */
 class Middle extends SeededRandom {
   #seeds = 0;
 
@@ -38,7 +40,7 @@ class Middle extends SeededRandom {
   }
 }
 
-/** The lines that an observer sees, in order. */
+/** The output lines of a transcript. */
 class Lines {
   shown: string[] = [];
   level: Note["level"] = "info";
@@ -55,14 +57,17 @@ class Lines {
   }
 }
 
-/** The volume that clients ask. */
+/** The default volume for client requests. */
 export const VOLUME = "data";
 const LEVELS: readonly Note["level"][] = ["debug", "info", "warning", "error"];
 const RULE_WIDTH = 16;
-/** Milliseconds until a switch has switched a machine off. */
+/** The milliseconds that a fence device needs to power off a machine. */
 const SWITCHING = 200;
 
-/** Times are told to 100 ms, so that a transcript does not change with every message more or less. */
+/**
+ * Formats the facts of an event. Times are rounded to 100 ms, so that one extra message does not
+ * change a transcript.
+ */
 function formatKnown(known: Note["known"]): string {
   const words = Object.entries(known).map(([key, value]) =>
     `${key}=${typeof value === "number" && /Ms\b/.test(key) ? roundTime(value) : value}`
@@ -74,10 +79,10 @@ function roundTime(milliseconds: number): number {
   return milliseconds < 0 ? milliseconds : Math.round(milliseconds / 100) * 100;
 }
 
-/** What the power switch of a machine does when it is asked to switch it off. */
+/** How a machine's fence device responds to a request. */
 export type SwitchState = "works" | "fails" | "hangs";
 
-/** Power switches that do what the transcript says. A machine stays off until it is started. */
+/** Fence devices that the transcript controls. A fenced machine stays off until it is started. */
 class Switches extends Fences {
   readonly #stage: World;
   readonly states = new Map<string, SwitchState>();
@@ -107,16 +112,16 @@ class Switches extends Fences {
   }
 }
 
-/** A cluster whose story is written down. */
+/** A simulated cluster that records its events as lines of a transcript. */
 export class Stage extends World {
   readonly lines = new Lines();
   readonly switches = new Switches(this);
   readonly #width: number;
   #forced = false;
-  /** By group: where its address answers, and since when nowhere. */
+  /** For each group, the nodes that have its address, and when it last became unavailable. */
   readonly #answers = new Map<string, { where: string; silentSince: number }>();
 
-  /** @param rates how fast the clocks run, in file order; default: all alike */
+  /** @param rates the speed of each node's clock, in configuration order; the default is 1 */
   constructor(config: Config, extra: Partial<Options> = {}, rates: readonly number[] = []) {
     const options = optionsFor(config, extra);
     super(options, config, new Middle(), null);
@@ -155,14 +160,14 @@ export class Stage extends World {
     this.line(who, rule, `${urgency}${about}${text}${formatKnown(known)}`);
   }
 
-  /** One line of what is seen now. */
+  /** Adds an output line with the current time. */
   line(who: string, rule: string, text: string): void {
     const time = (this.now / 1000).toFixed(1).padStart(6);
     const word = rule === "" ? "" : `${rule.padEnd(RULE_WIDTH)}  `;
     this.lines.push(`${time}  ${who.padEnd(this.#width)}  ${word}${text}`);
   }
 
-  /** In survivor mode two owners that cannot hear each other are what was asked for. */
+  /** Skips the check in survivor mode, which allows two owners during a partition. */
   override checkOneOwner(): void {
     if (!this.#apart) super.checkOneOwner();
   }
@@ -171,19 +176,22 @@ export class Stage extends World {
     return this.config.cluster.quorum === "survivor";
   }
 
-  /** A person forces data: what was acknowledged beyond them is lost by that. */
+  /** Tolerates lost writes from now on, because a forced promotion may discard them. */
   forgive(): void {
     this.#forced = true;
     for (const name of this.histories.keys()) this.histories.set(name, new History("takeover"));
   }
 
-  /** One disk could have answered what clients were answered; survivors may have had two. */
+  /**
+   * Checks that the clients' results are consistent with a single disk. This is skipped in survivor
+   * mode and after a forced promotion.
+   */
   checkHistories(): void {
     if (this.#apart || this.#forced) return;
     for (const history of this.histories.values()) history.check();
   }
 
-  /** Lets time pass, until `stop` says so. Gives whether it did. */
+  /** Runs for the given time or until `stop` returns true. Returns whether `stop` ended the run. */
   pass(milliseconds: number, stop: () => boolean = () => false): boolean {
     let stopped = stop();
     if (!stopped) {
@@ -195,13 +203,13 @@ export class Stage extends World {
     return stopped;
   }
 
-  /** Where the address of a group answers; empty: nowhere. */
+  /** Returns the nodes that have the group's address, or an empty string. */
   answersAt(group: string): string {
     return this.machines.filter((each) => each.holdsAddress(group)).map(({ name }) => name)
       .join(" and ");
   }
 
-  /** What a client of each group would see. */
+  /** Logs each change in a group's availability to clients. */
   #watchAddresses(): void {
     for (const [group, seen] of this.#answers) {
       const where = this.answersAt(group);
@@ -218,7 +226,10 @@ export class Stage extends World {
     }
   }
 
-  /** The volume that clients are served by: where the address is, or where it was; null: none is. */
+  /**
+   * Returns the data plane that serves a volume, preferring the node with the group's address, or
+   * null.
+   */
   serving(volume: string): DataPlane | null {
     const planes = this.machines.flatMap(({ agent }) => agent?.volumes.get(volume)?.plane ?? [])
       .filter(({ serving }) => serving);
@@ -226,7 +237,7 @@ export class Stage extends World {
       planes[0] ?? null;
   }
 
-  /** Shows what was seen since the last time. */
+  /** Returns and clears the lines recorded since the last call. */
   take(): string[] {
     const { shown } = this.lines;
     this.lines.shown = [];
