@@ -12,6 +12,7 @@
  *
  * @module
  */
+import { errorMessage } from "../base/errors.ts";
 import type { Note } from "../protocol/messages.ts";
 import { UnfitProgram } from "../protocol/versions.ts";
 import type { Config } from "../config/types.ts";
@@ -423,7 +424,7 @@ export class Agent {
 
   /** Stops the local resources of a failed agent, because other nodes will soon start them. */
   async #abandon(error: unknown): Promise<void> {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     const text = `The agent on ${this.#init.node.name} failed and is shutting down: ${reason}`;
     this.#note("error", "agent-failed", text);
     await this.#groups.abandon();

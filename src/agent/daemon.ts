@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { errorMessage } from "../base/errors.ts";
 import type { Note } from "../protocol/messages.ts";
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
@@ -218,7 +219,7 @@ function tell({ notify }: ServiceManager, state: string, complains = true): bool
     return true;
   } catch (error) {
     if (!complains) return false;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     logText(
       "warning",
       `Cannot send ${state} to systemd: ${reason}. The agent continues, but systemd will ` +

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { errorMessage } from "../base/errors.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { SHUTDOWN_ACTIONS } from "../protocol/shutdown_plan.ts";
 import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
@@ -220,7 +221,7 @@ async function answer(
   try {
     return await route.answer({ request, url, provider, commandTimeout });
   } catch (error) {
-    return refusal(500, error instanceof Error ? error.message : String(error));
+    return refusal(500, errorMessage(error));
   }
 }
 

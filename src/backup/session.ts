@@ -1,5 +1,6 @@
 /** Carries requests to a receiver, which is in this process or behind a process such as ssh. */
 import { setTimeout as pause } from "node:timers/promises";
+import { errorMessage } from "../base/errors.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { encode, NOTHING } from "../wire/link_messages.ts";
 import { object, type Shape, ShapeError, text } from "../wire/shape.ts";
@@ -156,7 +157,7 @@ async function answer(receiver: Receiver, { json, data }: Message): Promise<Mess
   } catch (error) {
     return {
       json: {
-        error: (error as Error).message,
+        error: errorMessage(error),
         busy: error instanceof BusyError,
         ...(error instanceof NoBackupError && { empty: true }),
       },

@@ -7,6 +7,7 @@
  * @module
  */
 import { parseSync } from "@optique/core/parser";
+import { errorMessage } from "../base/errors.ts";
 import { CommandError, EXIT } from "./base/exit.ts";
 import { grammarOf, type Work } from "./base/grammar.ts";
 import { printError } from "./base/output.ts";
@@ -28,7 +29,7 @@ export async function runCli(args: readonly string[]): Promise<number> {
       printError(error.message);
       return error.exitCode;
     }
-    printError(`bascule: ${error instanceof Error ? error.message : String(error)}`);
+    printError(`bascule: ${errorMessage(error)}`);
     if (error instanceof Error && error.stack !== undefined) printError(error.stack);
     return EXIT.failed;
   }

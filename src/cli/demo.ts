@@ -11,6 +11,7 @@ import { multiple, optional } from "@optique/core/modifiers";
 import { flag, option } from "@optique/core/primitives";
 import { choice, integer, string } from "@optique/core/valueparser";
 import { selfCommand } from "../agent/self.ts";
+import { errorMessage } from "../base/errors.ts";
 import { VOLUME } from "../demo/configuration.ts";
 import { runLoadClient } from "../demo/load_client.ts";
 import { runMountStory, whyNoMount } from "../demo/mount_story.ts";
@@ -100,6 +101,6 @@ async function story(played: Promise<void>): Promise<number> {
     await played;
     return EXIT.done;
   } catch (error) {
-    throw new CommandError(`demo: ${error instanceof Error ? error.message : String(error)}`);
+    throw new CommandError(`demo: ${errorMessage(error)}`);
   }
 }

@@ -7,6 +7,7 @@
  * number is processed once. A process counts only after one of its frames has echoed this agent's
  * incarnation, so frames recorded before this agent started cannot make a peer appear alive.
  */
+import { formatSeconds } from "../base/format.ts";
 import { heardBeside, isSecondMachine, sayOtherSelf } from "./other_self.ts";
 import type { Frame, Heartbeat } from "../protocol/messages.ts";
 import { type ClusterState, note } from "./state/cluster_state.ts";
@@ -18,7 +19,6 @@ import {
   type Peer,
   WINDOW,
 } from "./state/peer_state.ts";
-import { seconds } from "../protocol/wording.ts";
 
 /** Silences are counted in steps of a quarter of a keepalive; so many steps, the last without end. */
 const SILENCE_STEPS = 40;
@@ -247,11 +247,11 @@ function changeLiveness(state: ClusterState, peer: Peer, liveness: Liveness): vo
     note(state, "debug", "peer-stopping", `Node ${peer.node} is shutting down`, known, about);
   } else if (liveness === "dead") {
     const text = `Node ${peer.node} is down: no heartbeat on any link for ` +
-      `${seconds(state.timing.deadtime)} (deadtime)`;
+      `${formatSeconds(state.timing.deadtime)} (deadtime)`;
     note(state, "warning", "peer-dead", text, known, about);
   } else if (liveness === "late") {
     const text = `Node ${peer.node} is late: no heartbeat on any link for ` +
-      `${seconds(state.timing.warntime)} (warntime)`;
+      `${formatSeconds(state.timing.warntime)} (warntime)`;
     note(state, "warning", "peer-late", text, known, about);
   } else if (peer.liveness === "late") {
     note(state, "info", "peer-back", `Node ${peer.node} is responding again`, known, about);

@@ -2,6 +2,7 @@
  * The end of a planned shutdown: the agent exits when its groups are released and no other node needs
  * it, or after a time limit. `groups/shutdown_plan.ts` begins the shutdown.
  */
+import { formatSeconds } from "../base/format.ts";
 import { batteryEnding } from "./groups/battery_shutdown.ts";
 import { isUnleased } from "./groups/lease_enforcement.ts";
 import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/shutdown_plan.ts";
@@ -13,7 +14,6 @@ import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 import { handOver } from "./voters/solo.ts";
-import { seconds } from "../protocol/wording.ts";
 
 /** Ends the agent when everything is released, or when waiting for that has no more use. */
 export function driveShutdown(state: ClusterState): void {
@@ -54,7 +54,7 @@ export function driveShutdown(state: ClusterState): void {
   const text = running
     ? `${names} did not stop in time on ${state.self.node}. The agent exits anyway`
     : `${names} could not be released in time by ${state.self.node}. Another node can take ` +
-      `over after ${seconds(timing.deadtime)} (deadtime)`;
+      `over after ${formatSeconds(timing.deadtime)} (deadtime)`;
   const { votes, needed } = countVotes(state);
   note(state, "warning", "shutdown-unreleased", text, { votes, needed }, {
     node: state.self.node,

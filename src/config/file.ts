@@ -1,4 +1,5 @@
 /** Reads the text of the configuration file, and finds its directories without loading the parser. */
+import { errorMessage } from "../base/errors.ts";
 import { Problems, WHOLE_FILE } from "./syntax/problem.ts";
 import type { PathsConfig } from "./types.ts";
 import { DEFAULT_PATHS } from "./values/default_paths.ts";
@@ -84,5 +85,5 @@ function whyUnreadable(error: unknown): string {
     return "permission denied; make the file readable or run the command as root";
   }
   if (error instanceof TypeError) return "the file is not UTF-8 text; save it as UTF-8";
-  return `cannot be read: ${error instanceof Error ? error.message : String(error)}`;
+  return `cannot be read: ${errorMessage(error)}`;
 }

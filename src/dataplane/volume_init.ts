@@ -1,5 +1,6 @@
 /** Opens the volume of a data plane. */
 import { randomBytes } from "node:crypto";
+import { errorMessage } from "../base/errors.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
@@ -75,7 +76,7 @@ export function opened(volume: string, open: () => Volume): Volume {
   try {
     return open();
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
+    const message = errorMessage(error);
     const prefix = `volume ${volume}: `;
     const reason = message.startsWith(prefix) ? message.slice(prefix.length) : message;
     throw new DiskError(reason, { cause: error });

@@ -4,6 +4,7 @@
  * @module
  */
 import { selfCommand } from "../agent/self.ts";
+import { errorMessage } from "../base/errors.ts";
 import type { Files } from "./configuration.ts";
 import { type NodeName, NODES, type Stage } from "./stage.ts";
 
@@ -95,7 +96,7 @@ export class Agents {
         const lines = Deno.readTextFileSync(this.#files.log(node)).trimEnd().split("\n");
         return `--- log of ${node}\n${lines.slice(-LOG_LINES).join("\n")}`;
       });
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       throw new Error([reason, ...logs].join("\n"), { cause: error });
     }
   }

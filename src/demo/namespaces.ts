@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { errorMessage } from "../base/errors.ts";
 
 /** A host: its name and its address on each network, or null where it is not attached. */
 export interface Host {
@@ -38,7 +39,7 @@ export async function enterPrivateNamespaces(
       return { refused: probe.error || "unshare failed without an error message" };
     }
   } catch (error) {
-    return { refused: `unshare: ${error instanceof Error ? error.message : error}` };
+    return { refused: `unshare: ${errorMessage(error)}` };
   }
   // `ip netns` stores its names in /run, so that is private too. Passing the command as "$@" avoids
   // quoting.

@@ -1,4 +1,5 @@
 /** Opens the backing file or block device of a replica for exclusive use. */
+import { errorMessage } from "../base/errors.ts";
 import { ERRNO, errnoText } from "../os/errno.ts";
 import { diskSize, extentAt, openDisk, sectorSize } from "../os/disk/files.ts";
 import { closeQuietly, lastErrno, libc, OsError } from "../os/libc.ts";
@@ -136,7 +137,7 @@ export function statDisk(path: string): { block: boolean; device: number } {
       );
     }
     throw new DiskError(
-      `cannot access ${path}: ${error instanceof Error ? error.message : String(error)}`,
+      `cannot access ${path}: ${errorMessage(error)}`,
     );
   }
   if (!info.isFile && info.isBlockDevice !== true) {

@@ -1,4 +1,5 @@
 /** Opens, locks and reads the disk and the metadata of a replica. */
+import { errorMessage } from "../base/errors.ts";
 import { diskSize, forgetCached } from "../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../volume/disk/layout.ts";
 import { locateRegion } from "../volume/disk/locate.ts";
@@ -240,7 +241,7 @@ function lengthen(path: string, fd: number, needed: number): string | null {
     }
   } catch (error) {
     // The volume must keep serving at its present size.
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     return `${path} cannot be enlarged to ${needed} bytes: ${reason}`;
   }
   return `${path} has ${size} bytes but needs ${needed}. Enlarge it by at least ${needed - size} ` +

@@ -6,6 +6,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { dirname } from "node:path";
+import { errorMessage } from "../base/errors.ts";
 import type { VolumeConfig } from "../config/types.ts";
 import { bootId } from "../os/clock.ts";
 import { syncDirectory } from "../os/disk/files.ts";
@@ -174,7 +175,7 @@ export function makeIfMissing(path: string, made: string[]): void {
       );
     }
     throw new DiskError(
-      `cannot create ${path}: ${error instanceof Error ? error.message : String(error)}`,
+      `cannot create ${path}: ${errorMessage(error)}`,
     );
   }
   made.push(path);

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "../base/errors.ts";
 import type { DiskState } from "../protocol/messages.ts";
 import type { VolumeConfig } from "../config/types.ts";
 import {
@@ -90,7 +91,7 @@ function readRegion(path: string, start: number): Uint8Array {
     return readAt(path, start, SUPERBLOCK_OFFSETS[1] + META_PAGE_BYTES);
   } catch (error) {
     throw new DiskError(
-      `cannot read ${path}: ${error instanceof Error ? error.message : error}. Run this ` +
+      `cannot read ${path}: ${errorMessage(error)}. Run this ` +
         "command as root",
       { cause: error },
     );

@@ -1,4 +1,5 @@
 /** A promise-based NBD client for a Unix socket or TCP. */
+import { errorMessage } from "../base/errors.ts";
 import {
   NBD_CMD,
   NBD_CMD_FLAG,
@@ -90,7 +91,7 @@ export class NbdConnection {
   ): Promise<NbdConnection> {
     const conn = await connect(where).catch((error) => {
       const place = typeof where === "string" ? where : `${where.hostname}:${where.port}`;
-      throw new NbdConnectionError(`cannot connect to ${place}: ${messageOf(error)}`);
+      throw new NbdConnectionError(`cannot connect to ${place}: ${errorMessage(error)}`);
     });
     const connection = new NbdConnection(conn, { exportName, ...options });
     try {
@@ -209,7 +210,7 @@ export class NbdConnection {
         for (let at = 0; at < head.length;) at += await this.#conn.write(head.subarray(at));
       }
     } catch (error) {
-      this.#end(messageOf(error));
+      this.#end(errorMessage(error));
     } finally {
       this.#sending = undefined;
     }
@@ -224,7 +225,7 @@ export class NbdConnection {
         this.#client.consume(buffer.subarray(0, count));
       }
     } catch (error) {
-      this.#end(messageOf(error));
+      this.#end(errorMessage(error));
     }
   }
 
@@ -263,8 +264,4 @@ async function connect(where: string | Deno.ConnectOptions): Promise<Deno.Conn> 
 
 function flagIf(condition: boolean, flag: number): number {
   return condition ? flag : 0;
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

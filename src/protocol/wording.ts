@@ -14,11 +14,6 @@ export function failureText({ reason, cause }: Pick<GroupFailure, "reason" | "ca
   return cause === undefined ? text : `${cause}; then ${text}`;
 }
 
-/** A duration in seconds, such as `0.5 s`. */
-export function seconds(milliseconds: number): string {
-  return `${Math.round(milliseconds / 10) / 100} s`;
-}
-
 /** Completes the sentence "The group has …". */
 export function activeNodeText(owner: NodeIncarnation | null): string {
   return owner === null ? "no active node" : `${owner.node} as its active node`;

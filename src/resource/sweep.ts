@@ -1,5 +1,6 @@
 /** Cleans up what a killed agent left running, before the restarted agent starts any group. */
 
+import { errorMessage } from "../base/errors.ts";
 import type { IpResource, ResourceConfig } from "../config/types.ts";
 import { leadsGroup, readFromProcess } from "../os/process/process.ts";
 import type { Health, ResourceContext, ResourceKind } from "./kind.ts";
@@ -63,7 +64,7 @@ export async function sweepLeftovers(
         );
       }
     } catch (error) {
-      failed.push(`${resource.id}: ${error instanceof Error ? error.message : String(error)}`);
+      failed.push(`${resource.id}: ${errorMessage(error)}`);
     }
   }
   return { removed, failed };
@@ -121,7 +122,7 @@ export async function stopStrays(
       removed.push(...again.removed);
       failed.push(...again.failed);
     } catch (error) {
-      failed.push(`${id}: ${error instanceof Error ? error.message : String(error)}`);
+      failed.push(`${id}: ${errorMessage(error)}`);
     }
   }
   return { removed, failed };
@@ -146,7 +147,7 @@ async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
           : `stopped ${id} because it may have been partly running: ${reason}`,
       );
     } catch (error) {
-      failed.push(`${id}: ${error instanceof Error ? error.message : String(error)}`);
+      failed.push(`${id}: ${errorMessage(error)}`);
     }
   }
   return { removed, failed };

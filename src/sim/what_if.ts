@@ -2,6 +2,7 @@
  * Simulates a user's own configuration with the faults that the user requests, and produces a
  * timeline of the decisions and their reasons.
  */
+import { formatSeconds } from "../base/format.ts";
 import type { Note } from "../protocol/messages.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import { complaint, ownerOf } from "./checks/health.ts";
@@ -194,7 +195,7 @@ class Watch {
     if (dark !== undefined) {
       this.#outages.push({ group, from, to: at, before: dark.before, after: where });
     }
-    const after = dark === undefined ? "" : ` after ${seconds(at - from)}`;
+    const after = dark === undefined ? "" : ` after ${formatSeconds(at - from, 3)}`;
     this.#line("clients", "", `${group} is available on ${where}${after}`);
   }
 
@@ -266,9 +267,4 @@ function endState(world: World): Omit<EndState, "outages" | "violation"> {
     }).join("; "),
   }));
   return { nodes, groups, volumes };
-}
-
-/** Milliseconds as seconds. */
-export function seconds(milliseconds: number): string {
-  return `${(milliseconds / 1000).toFixed(3)} s`;
 }

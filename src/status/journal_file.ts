@@ -2,6 +2,7 @@
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { promisify } from "node:util";
+import { errorMessage } from "../base/errors.ts";
 import { errnoText } from "../os/errno.ts";
 import { WriteAside } from "../os/process/write_aside.ts";
 
@@ -62,7 +63,7 @@ export class JournalFile {
     try {
       if (this.#write === null) fs.fdatasyncSync(this.#fd);
     } catch (error) {
-      this.#fail((error as Error).message);
+      this.#fail(errorMessage(error));
     }
   }
 
@@ -132,7 +133,7 @@ export class JournalFile {
       fs.closeSync(former);
     } catch (error) {
       this.#waiting.length = this.#waitingBytes = 0;
-      this.#fail((error as Error).message);
+      this.#fail(errorMessage(error));
     }
     this.rotations++;
     this.#rotating = null;

@@ -2,6 +2,7 @@
  * Reads older pages of the event log. A Worker reads and parses them so that heartbeats are not
  * delayed. The Worker exists only while pages are being requested.
  */
+import { errorMessage } from "../base/errors.ts";
 import { startWorker } from "../os/process/scheduling.ts";
 import { readPage } from "./journal_entries.ts";
 
@@ -119,7 +120,7 @@ export function serveJournalPages(): void {
     try {
       tell({ type: "page", json: JSON.stringify(readPage(dir, after, most)) });
     } catch (error) {
-      tell({ type: "failed", reason: error instanceof Error ? error.message : String(error) });
+      tell({ type: "failed", reason: errorMessage(error) });
     }
   };
   tell({ type: "loaded" });

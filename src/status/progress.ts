@@ -5,7 +5,7 @@
  */
 
 import type { WalkProgress } from "../volume/types.ts";
-import { count, formatBytes, formatDuration } from "./amounts.ts";
+import { count, formatBytes, formatDuration } from "../base/format.ts";
 import { protectionLines, protectionOf } from "./protection.ts";
 import type { VolumeStatus } from "./types.ts";
 

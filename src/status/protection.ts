@@ -1,6 +1,6 @@
 /** Summarizes a replica's snapshots, backups and off-site copy for the status and the dashboard. */
 import { count as number, flag, object, optional, orNull } from "../wire/shape.ts";
-import { count, formatBytes, formatDuration } from "./amounts.ts";
+import { count, formatBytes, formatDuration } from "../base/format.ts";
 import type { BackupStatus } from "./backup_status.ts";
 import type { VolumeStatus } from "./types.ts";
 

@@ -5,6 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
+import { errorMessage } from "../base/errors.ts";
 import type { Note } from "../protocol/messages.ts";
 import { fileNameOf } from "../resource/process/output/file_name.ts";
 import { leaveOutlets } from "../resource/process/output/outlet.ts";
@@ -155,7 +156,7 @@ export class ResourceLogs {
     } catch (error) {
       log.failed = true;
       log.lost += lost + waiting.length;
-      const why = (error as Error).message;
+      const why = errorMessage(error);
       if (!failed) {
         this.#tell("error", `cannot write ${now}: ${why}. Check the disk and its free space`);
       }

@@ -34,6 +34,7 @@
  */
 
 import { timingSafeEqual } from "node:crypto";
+import { sameBytes } from "../base/bytes.ts";
 import { clusterHash } from "./frame.ts";
 import { REFUSAL_ADVICE } from "./link_advice.ts";
 import { type ConnectionKeys, connectionKeys, proofOf, Protection } from "./link_keys.ts";
@@ -52,7 +53,6 @@ import {
   Reader,
   REASONS,
   Refusal,
-  sameBytes,
   takeMessage,
   Type,
   uint16,

@@ -25,6 +25,7 @@
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
+import { sameBytes } from "../base/bytes.ts";
 import type { VoterLogRecord } from "../protocol/messages.ts";
 import { checkVoterLogRecord } from "./messages.ts";
 import { ShapeError } from "./shape.ts";
@@ -301,10 +302,6 @@ function checksumOf(...parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const hash = createHash("sha256");
   for (const part of parts) hash.update(part);
   return new Uint8Array(hash.digest()).slice(0, CHECKSUM_BYTES);
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }
 
 function bad(verdict: "lost" | "foreign", detail: string): LogReading {

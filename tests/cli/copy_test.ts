@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { namedFiles } from "../../src/cli/copy/named_files.ts";
 import { withOwnPaths } from "../../src/cli/copy/own_paths.ts";
 import { lockFolderOf } from "../../src/cli/copy/replacement.ts";
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import { configOf } from "../config/sample.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { errorsOf } from "../import/importing.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { bascule } from "./program.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type Answers, configurationOf, gapsIn, mistakesIn } from "../../src/cli/init/answers.ts";
 import { writeFiles } from "../../src/cli/init/this_machine.ts";
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { configOf } from "../config/sample.ts";
 import { sh } from "../shell.ts";
 import { NODES, withMachines } from "./machines.ts";

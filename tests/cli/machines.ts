@@ -2,7 +2,7 @@
  * Emulates three machines in namespaces, each with its own host name, address and `home`. There is
  * no network: ssh starts each sshd on a pipe, so nothing listens and no other host is reachable.
  */
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { basculeExecutable } from "../executable.ts";
 import { ran, sh, testWhere } from "../shell.ts";
 

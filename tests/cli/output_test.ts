@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { count } from "../../src/status/amounts.ts";
+import { count } from "../../src/base/format.ts";
 import { formatTable, writeText } from "../../src/cli/base/output.ts";
 
 Deno.test("formatTable aligns columns and leaves no trailing spaces", () => {

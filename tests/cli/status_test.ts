@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { formatBytes, formatDuration } from "../../src/status/amounts.ts";
+import { formatBytes, formatDuration } from "../../src/base/format.ts";
 import { pluginOutput } from "../../src/cli/inspect/health.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import { SAMPLE } from "../config/sample.ts";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { formatMac, parseIp } from "../../src/os/net/address.ts";
+import { formatMac, ipBytes } from "../../src/base/ip.ts";
 import { arpProbe, ETHERTYPE_ARP } from "../../src/os/net/frames.ts";
 import { interfaceByName } from "../../src/os/net/netlink.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
@@ -34,10 +34,10 @@ function answerer(frame: Uint8Array, own: Uint8Array, ip: Uint8Array): string | 
 async function main(): Promise<void> {
   const [name = "", self = "", asked = ""] = Deno.args;
   const on = interfaceByName(name)!;
-  const ip = parseIp(asked);
+  const ip = ipBytes(asked);
   const question = arpProbe(on.mac!, ip);
   // With the own address in it, it is a client's question and not the probe of a rival.
-  question.set(parseIp(self), 28);
+  question.set(ipBytes(self), 28);
   using socket = new PacketSocket(on, ETHERTYPE_ARP);
   let before = "";
   for (;;) {

@@ -18,6 +18,7 @@
  * @module
  */
 import assert from "node:assert/strict";
+import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { basculeExecutable } from "../executable.ts";
 import { type HostPlan, must, Network } from "./network.ts";
@@ -75,7 +76,7 @@ export async function withCluster(
     await test(cluster);
   } catch (error) {
     const words = cluster?.lastWords() ?? "";
-    throw new Error(`${error instanceof Error ? error.message : error}\n${words}`, {
+    throw new Error(`${errorMessage(error)}\n${words}`, {
       cause: error,
     });
   } finally {

@@ -6,6 +6,7 @@
  * `BASCULE_KILLS` says how many rounds, `BASCULE_SEED` which.
  */
 import assert from "node:assert/strict";
+import { errorMessage } from "../../src/base/errors.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { SEED } from "../seed.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
@@ -150,7 +151,7 @@ e2eTest(
         }
       } catch (error) {
         const seed = `seed ${SEED}, round ${done + 1}`;
-        throw new Error(`${seed}: ${error instanceof Error ? error.message : error}`, {
+        throw new Error(`${seed}: ${errorMessage(error)}`, {
           cause: error,
         });
       }

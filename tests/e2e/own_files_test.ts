@@ -1,6 +1,6 @@
 /** What is in files on each node: logs, scripts, the key. One cluster, since its start takes longest. */
 import assert from "node:assert/strict";
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { sh } from "../shell.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";

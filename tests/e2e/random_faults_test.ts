@@ -8,6 +8,7 @@
  * seed, the moments at which they fall do not.
  */
 import assert from "node:assert/strict";
+import { errorMessage } from "../../src/base/errors.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { SEED } from "../seed.ts";
 import type { Answers } from "./address_poll.ts";
@@ -248,7 +249,7 @@ e2eTest(
       try {
         await live(cluster, story);
       } catch (error) {
-        const what = error instanceof Error ? error.message : String(error);
+        const what = errorMessage(error);
         throw new Error(`seed ${SEED}:\n${story.join("\n")}\n${what}`, { cause: error });
       }
     }),

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
+import { errorMessage } from "../../src/base/errors.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { basculeExecutable } from "../executable.ts";
 import { releasedFile, RELEASES } from "../released/releases.ts";
@@ -181,7 +182,7 @@ async function openReleased(release: string): Promise<void> {
     if (status !== null) await checkStatusKeys(a, b, JSON.parse(status));
   } catch (error) {
     const logs = nodes.map(({ name, log }) => `--- ${name}\n${log.slice(-3000)}`).join("\n");
-    throw new Error(`${error instanceof Error ? error.message : error}\n${logs}`, {
+    throw new Error(`${errorMessage(error)}\n${logs}`, {
       cause: error,
     });
   } finally {

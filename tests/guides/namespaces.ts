@@ -5,6 +5,7 @@
  * @module
  */
 import assert from "node:assert/strict";
+import { errorMessage } from "../../src/base/errors.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { must, Network, type Outcome, run } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
@@ -117,7 +118,7 @@ export async function withMachines(
   } catch (cause) {
     const logs = names.map((name) => `${network.directory}/${name}/var/log/bascule`);
     const { stdout } = await run(["tail", "-n", "30", ...logs]);
-    throw new Error(`${cause instanceof Error ? cause.message : cause}\n${stdout}`, { cause });
+    throw new Error(`${errorMessage(cause)}\n${stdout}`, { cause });
   } finally {
     for (const name of names) await machines.power(name, false);
     await network.remove();

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../src/base/quote.ts";
 import { must as mustRun, type Outcome } from "../e2e/network.ts";
 import { commandOf, control, type Hardware } from "./hardware.ts";
 import { Machine } from "./machine.ts";
@@ -130,7 +131,7 @@ export class Guest {
   async write(path: string, text: string, umask = "022"): Promise<void> {
     await this.must(
       `[ -d ${dirname(path)} ] || mkdir -p ${dirname(path)}; ` +
-        `umask ${umask}; printf %s '${text.replaceAll("'", "'\\''")}' >${path}`,
+        `umask ${umask}; printf %s ${shellQuote(text)} >${path}`,
     );
   }
 

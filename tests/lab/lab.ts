@@ -9,6 +9,7 @@
  * @module
  */
 import assert from "node:assert/strict";
+import { errorMessage } from "../../src/base/errors.ts";
 import { whyNot } from "../needs.ts";
 import { must } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
@@ -270,7 +271,7 @@ export class Lab {
     try {
       await act();
     } catch (cause) {
-      const text = cause instanceof Error ? cause.message : cause;
+      const text = errorMessage(cause);
       throw new Error(`${text}\n${await this.lastWords()}`, { cause });
     }
   }

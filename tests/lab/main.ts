@@ -5,6 +5,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
+import { errorMessage } from "../../src/base/errors.ts";
 import { printError, printLine } from "../../src/cli/base/output.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
@@ -122,7 +123,7 @@ async function playRound(lab: Lab, trial: Trial, round: number, ledger: Ledger):
 }
 
 function noteFailure(ledger: Ledger, { name }: Trial, round: number, error: unknown): null {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorMessage(error);
   printError(`${name} ${round}: FAILED: ${text}`);
   ledger.add({ trial: name, round, figures: {}, failure: text.split("\n")[0]! });
   return null;
@@ -178,7 +179,7 @@ if (import.meta.main) {
   try {
     how = settings();
   } catch (error) {
-    printError(`${error instanceof Error ? error.message : error}\n${USAGE}`);
+    printError(`${errorMessage(error)}\n${USAGE}`);
     Deno.exit(2);
   }
   Deno.exit(await main(how));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { parseIp, parseMac } from "../../src/os/net/address.ts";
+import { ipBytes, parseMac } from "../../src/base/ip.ts";
 import {
   arpAnnouncement,
   arpClaimant,
@@ -12,8 +12,8 @@ import {
 
 const MAC = parseMac("02:00:5e:10:00:01");
 const OTHER = parseMac("02:00:5e:10:00:02");
-const IP4 = parseIp("192.0.2.10");
-const IP6 = parseIp("2001:db8::1234:5678");
+const IP4 = ipBytes("192.0.2.10");
+const IP6 = ipBytes("2001:db8::1234:5678");
 
 function check(frame: Uint8Array, ...parts: string[]): void {
   assert.equal(frame.toHex(), parts.join("").replaceAll(" ", ""));
@@ -90,14 +90,14 @@ Deno.test("who claims an address: announcements, answers and other probes, not o
   for (const claim of [arpAnnouncement(OTHER, IP4), arpGratuitousReply(OTHER, IP4)]) {
     assert.deepEqual(arpClaimant(claim, MAC, IP4), OTHER);
     assert.equal(arpClaimant(claim, OTHER, IP4), undefined);
-    assert.equal(arpClaimant(claim, MAC, parseIp("192.0.2.11")), undefined);
+    assert.equal(arpClaimant(claim, MAC, ipBytes("192.0.2.11")), undefined);
     for (let length = 0; length < 42; length++) {
       assert.equal(arpClaimant(claim.subarray(0, length), MAC, IP4), undefined);
     }
   }
   assert.deepEqual(arpClaimant(arpProbe(OTHER, IP4), MAC, IP4), OTHER);
   // Someone else who merely asks where the address is does not claim it.
-  const question = arpAnnouncement(OTHER, parseIp("192.0.2.99"));
+  const question = arpAnnouncement(OTHER, ipBytes("192.0.2.99"));
   question.set(IP4, 38);
   assert.equal(arpClaimant(question, MAC, IP4), undefined);
   assert.equal(arpClaimant(neighbourAdvertisement(OTHER, IP6), MAC, IP4), undefined);
@@ -107,7 +107,7 @@ Deno.test("who claims an address: announcements, answers and other probes, not o
   ) {
     assert.deepEqual(neighbourClaimant(claim, MAC, IP6), OTHER);
     assert.equal(neighbourClaimant(claim, OTHER, IP6), undefined);
-    assert.equal(neighbourClaimant(claim, MAC, parseIp("2001:db8::1")), undefined);
+    assert.equal(neighbourClaimant(claim, MAC, ipBytes("2001:db8::1")), undefined);
     for (let length = 0; length < 78; length++) {
       assert.equal(neighbourClaimant(claim.subarray(0, length), MAC, IP6), undefined);
     }

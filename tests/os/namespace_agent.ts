@@ -5,6 +5,7 @@
  * @module
  */
 import { Pinger } from "../../src/agent/network/pinger.ts";
+import { errorMessage } from "../../src/base/errors.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import { announceAddress, findDuplicate, PacketSocket } from "../../src/os/net/packet.ts";
 import {
@@ -113,7 +114,7 @@ async function main(): Promise<void> {
       try {
         answer = { value: await carryOut(command) };
       } catch (error) {
-        answer = { error: error instanceof Error ? error.message : String(error) };
+        answer = { error: errorMessage(error) };
       }
       Deno.stdout.writeSync(new TextEncoder().encode(`${JSON.stringify(answer)}\n`));
     }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { parseIp } from "../../src/os/net/address.ts";
+import { ipBytes } from "../../src/base/ip.ts";
 import {
   arpAnnouncement,
   arpGratuitousReply,
@@ -135,7 +135,7 @@ testInNamespaces(
         ["fd77::10", 64, ETHERTYPE_IPV6],
       ] as const
     ) {
-      const ip = parseIp(address);
+      const ip = ipBytes(address);
       const peer = etherType === ETHERTYPE_ARP ? "10.77.0.2" : "fd77::2";
       await b.run({ do: "add", on: b.cable, address: peer, prefix });
       const entry = [address, "lladdr", "02:00:00:00:00:99", "dev", b.cable, "nud", "stale"];

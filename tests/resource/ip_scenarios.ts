@@ -14,7 +14,7 @@ import {
   listAddresses,
 } from "../../src/os/net/netlink.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
-import { formatIp, formatMac } from "../../src/os/net/address.ts";
+import { formatIp, formatMac } from "../../src/base/ip.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { sweepLeftovers } from "../../src/resource/sweep.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { IpResource } from "../../src/config/types.ts";
-import { formatMac } from "../../src/os/net/address.ts";
+import { formatMac } from "../../src/base/ip.ts";
 import { interfaceByName } from "../../src/os/net/netlink.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { addressPresent } from "../../src/resource/service_address.ts";

@@ -1,6 +1,6 @@
 /** Installs and starts the cluster of a soak test. */
 import assert from "node:assert/strict";
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { must } from "../e2e/network.ts";
 import { withOwnFiles } from "../e2e/own_files.ts";
 import { sh } from "../shell.ts";

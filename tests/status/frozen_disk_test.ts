@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { ran, testWhere } from "../shell.ts";
 
 testWhere(

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { shellLine } from "../../src/status/shell_line.ts";
+import { shellLine } from "../../src/base/quote.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
 import { currentSurroundings } from "../../tools/compile/denort.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";

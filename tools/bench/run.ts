@@ -1,4 +1,5 @@
 /** Starts a benchmark with its settings, in private namespaces if it needs several hosts. */
+import { errorMessage } from "../../src/base/errors.ts";
 import { printError } from "../../src/cli/base/output.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../../src/demo/namespaces.ts";
 
@@ -12,7 +13,7 @@ export async function runWith<Settings>(
   try {
     how = settings();
   } catch (error) {
-    printError(`${error instanceof Error ? error.message : error}\n${usage}`);
+    printError(`${errorMessage(error)}\n${usage}`);
     return 2;
   }
   return await measure(how);

@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../src/base/errors.ts";
 import { bundle, selfContained } from "./bundle.ts";
 import { currentSurroundings, findDenort, type Surroundings } from "./denort.ts";
 import { compileLauncher, joinParts, writeExecutable } from "./executable_file.ts";
@@ -51,7 +52,7 @@ export async function compile(options: CompileOptions): Promise<"deno compile" |
       say(`deno compile did not work with ${denort}: ${problem}`);
       throw error;
     }
-    say(`${output}: made by deno compile, WITHOUT THE GUARD: ${(error as Error).message}`);
+    say(`${output}: made by deno compile, WITHOUT THE GUARD: ${errorMessage(error)}`);
     return "deno compile";
   }
   const deno = await readDeno();
@@ -106,7 +107,7 @@ if (import.meta.main) {
       say: (line) => write(Deno.stdout, line),
     });
   } catch (error) {
-    write(Deno.stderr, `compile: ${error instanceof Error ? error.message : error}`);
+    write(Deno.stderr, `compile: ${errorMessage(error)}`);
     Deno.exitCode = 1;
   }
 }

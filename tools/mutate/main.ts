@@ -7,6 +7,7 @@
  * a range such as `34-65`. `--jobs N` runs N mutations in parallel. The default is one per core.
  */
 
+import { errorMessage } from "../../src/base/errors.ts";
 import { checkPatches, type Mutation } from "./mutation.ts";
 import { MUTATIONS } from "./mutations.ts";
 import { withMutatedTree } from "./mutated_tree.ts";
@@ -133,7 +134,7 @@ async function main(args: readonly string[]): Promise<number> {
       } catch (error) {
         // One that is no program any more proves nothing; the others are hunted all the same.
         survivors++;
-        say(`${next.number} ${next.name}: ${error instanceof Error ? error.message : error}`);
+        say(`${next.number} ${next.name}: ${errorMessage(error)}`);
       }
     }
   };

@@ -9,6 +9,7 @@ import { withDefault } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { choice, string } from "@optique/core/valueparser";
 import { runSync } from "@optique/run";
+import { errorMessage } from "../../src/base/errors.ts";
 import { printError, printLine } from "../../src/cli/base/output.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
 import { ROOT } from "../source_tree.ts";
@@ -44,6 +45,6 @@ try {
   const executable = await executableFor(architecture);
   printLine(await writePackage({ version, date, architecture, executable }, resolve(output)));
 } catch (error) {
-  printError(`package: ${error instanceof Error ? error.message : error}`);
+  printError(`package: ${errorMessage(error)}`);
   Deno.exitCode = 1;
 }

@@ -11,7 +11,7 @@ import type { EndpointConfig } from "../../config/endpoint_types.ts";
 import type { Config } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { every } from "../../os/process/periodic.ts";
-import { formatDowntime } from "../../status/amounts.ts";
+import { formatDowntime } from "../../base/format.ts";
 import { EndpointObserver, type Judgement } from "../../status/endpoints/observer.ts";
 import { StartGrace } from "../../status/endpoints/start_grace.ts";
 import { Survey } from "../../status/health/survey.ts";

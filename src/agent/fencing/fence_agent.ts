@@ -5,6 +5,7 @@
  * @module
  */
 import { basename } from "node:path";
+import { errorMessage } from "../../base/errors.ts";
 import type { FenceAgent } from "../../config/types.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
@@ -85,7 +86,7 @@ export async function runAgent(
     const said = reason === "" ? "" : `: ${reason}`;
     return { code, text: `${deviceName(device)} exited with code ${code}${said}` };
   } catch (error) {
-    return { code: null, text: hide(error instanceof Error ? error.message : String(error)) };
+    return { code: null, text: hide(errorMessage(error)) };
   }
 }
 

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { BoundedCommand, Config, FenceAgent } from "../../config/types.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { type AgentCall, deviceName, runAgent, withTimeout } from "./fence_agent.ts";
@@ -90,6 +91,6 @@ async function runFenceCommand(
     );
     return { confirmed: code === 0, detail: text };
   } catch (error) {
-    return { confirmed: false, detail: error instanceof Error ? error.message : String(error) };
+    return { confirmed: false, detail: errorMessage(error) };
   }
 }

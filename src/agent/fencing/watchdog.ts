@@ -13,6 +13,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { WatchdogConfig } from "../../config/types.ts";
 import { OsError } from "../../os/libc.ts";
@@ -248,7 +249,7 @@ export class WatchdogKeeper {
       armed.feed();
       this.#problem = null;
     } catch (error) {
-      const problem = error instanceof Error ? error.message : String(error);
+      const problem = errorMessage(error);
       if (problem !== this.#problem) {
         const text = `The watchdog cannot be fed and may reset ${this.#ports.node}: ${problem}`;
         this.#ports.note("error", "watchdog-deaf", text);
@@ -314,7 +315,7 @@ export class WatchdogKeeper {
 
 /** The problem and its fix. */
 function whyNot(device: string, error: unknown): string {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   const fix = error instanceof OsError ? FIXES[error.code] : "configure a different device";
   return `the watchdog cannot be armed: ${reason}` +
     (fix === undefined ? "" : `; ${fix.replaceAll("DEVICE", device)}`);

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { isExchange } from "../../wire/exchange.ts";
@@ -136,7 +137,7 @@ export class Links {
       carrier = "device" in own ? openSerial(own, events) : openUdp(own, this.#silence, events);
       this.#carriers[link] = carrier;
     } catch (error) {
-      this.#lost(link, error instanceof Error ? error.message : String(error));
+      this.#lost(link, errorMessage(error));
     }
   }
 

@@ -5,6 +5,7 @@
  * congested network. The next heartbeat supersedes it.
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { errorMessage } from "../../base/errors.ts";
 import type { SerialLinkConfig } from "../../config/types.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import { SerialLine } from "../../os/device/serial.ts";
@@ -34,8 +35,7 @@ export function openSerial(own: SerialLinkConfig, events: CarrierEvents): Carrie
       }
     }
   }
-  const fail = (error: unknown) =>
-    events.failed(error instanceof Error ? error.message : `${error}`);
+  const fail = (error: unknown) => events.failed(errorMessage(error));
   queueMicrotask(() => events.opened());
   listen().catch(fail);
   return {

@@ -1,6 +1,6 @@
 /** A heartbeat link over a network: one UDP socket that is bound to the node's own address. */
 import type { LinkConfig, UdpLinkConfig } from "../../config/types.ts";
-import { formatIp, parseIp } from "../../os/net/address.ts";
+import { formatIp, ipBytes } from "../../base/ip.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import { encodeInetSockaddr } from "../../os/net/sockets.ts";
 import { UdpSocket } from "../../os/net/udp.ts";
@@ -48,5 +48,5 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
 
 /** Only an IPv6 address can be written in several ways. */
 function placeOf(host: string, port: number): string {
-  return `${host.includes(":") ? formatIp(parseIp(host.split("%")[0]!)) : host} ${port}`;
+  return `${host.includes(":") ? formatIp(ipBytes(host.split("%")[0]!)) : host} ${port}`;
 }

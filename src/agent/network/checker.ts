@@ -1,4 +1,5 @@
 /** Runs the named checks of this node, and reports their results after `rise` and `fall`. */
+import { errorMessage } from "../../base/errors.ts";
 import type { CheckConfig, CommandCheck } from "../../config/check_types.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
@@ -160,5 +161,5 @@ function commandProbe(
 }
 
 function failure(error: unknown): Attempt {
-  return { succeeded: false, detail: error instanceof Error ? error.message : String(error) };
+  return { succeeded: false, detail: errorMessage(error) };
 }

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { Config } from "../../config/types.ts";
 import { EchoSocket, familyOf } from "../../os/net/ping.ts";
 import { PING_MISSES } from "../../protocol/client_network.ts";
@@ -134,7 +135,7 @@ export class Pinger {
     try {
       socket = new EchoSocket(family, this.#token);
     } catch (error) {
-      this.#events.unable(family, error instanceof Error ? error.message : String(error));
+      this.#events.unable(family, errorMessage(error));
     }
     this.#sockets.set(family, socket);
     return socket;

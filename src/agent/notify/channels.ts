@@ -1,4 +1,5 @@
 /** Lists the channels of a configuration, and sends one message on one channel. */
+import { errorMessage } from "../../base/errors.ts";
 import type { ChannelConfig, CommonChannel } from "../../config/notify_types.ts";
 import { ALERT_CHANNEL } from "../../config/sections/notify.ts";
 import type { BoundedCommand, Config } from "../../config/types.ts";
@@ -83,6 +84,6 @@ async function run(
     const { code, text } = await runCommand({ ...options, onLine: () => {} }, signal);
     return code === 0 ? null : text;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return errorMessage(error);
   }
 }

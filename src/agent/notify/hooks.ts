@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { type HookConfig, runsHook } from "../../config/hook_types.ts";
 import type { Config } from "../../config/types.ts";
@@ -132,7 +133,7 @@ export class Hooks {
       const { code, text } = await runCommand({ ...hook, environment, onLine: () => {} }, signal);
       return code === 0 ? null : text;
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return errorMessage(error);
     }
   }
 

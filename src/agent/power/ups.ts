@@ -1,4 +1,5 @@
 /** One UPS: its readings, the login, and the command that cuts and restores its output. */
+import { errorMessage } from "../../base/errors.ts";
 import type { UpsReading, UpsReport } from "../../protocol/power.ts";
 import type { PowerConfig, UpsConfig } from "../../config/power_types.ts";
 import { pause } from "../../resource/process/process_group.ts";
@@ -158,6 +159,6 @@ function readingOf(variables: ReadonlyMap<string, string>): UpsReading {
 }
 
 function messageOf(error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   return message.replace(/ \(os error \d+\)/, "").slice(0, LONGEST.message).toWellFormed();
 }

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { ClusterState } from "../../cluster/cluster.ts";
 import { unfitFor } from "../../protocol/versions.ts";
 import { knownCluster } from "../../cluster/state/cluster_state.ts";
@@ -81,7 +82,7 @@ async function againstProgram({ program, state, groups }: RestartParts): Promise
     const speaks = await program.rehearse(limit).catch(() => program.rehearse(limit));
     return unfitFor(knownCluster(state), speaks);
   } catch (error) {
-    return (error as Error).message;
+    return errorMessage(error);
   }
 }
 

@@ -1,4 +1,5 @@
 /** Carries out `bascule backup cancel` on both data nodes. */
+import { errorMessage } from "../../base/errors.ts";
 import { scheduledSet } from "../../config/ties/volume_sets.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
@@ -64,7 +65,7 @@ export async function cancelLocally(parts: CancelParts, volume: string): Promise
       ? `process ${remaining.pid} on ${node} cannot end until its disk responds`
       : null;
   } catch (error) {
-    return `the cancellation on ${node} is incomplete: ${(error as Error).message}`;
+    return `the cancellation on ${node} is incomplete: ${errorMessage(error)}`;
   }
 }
 

@@ -7,7 +7,7 @@ import { standsIn } from "../../wire/copy_origin.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
-import { formatDuration } from "../../status/amounts.ts";
+import { formatDuration } from "../../base/format.ts";
 import type { BackupStatus } from "../../status/backup_status.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { type BackupRecord, BackupRecordFile, EXIT_BUSY } from "./backup_record.ts";

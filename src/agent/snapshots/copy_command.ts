@@ -3,7 +3,7 @@ import type { Config } from "../../config/types.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
-import { formatDuration } from "../../status/amounts.ts";
+import { formatDuration } from "../../base/format.ts";
 import { selfCommand } from "../self.ts";
 import { BY_AGENT, VERIFYING } from "./backup_record.ts";
 

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
@@ -256,7 +257,7 @@ export class Snapshots {
       }
       return await this.#freezeAndCut(plan);
     } catch (error) {
-      const [why, volume] = [(error as Error).message, prepared[0] ?? members[0]!];
+      const [why, volume] = [errorMessage(error), prepared[0] ?? members[0]!];
       if (kind === SCHEDULED) {
         this.#log("snapshot-hook", volume, `snapshot ${name} is only crash-consistent: ${why}`);
         return await cutTogether(this.#volumes, plan);

@@ -4,6 +4,7 @@
  * problem would therefore go unnoticed until the agent next starts.
  */
 
+import { errorMessage, hasErrorCode } from "../../base/errors.ts";
 import type { Rule } from "../../journal/rules.ts";
 /** Milliseconds between two checks. */
 const INTERVAL = 3000;
@@ -76,7 +77,7 @@ export class StateWatch {
           "can admit it as a voter again";
       }
       await Deno.truncate(probe).catch(() => {});
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorMessage(error);
       return isFull(error)
         ? `The disk of ${directory} on ${this.#node} IS FULL. Events are being lost, and the ` +
           "agent may be unable to restart. Free space on that disk"
@@ -87,6 +88,5 @@ export class StateWatch {
 }
 
 function isFull(error: unknown): boolean {
-  return error instanceof Error && "code" in error &&
-    (error.code === "ENOSPC" || error.code === "EDQUOT");
+  return hasErrorCode(error, "ENOSPC", "EDQUOT");
 }

@@ -16,6 +16,7 @@
  * system has flushed the writes of other programs, which can delay heartbeats for seconds.
  */
 import { Buffer } from "node:buffer";
+import { errorMessage, hasErrorCode } from "../../base/errors.ts";
 import type { VoterLogRecord } from "../../protocol/messages.ts";
 import {
   replaceFile,
@@ -184,7 +185,7 @@ export class VoterStore {
       if (this.#isClosed) throw new Error("it has been closed");
     } catch (error) {
       this.#failure = `cannot write the voter's log in ${this.#dir} ` +
-        `(${error instanceof Error ? error.message : String(error)}). Repair the disk or free ` +
+        `(${errorMessage(error)}). Repair the disk or free ` +
         "space on it, then start the agent again";
       throw new AgentError(this.#failure, { cause: error });
     } finally {
@@ -257,7 +258,7 @@ export class VoterStore {
 }
 
 function ignoreFullDisk(error: unknown): void {
-  if (!(error instanceof Error && "code" in error && error.code === "ENOSPC")) throw error;
+  if (!hasErrorCode(error, "ENOSPC")) throw error;
 }
 
 type Create = (generation: number, records: readonly VoterLogRecord[]) => VoterStore;

@@ -1,4 +1,5 @@
 /** Loads the certificates and keys with which exports and their clients authenticate. */
+import { errorMessage } from "../../base/errors.ts";
 import { parsePreSharedKeys } from "../../config/secrets/psk_file.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { TlsConfig } from "../../config/types.ts";
@@ -49,7 +50,7 @@ function versionOf(path: string): string {
     const { mtime, ctime, size, ino, mode } = Deno.statSync(path);
     return [path, mtime?.getTime(), ctime?.getTime(), size, ino, mode].join(" ");
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorMessage(error);
     throw new Error(
       `cannot read ${path} (${why}). The tls setting of the export requires this file, so ` +
         "install it and make it readable by the agent's user",

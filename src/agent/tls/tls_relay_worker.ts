@@ -1,4 +1,5 @@
 /** The Worker that terminates TLS (see `tls_relay.ts`). It blocks only in the kernel. */
+import { errorMessage } from "../../base/errors.ts";
 import { OrderReader } from "../../dataplane/control/messages.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import { EPOLL, Epoll } from "../../os/io/epoll.ts";
@@ -121,7 +122,7 @@ class Relay {
       this.#note(
         "error",
         "tls-credentials",
-        `cannot serve clients over TLS: ${reasonOf(error)}`,
+        `cannot serve clients over TLS: ${errorMessage(error)}`,
       );
     }
   }
@@ -177,8 +178,4 @@ function addressOf(fd: number): string {
     if (error instanceof OsError) return "a disconnected client";
     throw error;
   }
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

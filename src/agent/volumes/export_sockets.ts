@@ -11,7 +11,7 @@ import type { PassedClient } from "../../dataplane/control/messages.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
-import { formatIp, parseIp } from "../../os/net/address.ts";
+import { formatIp, ipBytes } from "../../base/ip.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import { duplicate, listenTcp, listenUnix } from "../../os/net/sockets.ts";
 import type { Rule } from "../../journal/rules.ts";
@@ -145,6 +145,6 @@ export class ExportSockets {
 /** Whether the export accepts clients at the address `host`, given in canonical form. */
 export function servesAt({ tcp }: ExportConfig, host: string): boolean {
   if (tcp === undefined) return false;
-  const own = formatIp(parseIp(tcp.host.split("%", 1)[0]!));
+  const own = formatIp(ipBytes(tcp.host.split("%", 1)[0]!));
   return own === host || own === (host.includes(":") ? "::" : "0.0.0.0");
 }

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import { readAttribute } from "../../disk/block_device.ts";
 import { BUSY_PATIENCE, openedBy, whenUnused } from "../../disk/device_users.ts";
 import type { Note } from "../../protocol/messages.ts";
@@ -122,7 +123,7 @@ export class KernelDevice {
       await loadNbdModule();
       await this.#do(() => this.#sweep());
     } catch (error) {
-      this.#note("error", "device", error instanceof Error ? error.message : String(error));
+      this.#note("error", "device", errorMessage(error));
     }
   }
 

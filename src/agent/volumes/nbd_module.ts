@@ -1,4 +1,5 @@
 /** Loads the kernel module that provides the devices /dev/nbdN. */
+import { errorMessage } from "../../base/errors.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { findProgram } from "../../resource/process/program.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
@@ -25,7 +26,7 @@ export async function loadNbdModule(): Promise<void> {
     }, signal);
     why = text;
   } catch (error) {
-    why = error instanceof Error ? error.message : String(error);
+    why = errorMessage(error);
   }
   if (isLoaded()) return;
   throw new Error(

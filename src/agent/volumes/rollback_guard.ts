@@ -1,8 +1,9 @@
 /** Keeps a rollback and the users of a volume apart. */
+import { errorMessage } from "../../base/errors.ts";
+import { ownVolumes } from "../../config/ties/volume_sets.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
-import type { GroupConfig } from "../../config/types.ts";
 import { whenUnused } from "../../disk/device_users.ts";
 import type { Volumes } from "./volumes.ts";
 import { writtenName } from "../../config/ties/instances.ts";
@@ -14,7 +15,9 @@ export async function againstRollback(
   volumes: Volumes,
   volume: string,
 ): Promise<string | null> {
-  const group = [...state.groups.values()].find(({ config }) => volumesOf(config).includes(volume));
+  const group = [...state.groups.values()].find(({ config }) =>
+    ownVolumes(config).includes(volume)
+  );
   if (group === undefined) return `volume ${volume} is not part of any group`;
   const name = writtenName((usersOf(state.config.groups, volume)[0] ?? group.config).name);
   const isStopped = () => knownGroup(state, group)?.stopped && knownGroup(state, group)?.bare;
@@ -22,7 +25,7 @@ export async function againstRollback(
   try {
     if (device && isStopped()) await whenUnused(device, () => {});
   } catch (error) {
-    return (error as Error).message;
+    return errorMessage(error);
   }
   if (!isStopped()) return `group ${name} is not stopped. Run "bascule stop ${name}" first`;
   const hasClients = (volumes.stats(volume)?.clients ?? 0) > (device ? 1 : 0);
@@ -34,7 +37,7 @@ export function againstStart(state: ClusterState, volumes: Volumes, name: string
   const findings = [...state.membership.peers.values()].filter(isAlive)
     .flatMap(({ heartbeat }) => heartbeat?.findings ?? []);
   const group = state.config.groups.find((each) => each.name === name);
-  const unfinished = group && volumesOf(group).find((volume) => {
+  const unfinished = group && ownVolumes(group).find((volume) => {
     const { role, store } = volumes.report(volume) ?? {};
     if (store?.rollback !== undefined || store?.rollingBack !== undefined) return true;
     return role !== "Primary" && store?.peer === undefined &&
@@ -57,8 +60,4 @@ export function againstPromotion(
   if (stopped || bare || volumes.report(volume)?.store?.rollback === undefined) return null;
   return `the rollback or restore of volume ${volume} has not finished. Run "bascule stop" and ` +
     '"bascule cleanup" for the group, and then repeat the rollback or restore';
-}
-
-function volumesOf({ resources }: GroupConfig): string[] {
-  return resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
 }

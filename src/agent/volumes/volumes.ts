@@ -15,7 +15,7 @@ import { TlsRelay } from "../tls/tls_relay.ts";
 import type { GroupRecord, Note, VolumeRecord } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
-import { formatIp, parseIp } from "../../os/net/address.ts";
+import { formatIp, ipBytes } from "../../base/ip.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { Health } from "../../resource/kind.ts";
 import { Strangers } from "../../status/strangers.ts";
@@ -243,7 +243,7 @@ export class Volumes {
    * node. Resolves to a function that must be called after the removal.
    */
   async vacate(address: string): Promise<() => void> {
-    const host = formatIp(parseIp(address));
+    const host = formatIp(ipBytes(address));
     const workers = [...this.#managed.values()].flatMap(({ config, worker }) =>
       worker !== null && servesAt(config.export, host) ? [worker] : []
     );

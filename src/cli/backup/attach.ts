@@ -9,6 +9,7 @@ import { attachExport } from "../../agent/volumes/snapshot_device.ts";
 import { Attachment, FORMS, obstacleTo } from "../../backup/attach/attachment.ts";
 import { BackupView } from "../../backup/attach/view.ts";
 import { exists } from "../../backup/image.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { loadConfig } from "../../config/load.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -62,7 +63,7 @@ async function explained(
   } catch (error) {
     if (error instanceof CommandError) throw error;
     throw new CommandError(
-      `backup ${id} of volume ${volume} was not ${result}: ${(error as Error).message}`,
+      `backup ${id} of volume ${volume} was not ${result}: ${errorMessage(error)}`,
     );
   }
 }

@@ -10,7 +10,7 @@ import { argument, option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import { BackupReceiver } from "../../backup/receiver.ts";
 import type { Repository } from "../../backup/repository.ts";
-import { count } from "../../status/amounts.ts";
+import { count } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";

@@ -3,7 +3,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { argument } from "@optique/core/primitives";
 import { pauseAfter } from "../../agent/snapshots/copy_times.ts";
-import { formatDuration } from "../../status/amounts.ts";
+import { formatDuration } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";

@@ -1,6 +1,6 @@
 /** Prints the backups of a volume. */
 import type { Repository } from "../../backup/repository.ts";
-import { formatBytes } from "../../status/amounts.ts";
+import { formatBytes } from "../../base/format.ts";
 import { formatTable, printLine } from "../base/output.ts";
 import { consistency, timeOf } from "../snapshot/inventory.ts";
 import { suspectsIn, suspectsText } from "./history.ts";

@@ -20,10 +20,11 @@ import {
   type SentUpdate,
 } from "../../backup/offsite/update.ts";
 import { BusyError } from "../../backup/patch.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { standsIn } from "../../wire/copy_origin.ts";
 import type { Destination, OffsiteSettings } from "../../config/backup_types.ts";
 import { scheduledSet } from "../../config/ties/volume_sets.ts";
-import { formatDuration } from "../../status/amounts.ts";
+import { formatDuration } from "../../base/format.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -254,7 +255,7 @@ async function explained(
   } catch (error) {
     if (error instanceof CommandError) throw error;
     throw new CommandError(
-      `volume ${volume}: off-site copy: ${(error as Error).message}`,
+      `volume ${volume}: off-site copy: ${errorMessage(error)}`,
       exitCodeOf(error, ifDue),
     );
   }

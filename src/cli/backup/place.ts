@@ -21,6 +21,7 @@ import {
   type Receiver,
   type Transport,
 } from "../../backup/session.ts";
+import { errorMessage } from "../../base/errors.ts";
 import {
   bucketUrl,
   LOCATION_FORMS,
@@ -28,7 +29,7 @@ import {
   REPOSITORY_FORMS,
 } from "../../config/sections/backup.ts";
 import type { BackupSettings, Destination, RepositoryPlace } from "../../config/backup_types.ts";
-import { formatBytes } from "../../status/amounts.ts";
+import { formatBytes } from "../../base/format.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError } from "../base/output.ts";
@@ -137,7 +138,7 @@ function failureOf(options: PlaceOptions, error: unknown): CommandError {
   if (error instanceof CommandError) return error;
   const { volume, from = settingsOf(options).to, ifDue } = options;
   return new CommandError(
-    `volume ${volume}: ${(error as Error).message} (repository ${from})`,
+    `volume ${volume}: ${errorMessage(error)} (repository ${from})`,
     exitCodeOf(error, ifDue),
     { cause: error },
   );

@@ -3,6 +3,7 @@ import { openAges, present } from "../../agent/snapshots/age_file.ts";
 import { BY_AGENT } from "../../agent/snapshots/backup_record.ts";
 import { registerRun } from "../../agent/snapshots/backup_runs.ts";
 import { intervalAfter } from "../../agent/snapshots/copy_times.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { againstExpiry } from "../../status/expiry.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
@@ -41,7 +42,7 @@ export function allowCancel(
     // Without the directory there is no agent, which the backup reports itself.
     if (error instanceof Deno.errors.NotFound) return;
     printError(
-      `warning: "bascule backup cancel" cannot end this backup: ${(error as Error).message}`,
+      `warning: "bascule backup cancel" cannot end this backup: ${errorMessage(error)}`,
     );
   }
 }

@@ -7,7 +7,7 @@ import { snapshotSocket } from "../../config/sections/snapshots.ts";
 import { NbdConnection } from "../../nbd_client/nbd_connection.ts";
 import type { NbdExtent } from "../../nbd/mod.ts";
 import { CHANGED_CONTEXT, type CopyKind } from "../../snapshot/names.ts";
-import { formatBytes } from "../../status/amounts.ts";
+import { formatBytes } from "../../base/format.ts";
 import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { printError, printLine } from "../base/output.ts";
 import { namesOf, takeTogether, volumesText } from "../snapshot/group.ts";

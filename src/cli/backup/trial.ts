@@ -23,7 +23,7 @@ import { damagedRanges } from "../../backup/transfer.ts";
 import { TEST_TIMEOUT } from "../../config/sections/restore_trial.ts";
 import { copySet } from "../../config/ties/volume_sets.ts";
 import type { History } from "../../wire/copy_origin.ts";
-import { formatDuration } from "../../status/amounts.ts";
+import { formatDuration } from "../../base/format.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { openConfig } from "../base/options.ts";

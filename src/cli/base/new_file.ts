@@ -1,4 +1,5 @@
 /** Creates files without overwriting existing ones, and describes file errors. */
+import { errorMessage } from "../../base/errors.ts";
 import { syncFolderOf } from "../../config/secrets/folder_sync.ts";
 
 /** Creates a file durably. Throws if it already exists. If writing fails, the file is removed. */
@@ -28,5 +29,5 @@ export function statIfThere(path: string): Deno.FileInfo | undefined {
 
 /** Returns the message of a file error without the error number and the call that Deno appends. */
 export function reasonOf(error: unknown): string {
-  return (error instanceof Error ? error.message : String(error)).replace(/ \(os error.*/s, "");
+  return errorMessage(error).replace(/ \(os error.*/s, "");
 }

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { errorMessage, hasErrorCode } from "../../base/errors.ts";
 import { CommandError } from "./exit.ts";
 
 /** An output stream, such as `Deno.stdout` or `Deno.stderr`. */
@@ -55,19 +56,15 @@ export function writeText(sink: Sink, text: string): void {
       waited = 0;
     } catch (error) {
       // EIO means that the terminal was closed.
-      if (error instanceof Deno.errors.BrokenPipe || isCode(error, "EIO")) return;
+      if (error instanceof Deno.errors.BrokenPipe || hasErrorCode(error, "EIO")) return;
       if (!(error instanceof Deno.errors.WouldBlock) || waited >= PATIENCE) {
-        const why = error instanceof Error ? error.message : String(error);
+        const why = errorMessage(error);
         throw new CommandError(`bascule: cannot write the output: ${why}`);
       }
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE);
       waited += PAUSE;
     }
   }
-}
-
-function isCode(error: unknown, code: string): boolean {
-  return error instanceof Error && "code" in error && error.code === code;
 }
 
 /**

@@ -4,7 +4,7 @@ import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import { CommandError } from "./exit.ts";
-import { shellLine } from "../../status/shell_line.ts";
+import { shellLine } from "../../base/quote.ts";
 
 /** The exit code that indicates a failure of ssh itself, as opposed to the remote command. */
 export const SSH_FAILED = 255;

@@ -2,6 +2,7 @@
 import { BackupKey } from "../../backup/encryption.ts";
 import { BackupError } from "../../backup/patch.ts";
 import { parseCredentials, type S3Credentials } from "../../backup/storage/s3_credentials.ts";
+import { errorMessage } from "../../base/errors.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { reasonOf } from "../base/new_file.ts";
 
@@ -36,7 +37,7 @@ export function secretFindings({ name, backup }: VolumeConfig, node: string): st
     try {
       read(file);
     } catch (error) {
-      return `${node} cannot make backups: ${(error as Error).message}`;
+      return `${node} cannot make backups: ${errorMessage(error)}`;
     }
     if ((Deno.statSync(file).mode! & 0o007) === 0) return [];
     return `every user on ${node} can access ${file}. Run "chmod 600 ${file}" on ${node}`;

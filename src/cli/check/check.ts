@@ -16,7 +16,7 @@ import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import { distrusted } from "../../config/secrets/trust.ts";
 import type { Config } from "../../config/types.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
-import { count } from "../../status/amounts.ts";
+import { count } from "../../base/format.ts";
 import { hostFindings } from "./check_host.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../base/exit.ts";

@@ -5,6 +5,7 @@ import { takenExport, takenPorts } from "../../agent/network/taken_ports.ts";
 import { unknownOwners } from "../../agent/volumes/export_access.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
 import { NO_DEVICE } from "../../agent/fencing/watchdog.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { findingsOf, missingAddresses } from "../../resource/host/findings.ts";
 import { hasSocket } from "../base/ask_agent.ts";
@@ -233,7 +234,7 @@ async function channels({ notify }: Config, node: string): Promise<string[]> {
         add(`every user on ${node} can access ${path}. Run "chmod 600 ${path}" on ${node}`);
       }
     } catch (error) {
-      add(`${node} cannot use this channel: ${error instanceof Error ? error.message : error}`);
+      add(`${node} cannot use this channel: ${errorMessage(error)}`);
     }
   }
   return found;

@@ -10,6 +10,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
+import { errorMessage } from "../../base/errors.ts";
 import { addKey, createKeyFile } from "../../config/secrets/key_file.ts";
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
@@ -64,7 +65,7 @@ function addTo(file: string): number {
     );
     return EXIT.done;
   } catch (error) {
-    throw new CommandError(error instanceof Error ? error.message : String(error));
+    throw new CommandError(errorMessage(error));
   }
 }
 
@@ -80,5 +81,5 @@ function whyNotMade(file: string, error: unknown): string {
   if (error instanceof Deno.errors.PermissionDenied) {
     return "cannot be created: permission denied. Run this command as root, or specify a different file";
   }
-  return `cannot be created: ${error instanceof Error ? error.message : String(error)}`;
+  return `cannot be created: ${errorMessage(error)}`;
 }

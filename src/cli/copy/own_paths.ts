@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
-import { tomlString } from "../init/answers.ts";
+import { tomlString } from "../../base/quote.ts";
 
 const parse = (text: string) => parseTOML(text, { tomlVersion: "1.1" });
 

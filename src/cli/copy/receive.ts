@@ -3,6 +3,7 @@
  * help.
  */
 import { command, constant } from "@optique/core/primitives";
+import { errorMessage } from "../../base/errors.ts";
 import { checkKeyFile, loadKeys, parseKeys } from "../../config/secrets/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { parseConfig } from "../../config/parse.ts";
@@ -47,7 +48,7 @@ async function runReceive(): Promise<number> {
       printLine(lineOf({ lines: await receiver.handle(order) }));
     }
   } catch (error) {
-    printLine(lineOf({ refused: error instanceof Error ? error.message : String(error) }));
+    printLine(lineOf({ refused: errorMessage(error) }));
   } finally {
     receiver.close();
   }

@@ -3,6 +3,7 @@
  * same way as by `check`.
  */
 import { dirname, join } from "node:path";
+import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
@@ -92,11 +93,6 @@ export function gapsIn(answers: Answers): string[] {
 export function machineOf(text: string): { name: string; hosts: string[] } {
   const [name = "", ...hosts] = text.trim().split(/[=,\s]+/);
   return { name, hosts: hosts.filter((host) => host !== "") };
-}
-
-/** A basic string of TOML. JSON's differs in one control character. */
-export function tomlString(text: string): string {
-  return JSON.stringify(text).replaceAll("\x7f", "\\u007f");
 }
 
 /** Returns the lines of a `[nodes.NAME]` table. */
@@ -242,12 +238,4 @@ function from(option: string, ...lines: string[]): OfOption[] {
 
 function endpoint(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
-function tomlKey(name: string): string {
-  return /^[\w-]+$/.test(name) ? name : tomlString(name);
-}
-
-function tomlArray(texts: readonly string[]): string {
-  return `[${texts.map(tomlString).join(", ")}]`;
 }

@@ -4,7 +4,7 @@ import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
 import { statIfThere } from "../base/new_file.ts";
 import { nodeOfHost } from "../base/options.ts";
 import { addressesOf } from "../base/own_addresses.ts";
-import { shellLine } from "../../status/shell_line.ts";
+import { shellLine } from "../../base/quote.ts";
 import { lookAtDisk } from "./own_disk.ts";
 
 const UNIT_FOLDERS = ["/etc/systemd/system", "/lib/systemd/system"];

@@ -8,7 +8,7 @@ import { statIfThere } from "../base/new_file.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
 import { ownAddresses } from "../base/own_addresses.ts";
-import { shellLine } from "../../status/shell_line.ts";
+import { shellLine } from "../../base/quote.ts";
 import {
   lastWords,
   markedPart,

@@ -11,8 +11,9 @@ import { multiple, optional, withDefault } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { choice, integer } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
+import { errorMessage } from "../../base/errors.ts";
 import { eventText } from "../../status/event_text.ts";
-import { formatFacts } from "../../status/amounts.ts";
+import { formatFacts } from "../../base/format.ts";
 import { AgentUnreachable } from "../../api/client.ts";
 import { PAGE } from "../../status/journal.ts";
 import { type JournalEntry, parseJournal, readJournal } from "../../status/journal_entries.ts";
@@ -157,7 +158,7 @@ function readFile(file: string): Uint8Array {
   try {
     return readFileSync(file === "-" ? 0 : file);
   } catch (error) {
-    throw new CommandError(error instanceof Error ? error.message : String(error));
+    throw new CommandError(errorMessage(error));
   }
 }
 

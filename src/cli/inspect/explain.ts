@@ -8,7 +8,7 @@ import { message } from "@optique/core/message";
 import { optional, withDefault } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer } from "@optique/core/valueparser";
-import { formatFacts } from "../../status/amounts.ts";
+import { formatFacts } from "../../base/format.ts";
 import { PAGE } from "../../status/journal.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";

@@ -1,5 +1,5 @@
 /** Formats the verdict, the problems and the failover forecast for a terminal. */
-import { count } from "../../status/amounts.ts";
+import { count } from "../../base/format.ts";
 import type {
   ClusterHealth,
   Problem,

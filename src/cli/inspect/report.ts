@@ -7,6 +7,7 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { selfCommand } from "../../agent/self.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { loadConfig } from "../../config/load.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
 import type { Config } from "../../config/types.ts";
@@ -93,7 +94,7 @@ async function answer(
     }, AbortSignal.timeout(PATIENCE));
     if (code !== 0) lines.push(`(exit code ${code})`);
   } catch (error) {
-    lines.push(`(${error instanceof Error ? error.message : error})`);
+    lines.push(`(${errorMessage(error)})`);
   }
   for (const line of lines) printLine(withoutValues(secrets.hide(line)));
 }

@@ -13,7 +13,7 @@ import type {
 } from "../../status/types.ts";
 import { isOnBattery } from "../../cluster/power/supply.ts";
 import { formatTable } from "../base/output.ts";
-import { formatBytes } from "../../status/amounts.ts";
+import { formatBytes } from "../../base/format.ts";
 import { progressLines } from "../../status/progress.ts";
 import { sharedLinks } from "../../status/shared_links.ts";
 import { reportedHealth } from "../../status/health/health.ts";

@@ -10,7 +10,7 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import { count } from "../../status/amounts.ts";
+import { count, formatSeconds } from "../../base/format.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
@@ -311,8 +311,8 @@ class Drill {
     const rows = this.#moves.map(({ from, to, stood, unanswered, slowest }) => [
       from,
       to,
-      seconds(stood),
-      unanswered === null ? "-" : seconds(unanswered),
+      formatSeconds(stood, 2),
+      unanswered === null ? "-" : formatSeconds(unanswered, 2),
       slowest,
     ]);
     for (const line of formatTable(header, rows)) printLine(line);
@@ -384,8 +384,4 @@ class Drill {
 function textOf(error: unknown): string {
   if (error instanceof CommandError) return error.message;
   throw error;
-}
-
-function seconds(milliseconds: number): string {
-  return `${(milliseconds / 1000).toFixed(2)} s`;
 }

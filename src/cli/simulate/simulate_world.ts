@@ -4,7 +4,7 @@ import { describeOptions } from "../../sim/ground/options.ts";
 import { shrink } from "../../sim/shrink.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { parseWorld, type SavedWorld, WorldFileError, worldLines } from "../../sim/world_file.ts";
-import { count } from "../../status/amounts.ts";
+import { count, formatSeconds } from "../../base/format.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
 
@@ -46,7 +46,7 @@ export function runWorld(
   printLine(
     `1 seed, ${(simulated / HOUR).toFixed(1)} simulated hours, ` +
       `${outcome.faults.length} faults, ${starts} group starts, ${answered} requests answered, ` +
-      `recovered ${(recovery / 1000).toFixed(1)} s after the faults ended, ` +
+      `recovered ${formatSeconds(recovery, 1)} after the faults ended, ` +
       `${violation === null ? 0 : 1} violations`,
   );
   if (violation !== null) printLine(violation);

@@ -14,8 +14,8 @@ import {
   HAPPENINGS,
   parseHappening,
 } from "../../sim/faults/happenings.ts";
-import { type Entry, MOST_BLOCKS, type Outage, seconds, whatIf } from "../../sim/what_if.ts";
-import { formatFacts } from "../../status/amounts.ts";
+import { type Entry, MOST_BLOCKS, type Outage, whatIf } from "../../sim/what_if.ts";
+import { formatFacts, formatSeconds } from "../../base/format.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
@@ -96,7 +96,9 @@ export function runWhatIf(
     : duration(`--until ${happenings.until}`, happenings.until);
   if (until < last) {
     throw new CommandError(
-      `--until ${happenings.until}: the last event is at ${seconds(last)}. Specify a later time`,
+      `--until ${happenings.until}: the last event is at ${
+        formatSeconds(last, 3)
+      }. Specify a later time`,
       EXIT.usage,
     );
   }
@@ -118,7 +120,9 @@ export function runWhatIf(
     ...end.volumes.map(({ name, state }) => ["volume", name, state]),
     ...config.groups.map(({ name }) => ["outage", name, outageOf(name, end.outages, until)]),
   ];
-  for (const line of formatTable([`after ${seconds(until)}`, "", ""], rows)) printLine(line);
+  for (const line of formatTable([`after ${formatSeconds(until, 3)}`, "", ""], rows)) {
+    printLine(line);
+  }
   if (end.violation === null) return EXIT.done;
   if (config.cluster.quorum === "survivor") {
     printLine(`quorum = "survivor" does not protect against this: ${end.violation}`);
@@ -163,8 +167,10 @@ function outageOf(group: string, outages: readonly Outage[], until: number): str
   const total = own.reduce((sum, { from, to }) => sum + Math.min(to, until) - from, 0);
   const each = own.map(({ from, to, before, after }) =>
     to === Infinity
-      ? `from ${seconds(from)} to the end (${before} → no node)`
-      : `${seconds(to - from)} starting at ${seconds(from)} (${before} → ${after})`
+      ? `from ${formatSeconds(from, 3)} to the end (${before} → no node)`
+      : `${formatSeconds(to - from, 3)} starting at ${
+        formatSeconds(from, 3)
+      } (${before} → ${after})`
   );
-  return `${seconds(total)} in total: ${each.join(", ")}`;
+  return `${formatSeconds(total, 3)} in total: ${each.join(", ")}`;
 }

@@ -8,7 +8,7 @@ import { message } from "@optique/core/message";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { pause } from "../../resource/process/process_group.ts";
-import { formatBytes } from "../../status/amounts.ts";
+import { formatBytes } from "../../base/format.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";

@@ -10,7 +10,7 @@ import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { timeName } from "../../agent/snapshots/snapshots.ts";
 import { SnapshotDevice } from "../../agent/volumes/snapshot_device.ts";
-import { formatBytes } from "../../status/amounts.ts";
+import { formatBytes } from "../../base/format.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";

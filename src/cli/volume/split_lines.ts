@@ -1,5 +1,5 @@
 /** Describes both sides of a split brain for the operator who must choose one. */
-import { count } from "../../status/amounts.ts";
+import { count } from "../../base/format.ts";
 import type { VolumeStatus } from "../../status/types.ts";
 import { keepSecondary } from "../../volume/split_text.ts";
 import type { SplitView } from "../../wire/link_frames.ts";

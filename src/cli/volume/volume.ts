@@ -12,7 +12,7 @@ import { createStore } from "../../disk/store_file.ts";
 import { type CreatedReplica, createReplica } from "../../disk/volume_create.ts";
 import { readReplica, type ReplicaOnDisk } from "../../disk/volume_inspect.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
-import { count, formatBytes } from "../../status/amounts.ts";
+import { count, formatBytes } from "../../base/format.ts";
 import { AgentUnreachable, request } from "../../api/client.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { progressLines } from "../../status/progress.ts";

@@ -7,6 +7,7 @@
  * cluster would freeze at the next reboot of the witness. A change is settled only by a record with
  * a higher version.
  */
+import { formatSeconds } from "../../base/format.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { isOldCopyOf } from "../ownership/replica_fitness.ts";
@@ -15,7 +16,6 @@ import { type Group, isServing, type MemberRequest } from "../state/group_state.
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 import { growChange, plainChange, shrinkChange } from "./record_changes.ts";
-import { seconds } from "../../protocol/wording.ts";
 import { delaysShrink } from "./lost_replication.ts";
 
 /** Takes a volume's request. Those of another epoch, or of a volume of no group, are dropped. */
@@ -142,7 +142,7 @@ function watchMembers(state: ClusterState, group: Group, record: GroupRecord): v
         : own && holder && isOldCopyOf(holder.heartbeat!.replicas[name]!, own)
         ? `the disk on ${holder.node} is an old copy`
         : state.now - seen >= state.timing.shrinkAfter
-        ? `unreachable for ${seconds(state.now - seen)}`
+        ? `unreachable for ${formatSeconds(state.now - seen)}`
         : null;
       if (reason === null) continue;
       const { version } = record;

@@ -7,12 +7,12 @@
  * A node sends one guest at a time. Guests that share the bandwidth would all be throttled, and might
  * all exceed their time limit. Each migration also occupies one of libvirt's few worker threads.
  */
+import { formatSeconds } from "../../base/format.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { serving } from "../ownership/decide.ts";
 import type { Decision } from "../../protocol/decision.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { type MigrationEvent, migrationOf } from "../../protocol/migration.ts";
-import { seconds } from "../../protocol/wording.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { type Departure, isActive, isUnderWay } from "../state/migration_state.ts";
@@ -129,11 +129,11 @@ export function driveDeparture(state: ClusterState, group: Group): void {
     if (isOver && requestsFor(state, group).length === 0) group.departure = null;
   } else if (step === "queued") {
     if (elapsed < limit || OPTIONAL.includes(departure.decision.why.rule)) return;
-    fail(state, group, `it waited ${seconds(limit)} (migrate_timeout) for other migrations`);
+    fail(state, group, `it waited ${formatSeconds(limit)} (migrate_timeout) for other migrations`);
   } else if (step === "sending") {
     if (answer === undefined) cancel(state, group, `${to} is unreachable or has restarted`);
     else if (elapsed >= limit) {
-      cancel(state, group, `it did not finish within ${seconds(limit)} (migrate_timeout)`);
+      cancel(state, group, `it did not finish within ${formatSeconds(limit)} (migrate_timeout)`);
     }
   } else if (answer?.refusal !== undefined) {
     fail(state, group, `${to} cannot receive the guest: ${answer.refusal}`);
@@ -141,7 +141,7 @@ export function driveDeparture(state: ClusterState, group: Group): void {
     advance(state, group, { ...departure, step: "sending" });
     emit(state, { type: "migration", action: "send", group: name, id, to });
   } else if (elapsed >= OFFER_PATIENCE) {
-    fail(state, group, `${to} was not ready within ${seconds(OFFER_PATIENCE)}`);
+    fail(state, group, `${to} was not ready within ${formatSeconds(OFFER_PATIENCE)}`);
   }
 }
 
@@ -174,7 +174,7 @@ export function handleSent(state: ClusterState, group: Group, { id, error }: Mig
   if (error !== undefined) return fail(state, group, departure.reason ?? error);
   const { to } = departure;
   const tookMs = Math.round(state.now - departure.since);
-  const text = `The memory of ${name} was copied to ${to} in ${(tookMs / 1000).toFixed(1)} s`;
+  const text = `The memory of ${name} was copied to ${to} in ${formatSeconds(tookMs, 1)}`;
   note(state, "info", "migrated", text, { to, tookMs }, { group: name });
   group.decision = departure.decision;
   // The guest is paused, so the stop does not wait for the groups that are ordered after it.

@@ -4,6 +4,7 @@
  * result. The first candidate takes the group immediately and the others wait a little, so that two
  * candidates do not compete.
  */
+import { formatSeconds } from "../../base/format.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Decision, Reason } from "../../protocol/decision.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
@@ -25,7 +26,6 @@ import { leaveBattery } from "./battery.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
-import { seconds } from "../../protocol/wording.ts";
 import { FLAWLESS, scoreOf } from "../../config/ties/check_results.ts";
 import { isInstance } from "../../config/ties/instances.ts";
 import { leaveLostNetwork, whyLessConnected } from "./lost_network.ts";
@@ -166,7 +166,9 @@ function connectivity(
   }
   return release(
     "connectivity",
-    `${text}. This has lasted ${seconds(pingSettle)} (ping_settle), so the group moves to ${node}`,
+    `${text}. This has lasted ${
+      formatSeconds(pingSettle)
+    } (ping_settle), so the group moves to ${node}`,
     node,
     known,
   );

@@ -1,7 +1,7 @@
 /** Judges the supply of a node from the readings of its UPSes and the time. */
+import { formatSeconds } from "../../base/format.ts";
 import type { PowerConfig } from "../../config/power_types.ts";
 import type { StatedPower, Supply, UpsReading, UpsReport } from "../../protocol/power.ts";
-import { seconds } from "../../protocol/wording.ts";
 
 /**
  * Milliseconds for which FSD counts while there is mains power. upsd keeps the flag until it is
@@ -71,7 +71,9 @@ function whyExhausted(memory: UpsMemory, config: PowerConfig, now: number): stri
   const low = whyLow(reading, config);
   if (low !== null) return low;
   return error !== undefined && now - readAt >= config.unreachableTimeout
-    ? `was last seen on battery and has been unreadable for ${seconds(config.unreachableTimeout)}` +
+    ? `was last seen on battery and has been unreadable for ${
+      formatSeconds(config.unreachableTimeout)
+    }` +
       " (unreachable_timeout)"
     : null;
 }
@@ -84,7 +86,7 @@ export function whyLow(reading: UpsReading, config: PowerConfig): string | null 
     return `has ${charge} % charge, which is less than ${config.shutdownCharge} % (shutdown_charge)`;
   }
   if (runtime * 1000 < config.shutdownRuntime) {
-    return `has ${runtime} s left, which is less than ${seconds(config.shutdownRuntime)} ` +
+    return `has ${runtime} s left, which is less than ${formatSeconds(config.shutdownRuntime)} ` +
       "(shutdown_runtime)";
   }
   return null;

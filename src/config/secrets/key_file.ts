@@ -9,6 +9,7 @@
  * @module
  */
 
+import { errorMessage } from "../../base/errors.ts";
 import { formatProblem, type Problem, Problems, WHOLE_FILE } from "../syntax/problem.ts";
 import { syncFolderOf } from "./folder_sync.ts";
 
@@ -100,7 +101,7 @@ export function checkKeyFile(path: string): KeyFileCheck {
     if (error instanceof Deno.errors.PermissionDenied) {
       return { state: "unchecked", why: "permission denied" };
     }
-    return bad(`cannot be opened: ${error instanceof Error ? error.message : String(error)}`);
+    return bad(`cannot be opened: ${errorMessage(error)}`);
   }
   try {
     const why = whyUntrusted(file.statSync());

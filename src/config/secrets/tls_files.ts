@@ -6,6 +6,7 @@
  */
 
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
+import { errorMessage } from "../../base/errors.ts";
 import { formatProblem } from "../syntax/problem.ts";
 import { parsePreSharedKeys } from "./psk_file.ts";
 import type { CertificateFiles, TlsConfig } from "../types.ts";
@@ -109,7 +110,7 @@ function read(path: string, find: Find): string | undefined {
     if (error instanceof Deno.errors.PermissionDenied) {
       return find("warning", `${path} was not checked (permission denied); run the check as root`);
     }
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorMessage(error);
     return find(
       "error",
       `${path} cannot be read (${why}); check the path in the configuration file`,

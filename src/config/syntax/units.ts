@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { quote } from "../../base/quote.ts";
 
 /** A parsed number or an error message. */
 export type Parsed = { readonly value: number } | { readonly error: string };
@@ -126,8 +127,4 @@ function multiply(
   const scale = 10n ** BigInt(digits.fraction.length);
   const product = BigInt(digits.whole + digits.fraction) * BigInt(factor);
   return product % scale === 0n ? Number(product / scale) : undefined;
-}
-
-function quote(text: string): string {
-  return JSON.stringify(text);
 }

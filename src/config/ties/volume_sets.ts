@@ -74,6 +74,7 @@ function keyOf(volume: VolumeConfig, table: Table): string {
   return JSON.stringify(AGREEMENTS[table].of(volume) ?? null);
 }
 
-function ownVolumes({ resources }: GroupConfig): string[] {
+/** The names of the volumes that a group lists as `volume` resources. */
+export function ownVolumes({ resources }: GroupConfig): string[] {
   return resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
 }

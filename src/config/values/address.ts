@@ -5,6 +5,8 @@
  * @module
  */
 
+import { formatIp, parseIpv4, parseIpv6 } from "../../base/ip.ts";
+import { quote } from "../../base/quote.ts";
 import type { IpNetwork } from "../types.ts";
 
 /** An IP address. */
@@ -35,11 +37,9 @@ export type Read<T> = { readonly value: T } | { readonly error: string };
 
 /** Reads an IPv4 (dotted decimal, no leading zeros) or IPv6 (RFC 4291, no zone) address. */
 export function parseIp(text: string): IpAddress | undefined {
-  const bytes = text.includes(":") ? parseV6(text) : parseV4(text);
+  const bytes = parseIpv4(text) ?? parseIpv6(text);
   if (bytes === undefined) return undefined;
-  return bytes.length === 4
-    ? { family: 4, bytes, text: bytes.join(".") }
-    : { family: 6, bytes, text: formatV6(bytes) };
+  return { family: bytes.length === 4 ? 4 : 6, bytes: [...bytes], text: formatIp(bytes) };
 }
 
 /**
@@ -91,7 +91,7 @@ export function parseNetwork(text: string): Read<IpNetwork> {
   }
   const network = networkBytes(ip.bytes, prefix);
   if (network.some((byte, index) => byte !== ip.bytes[index])) {
-    const whole = ip.family === 4 ? network.join(".") : formatV6(network);
+    const whole = formatIp(network);
     return { error: `${quote(text)} is a host address, not a network; write ${whole}/${prefix}` };
   }
   return { value: { bytes: network, prefix } };
@@ -99,7 +99,7 @@ export function parseNetwork(text: string): Read<IpNetwork> {
 
 /** `192.0.2.0/24`: the network as it is written. */
 export function formatNetwork({ bytes, prefix }: IpNetwork): string {
-  return `${bytes.length === 4 ? bytes.join(".") : formatV6(bytes)}/${prefix}`;
+  return `${formatIp(bytes)}/${prefix}`;
 }
 
 /** Is this address, 4 or 16 bytes, in the network? */
@@ -199,63 +199,4 @@ function whyNoHostIn(ip: IpAddress, prefix: number): string | undefined {
     return `is the broadcast address of its /${prefix}`;
   }
   return undefined;
-}
-
-function parseV4(text: string): number[] | undefined {
-  const parts = text.split(".");
-  if (parts.length !== 4) return undefined;
-  const bytes = parts.map((part) => /^(0|[1-9]\d{0,2})$/.test(part) ? Number(part) : 256);
-  return bytes.every((byte) => byte <= 255) ? bytes : undefined;
-}
-
-function parseV6(text: string): number[] | undefined {
-  const halves = text.split("::");
-  if (halves.length > 2) return undefined;
-  const left = parseGroups(halves[0] ?? "", halves.length === 1);
-  const right = halves.length === 2 ? parseGroups(halves[1] ?? "", true) : [];
-  if (left === undefined || right === undefined) return undefined;
-  const gap = 16 - left.length - right.length;
-  if (halves.length === 2 ? gap < 2 : gap !== 0) return undefined;
-  return [...left, ...Array.from({ length: gap }, () => 0), ...right];
-}
-
-/** Groups of 16 bits; the last may be a dotted IPv4 address if it ends the whole text. */
-function parseGroups(text: string, endsAddress: boolean): number[] | undefined {
-  if (text === "") return [];
-  const bytes: number[] = [];
-  const groups = text.split(":");
-  for (const [index, group] of groups.entries()) {
-    if (endsAddress && index === groups.length - 1 && group.includes(".")) {
-      const v4 = parseV4(group);
-      if (v4 === undefined) return undefined;
-      bytes.push(...v4);
-    } else {
-      if (!/^[0-9A-Fa-f]{1,4}$/.test(group)) return undefined;
-      const value = parseInt(group, 16);
-      bytes.push(value >> 8, value & 0xff);
-    }
-  }
-  return bytes.length <= 16 ? bytes : undefined;
-}
-
-/** RFC 5952: lower case, no leading zeros, the first longest run of zero groups as `::`. */
-function formatV6(bytes: readonly number[]): string {
-  const groups = Array.from(
-    { length: 8 },
-    (_, i) => ((bytes[2 * i] ?? 0) << 8) | (bytes[2 * i + 1] ?? 0),
-  );
-  let start = -1;
-  let length = 1;
-  for (let i = 0; i < 8; i++) {
-    let end = i;
-    while (end < 8 && groups[end] === 0) end++;
-    if (end - i > length) [start, length] = [i, end - i];
-  }
-  const hex = groups.map((group) => group.toString(16));
-  if (start < 0) return hex.join(":");
-  return `${hex.slice(0, start).join(":")}::${hex.slice(start + length).join(":")}`;
-}
-
-function quote(text: string): string {
-  return JSON.stringify(text);
 }

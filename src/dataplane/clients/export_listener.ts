@@ -1,8 +1,8 @@
 /** The listening socket of an export, and its access control. */
+import { ipBytes } from "../../base/ip.ts";
 import type { ExportInit, TcpExportInit } from "../control/messages.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import { inNetwork } from "../../config/values/address.ts";
-import { parseIp } from "../../os/net/address.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
@@ -123,7 +123,7 @@ export class ExportListener implements Completion {
     try {
       tuneTcp(fd, { keepalive: KEEPALIVE, userTimeout: USER_TIMEOUT });
       const { host } = peerEndpoint(fd)!;
-      const ip = [...parseIp(host)];
+      const ip = [...ipBytes(host)];
       if (allow.length === 0 || allow.some((network) => inNetwork(ip, network))) return true;
       this.#host.note(
         "warning",

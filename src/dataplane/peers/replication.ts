@@ -1,4 +1,5 @@
 /** Manages the outgoing, incoming and established replication links of a volume. */
+import { errorMessage } from "../../base/errors.ts";
 import { MAX_NODES, type ReplicationAddress } from "../../config/types.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { errnoText } from "../../os/errno.ts";
@@ -367,7 +368,7 @@ export class Replication implements Completion, ReplicationHost {
     } catch (error) {
       entry.paths.troubled(this.#now);
       if (entry.paths.hasNext) entry.another = true;
-      else entry.lost = error instanceof Error ? error.message : String(error);
+      else entry.lost = errorMessage(error);
     }
   }
 

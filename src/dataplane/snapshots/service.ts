@@ -1,4 +1,5 @@
 /** The snapshots in a data plane: the store, the layer, and the socket that exports them. */
+import { errorMessage } from "../../base/errors.ts";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
 import { BASIC_EXPORT, type ExportTable, type NbdExport } from "../../nbd/mod.ts";
 import { closeQuietly } from "../../os/libc.ts";
@@ -66,7 +67,7 @@ export class SnapshotService implements ExportTable {
         this.#listener = listenUnix(snapshotSocket(this.#init.runtime, init.name));
         this.#accept();
       } catch (error) {
-        this.#complain((error as Error).message);
+        this.#complain(errorMessage(error));
       }
       return this.#layer;
     };

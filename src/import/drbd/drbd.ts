@@ -5,11 +5,11 @@
  * @module
  */
 
+import { tomlString } from "../../base/quote.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { volumeSize } from "../result/answers.ts";
 import type { Draft, NodeDraft, VolumeDraft } from "../result/draft.ts";
 import { ONE_PRIMARY } from "../result/shared_volumes.ts";
-import { tomlText } from "../result/toml.ts";
 import { type Dialect, readBlocks } from "../tree/blocks.ts";
 import { effective, type Item, type SourceFile } from "../tree/item.ts";
 import { explain } from "../tree/reasons.ts";
@@ -214,7 +214,7 @@ function settingsOf(options: readonly Item[]): Map<string, string> {
   const protocol = effective(options, "protocol");
   if (protocol !== undefined) {
     if (!/^[ABC]$/i.test(protocol.takeValue())) refuseValue(protocol, "A, B or C");
-    settings.set("protocol", tomlText(protocol.value.toUpperCase()));
+    settings.set("protocol", tomlString(protocol.value.toUpperCase()));
   }
   const tls = effective(options, "tls");
   if (tls !== undefined && (tls.take().args.length === 0 || takeTruth(tls))) {
@@ -227,11 +227,11 @@ function settingsOf(options: readonly Item[]): Map<string, string> {
   const withPrimary = effective(options, "after-sb-1pri");
   const isAutomatic = withPrimary !== undefined && withPrimary.value !== "disconnect";
   if (POLICIES.slice(0, isAutomatic ? undefined : 1).includes(policy?.value ?? "")) {
-    settings.set("after_split_brain", tomlText(policy!.takeValue()));
+    settings.set("after_split_brain", tomlString(policy!.takeValue()));
     if (withPrimary?.value === "consensus") withPrimary.take(1);
   }
   const most = takeBytes(effective(options, "c-max-rate"), 1024);
-  if (most !== undefined) settings.set("resync", `{ rate_max = ${tomlText(formatSize(most))} }`);
+  if (most !== undefined) settings.set("resync", `{ rate_max = ${tomlString(formatSize(most))} }`);
   return settings;
 }
 

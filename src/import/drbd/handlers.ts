@@ -1,7 +1,8 @@
 /** Translates the DRBD handlers that only report a split brain into hooks. */
 
+import { tomlArray, tomlString } from "../../base/quote.ts";
 import type { Draft, VolumeDraft } from "../result/draft.ts";
-import { tomlArray, tomlTable, tomlText } from "../result/toml.ts";
+import { tomlTable } from "../result/toml.ts";
 import { effective, type Item } from "../tree/item.ts";
 
 /** Commands that operate DRBD or its cluster manager, or that stop the machine. */
@@ -23,9 +24,9 @@ export function addHandlers(
         "script when you uninstall DRBD",
     );
     const environment = tomlTable([
-      ["DRBD_RESOURCE", tomlText(volume.resource)],
-      ["DRBD_VOLUME", tomlText(String(number))],
-      ["DRBD_MINOR", tomlText(volume.oldDevice.slice("/dev/drbd".length))],
+      ["DRBD_RESOURCE", tomlString(volume.resource)],
+      ["DRBD_VOLUME", tomlString(String(number))],
+      ["DRBD_MINOR", tomlString(volume.oldDevice.slice("/dev/drbd".length))],
     ]);
     const hook = tomlTable([
       ["on", tomlArray(["problem"])],

@@ -1,5 +1,6 @@
 /** Imports `haresources`. Each line defines one group and begins with its preferred node. */
 
+import { tomlArray, tomlString } from "../../base/quote.ts";
 import { parseIp } from "../../config/values/address.ts";
 import type { Draft } from "../result/draft.ts";
 import {
@@ -15,7 +16,7 @@ import {
   type Target,
   withNewDevices,
 } from "../result/services.ts";
-import { type Settings, tomlArray, tomlTable, tomlText } from "../result/toml.ts";
+import { type Settings, tomlTable } from "../result/toml.ts";
 import { Item, rootOf, type SourceFile } from "../tree/item.ts";
 import { wordLines } from "../tree/lines.ts";
 
@@ -114,10 +115,10 @@ export function addScript(target: Target, script: string, args: readonly string[
     group.resources.push({ toml: scriptTable(script, given, settings) });
   } else if (args.length > 0 || OWN_SCRIPTS.has(script)) {
     const words = withNewDevices(draft, [script, ...args].join("::"));
-    group.resources.push({ toml: tomlText(`heartbeat:${words}`) });
+    group.resources.push({ toml: tomlString(`heartbeat:${words}`) });
   } else {
     group.resources.push({
-      toml: tomlText(`lsb:${script}`),
+      toml: tomlString(`lsb:${script}`),
       hint: `Use "systemd:${script}" instead if the service has a unit, or "heartbeat:${script}" ` +
         "if the script is in resource.d. Disable the service at boot.",
     });
@@ -127,9 +128,9 @@ export function addScript(target: Target, script: string, args: readonly string[
 function scriptTable(script: string, args: readonly string[], settings: Settings): string {
   const slash = script.lastIndexOf("/");
   return tomlTable([
-    ["kind", tomlText("heartbeat")],
-    ["script", tomlText(script.slice(slash + 1))],
-    ...slash < 0 ? [] : [["directory", tomlText(script.slice(0, slash) || "/")] as const],
+    ["kind", tomlString("heartbeat")],
+    ["script", tomlString(script.slice(slash + 1))],
+    ...slash < 0 ? [] : [["directory", tomlString(script.slice(0, slash) || "/")] as const],
     ["args", tomlArray(args)],
     ...settings,
   ]);
@@ -139,9 +140,9 @@ function scriptTable(script: string, args: readonly string[], settings: Settings
 function delaySettings(args: readonly string[]): Settings {
   const [start = DELAY.start, stop = Math.max(start, DELAY.stop)] = args.map(Number);
   return [
-    ["monitor_interval", tomlText("0s")],
-    ["start_timeout", tomlText(`${start + DELAY.margin}s`)],
-    ["stop_timeout", tomlText(`${stop + DELAY.margin}s`)],
+    ["monitor_interval", tomlString("0s")],
+    ["start_timeout", tomlString(`${start + DELAY.margin}s`)],
+    ["stop_timeout", tomlString(`${stop + DELAY.margin}s`)],
   ];
 }
 

@@ -1,7 +1,8 @@
 /** Translates keepalived's notify scripts into hooks. */
 
+import { shellQuote, tomlArray, tomlString } from "../../base/quote.ts";
 import type { Draft, GroupDraft } from "../result/draft.ts";
-import { optionalText, type Settings, tomlArray, tomlTable, tomlText } from "../result/toml.ts";
+import { optionalText, type Settings, tomlTable } from "../result/toml.ts";
 import { effective, type Item } from "../tree/item.ts";
 import { commandOf, userOf } from "./scripts.ts";
 import type { Side } from "./sides.ts";
@@ -35,7 +36,7 @@ export function addHooks(versions: readonly Version[], group: GroupDraft, draft:
     draft.hooks.set(name, tomlTable([["groups", tomlArray([group.name])], ...where, ...settings]));
   }
   if (scripts.length === 0 || group.resources.length > 0) return;
-  const name = tomlText(draft.freeName("resource", group.name));
+  const name = tomlString(draft.freeName("resource", group.name));
   group.resources.push({
     toml: `{ kind = "command", name = ${name}, start = ["/bin/true"], stop = ["/bin/true"] }`,
     hint: "This group has only hooks. A service that must never run on two nodes belongs here.",
@@ -66,6 +67,6 @@ function withArguments(command: readonly string[], section: Item, state: string)
     ? ["INSTANCE", section.value, state, priority]
     : ["GROUP", section.value, state, "0"];
   if (command[0] !== "/bin/sh" || command[1] !== "-c") return [...command, ...words];
-  const quoted = words.map((word) => `'${word.replaceAll("'", "'\\''")}'`);
+  const quoted = words.map(shellQuote);
   return ["/bin/sh", "-c", [command[2], ...quoted].join(" ")];
 }

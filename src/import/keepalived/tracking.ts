@@ -1,14 +1,8 @@
 /** Translates the scripts, processes and interfaces that keepalived tracks into named checks. */
 
+import { tomlArray, tomlString } from "../../base/quote.ts";
 import type { Draft, GroupDraft, NodeDraft } from "../result/draft.ts";
-import {
-  optionalText,
-  type Settings,
-  tomlArray,
-  tomlDuration,
-  tomlTable,
-  tomlText,
-} from "../result/toml.ts";
+import { optionalText, type Settings, tomlDuration, tomlTable } from "../result/toml.ts";
 import { contentsOf, effective, type Item } from "../tree/item.ts";
 import { refuseValue, takeDuration, takeInteger } from "../tree/values.ts";
 import { commandOf, userOf } from "./scripts.ts";
@@ -92,7 +86,7 @@ function ownInterfaces(versions: Versions, group: GroupDraft, draft: Draft): Tra
     effective(section.children, "interface")?.value ?? []
   );
   const isUntracked = source.all("dont_track_primary").map((item) => item.take()).length > 0;
-  const ignoreCarrier = () => group.settings.set("on_network_loss", tomlText("ignore"));
+  const ignoreCarrier = () => group.settings.set("on_network_loss", tomlString("ignore"));
   if (isUntracked) ignoreCarrier();
   // keepalived created this interface, so it no longer exists.
   const vmac = virtualMacOf(source)?.name;
@@ -141,8 +135,8 @@ function interfaceCheck(
 ): string {
   const names = labels.map((label) => label.split(":")[0]!);
   const value = new Set(names).size === 1
-    ? tomlText(names[0]!)
-    : tomlTable(versions.map(({ side }, index) => [side.node.name, tomlText(names[index]!)]));
+    ? tomlString(names[0]!)
+    : tomlTable(versions.map(({ side }, index) => [side.node.name, tomlString(names[index]!)]));
   return draft.check(names[0]!, [
     ["interface", value],
     ...invert ? [["invert", "true"] as const] : [],

@@ -1,6 +1,6 @@
 /** Completes the groups that clones have become, and the groups that are colocated with them. */
 
-import { tomlText } from "../result/toml.ts";
+import { tomlString } from "../../base/quote.ts";
 import { takeInteger } from "../tree/values.ts";
 import type { Colocations } from "./constraints.ts";
 import type { Scope } from "./locations.ts";
@@ -16,7 +16,7 @@ export function followClones(followers: Colocations["followers"], { draft, group
       );
       continue;
     }
-    own.checks.set(draft.check(other.name, [["instance", tomlText(other.name)]]), "required");
+    own.checks.set(draft.check(other.name, [["instance", tomlString(other.name)]]), "required");
     if (own.volumes.size === 0) { for (const node of other.banned) own.banned.add(node); }
     if (other.after.delete(own)) {
       constraint.differs(

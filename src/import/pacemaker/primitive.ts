@@ -1,5 +1,6 @@
 /** Translates one Pacemaker primitive or bundle into a resource. */
 
+import { tomlString } from "../../base/quote.ts";
 import { addScript } from "../heartbeat/haresources.ts";
 import type { Draft, GroupDraft } from "../result/draft.ts";
 import {
@@ -15,7 +16,7 @@ import {
   type Target,
   withNewDevices,
 } from "../result/services.ts";
-import { type Settings, tomlTable, tomlText } from "../result/toml.ts";
+import { type Settings, tomlTable } from "../result/toml.ts";
 import { isSecretName } from "../tree/account.ts";
 import { takeInteger } from "../tree/values.ts";
 import { addVirtualDomain } from "./virtual_domain.ts";
@@ -136,7 +137,7 @@ function addFilesystem(target: Target, parameters: Pairs): boolean {
   const check = parameters.get("run_fsck");
   const fsck = new Map([["auto", "auto"], ["force", "always"], ["no", "never"]]).get(check?.value!);
   if (fsck !== undefined) check!.take(1);
-  const own: Settings = fsck === undefined || fsck === "auto" ? [] : [["fsck", tomlText(fsck)]];
+  const own: Settings = fsck === undefined || fsck === "auto" ? [] : [["fsck", tomlString(fsck)]];
   addMount({ ...target, settings: [...own, ...target.settings ?? []] }, mount);
   return true;
 }
@@ -153,13 +154,13 @@ function addAgent(
       pair.differs("the output hides this password, so enter it in the result");
     }
     if (isSecretName(name) && pair.value !== "") draft.hasPassword = true;
-    return [name, tomlText(withNewDevices(draft, pair.value))] as const;
+    return [name, tomlString(withNewDevices(draft, pair.value))] as const;
   });
   group.resources.push({
     toml: tomlTable([
-      ["kind", tomlText("ocf")],
-      ["agent", tomlText(`${provider}:${type}`)],
-      ["name", tomlText(instance)],
+      ["kind", tomlString("ocf")],
+      ["agent", tomlString(`${provider}:${type}`)],
+      ["name", tomlString(instance)],
       ...written.length === 0 ? [] : [["parameters", tomlTable(written)] as const],
       ...level && takeInteger(level) > 0 ? [["check_level", level.value] as const] : [],
       ...settings,
@@ -186,15 +187,17 @@ function addContainer({ group, source, settings = [] }: Target): void {
   for (const part of source.all("network", "storage")) {
     part.lose("specify the network, ports and storage when you create the container");
   }
-  const own: Settings = [["name", tomlText(source.value)], ["engine", tomlText(engine.name)]];
-  group.resources.push({ toml: tomlTable([["kind", tomlText("container")], ...own, ...settings]) });
+  const own: Settings = [["name", tomlString(source.value)], ["engine", tomlString(engine.name)]];
+  group.resources.push({
+    toml: tomlTable([["kind", tomlString("container")], ...own, ...settings]),
+  });
 }
 
 function addService({ group, settings = [] }: Target, kind: string, key: string, name: string) {
   const short = name.replace("/etc/init.d/", "");
   group.resources.push({
     toml: settings.length === 0 && !short.includes("/")
-      ? tomlText(`${kind}:${short}`)
-      : tomlTable([["kind", tomlText(kind)], [key, tomlText(name)], ...settings]),
+      ? tomlString(`${kind}:${short}`)
+      : tomlTable([["kind", tomlString(kind)], [key, tomlString(name)], ...settings]),
   });
 }

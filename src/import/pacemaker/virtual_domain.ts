@@ -1,8 +1,9 @@
 /** Translates the resource agent `VirtualDomain` into a resource of kind `vm`. */
 
+import { tomlString } from "../../base/quote.ts";
 import { plainName } from "../result/draft.ts";
 import type { Target } from "../result/services.ts";
-import { type Settings, tomlDuration, tomlTable, tomlText } from "../result/toml.ts";
+import { type Settings, tomlDuration, tomlTable } from "../result/toml.ts";
 import { takeDuration, takeTruth } from "../tree/values.ts";
 import type { Pairs } from "./cib.ts";
 import { operationsOf, type Primitive } from "./resources.ts";
@@ -19,9 +20,9 @@ export function addVirtualDomain(target: Target, primitive: Primitive): boolean 
   const guess = plainName(xml.replace(/^.*\/|\.xml$/g, "")).replace(/^\d+$/, "vm$&");
   const name = draft.freeName("resource", guess);
   draft.open.add(`check that the <name> in ${xml} is ${name}, or correct the name of the resource`);
-  const own: Settings = [["kind", tomlText("vm")], ["name", tomlText(name)], [
+  const own: Settings = [["kind", tomlString("vm")], ["name", tomlString(name)], [
     "xml",
-    tomlText(xml),
+    tomlString(xml),
   ]];
   const allowed = meta.get("allow-migrate");
   const live = allowed !== undefined && takeTruth(allowed) &&
@@ -32,7 +33,7 @@ export function addVirtualDomain(target: Target, primitive: Primitive): boolean 
 
 function migrationOf({ parameters, sources }: Primitive): Settings {
   const suffix = parameters.get("migration_network_suffix")?.takeValue();
-  const options = suffix ? `[${tomlText(`--migrateuri=tcp://{node}${suffix}`)}]` : undefined;
+  const options = suffix ? `[${tomlString(`--migrateuri=tcp://{node}${suffix}`)}]` : undefined;
   const op = sources.flatMap(operationsOf).find((op) =>
     op.attribute("name")?.value === "migrate_to"
   );
@@ -41,7 +42,7 @@ function migrationOf({ parameters, sources }: Primitive): Settings {
   const timeout = op?.attribute("timeout");
   const limit = timeout && takeDuration(timeout);
   return [
-    ["migrate", tomlText(uriOf(parameters))],
+    ["migrate", tomlString(uriOf(parameters))],
     ...options ? [["migrate_options", options] as const] : [],
     ...limit ? [["migrate_timeout", tomlDuration(limit)] as const] : [],
   ];

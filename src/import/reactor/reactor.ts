@@ -6,9 +6,9 @@
  * @module
  */
 
+import { tomlString } from "../../base/quote.ts";
 import type { Draft } from "../result/draft.ts";
 import { addVolumes, type Target } from "../result/services.ts";
-import { tomlText } from "../result/toml.ts";
 import { contentsOf, type Item, type SourceFile } from "../tree/item.ts";
 import { explain } from "../tree/reasons.ts";
 import { refuseValue } from "../tree/values.ts";
@@ -89,7 +89,7 @@ function choiceOf(section: Item, key: string, ...values: readonly string[]): str
   if (item === undefined) return values[0]!;
   return values.includes(item.takeValue())
     ? item.value
-    : refuseValue(item, values.map(tomlText).join(" or "));
+    : refuseValue(item, values.map(tomlString).join(" or "));
 }
 
 function readPreference({ draft, group, source }: Target): void {
@@ -106,7 +106,7 @@ function readPreference({ draft, group, source }: Target): void {
 
 function readPolicies({ draft, group, source }: Target): void {
   if (choiceOf(source, "on-disk-detach", "ignore", "fail-over") === "fail-over") {
-    for (const { settings } of group.volumes) settings.set("on_io_error", tomlText("hand-over"));
+    for (const { settings } of group.volumes) settings.set("on_io_error", tomlString("hand-over"));
   }
   if (choiceOf(source, "on-quorum-loss", "shutdown", "freeze") === "shutdown") {
     source.differs(

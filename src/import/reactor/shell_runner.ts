@@ -1,7 +1,8 @@
 /** Translates the `start` and `stop` lists of `runner = "shell"` into one resource of kind `command`. */
 
+import { tomlArray, tomlString } from "../../base/quote.ts";
 import { type Target, withNewDevices } from "../result/services.ts";
-import { tomlArray, tomlTable, tomlText } from "../result/toml.ts";
+import { tomlTable } from "../result/toml.ts";
 import { entriesOf } from "./files.ts";
 
 /** Like drbd-reactor, this gives each command a shell of its own and ends at the first failure. */
@@ -14,8 +15,8 @@ export function addShellCommands(target: Target): void {
   if (start.length + stop.length === 0) return;
   group.resources.push({
     toml: tomlTable([
-      ["kind", tomlText("command")],
-      ["name", tomlText(draft.freeName("resource", source.name))],
+      ["kind", tomlString("command")],
+      ["name", tomlString(draft.freeName("resource", source.name))],
       ["start", commandLine(start)],
       ["stop", commandLine(stop)],
     ]),

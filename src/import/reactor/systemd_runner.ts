@@ -1,18 +1,19 @@
 /** Translates the `start` list of drbd-reactor's default runner: systemd units and resource agents. */
 
+import { tomlString } from "../../base/quote.ts";
 import { addOcfAgent } from "../pacemaker/primitive.ts";
 import { PARAMETERS } from "../pacemaker/reasons.ts";
 import type { Target } from "../result/services.ts";
-import { type Settings, tomlText } from "../result/toml.ts";
+import type { Settings } from "../result/toml.ts";
 import { Item, OVERRIDDEN } from "../tree/item.ts";
 import { explain } from "../tree/reasons.ts";
 import { entriesOf } from "./files.ts";
 
 /** The interval of drbd-reactor's wrapper, and systemd's default timeouts for its unit. */
 const AGENT_TIMES: Settings = [
-  ["start_timeout", tomlText("90s")],
-  ["stop_timeout", tomlText("90s")],
-  ["monitor_interval", tomlText("30s")],
+  ["start_timeout", tomlString("90s")],
+  ["stop_timeout", tomlString("90s")],
+  ["monitor_interval", tomlString("30s")],
 ];
 
 /** Adds the entries in their order. */
@@ -40,14 +41,14 @@ function addUnit({ draft, group, source }: Target): void {
   ) {
     return source.lose("the unit operates DRBD, so it is left out");
   }
-  group.resources.push({ toml: tomlText(`systemd:${unit}`) });
+  group.resources.push({ toml: tomlString(`systemd:${unit}`) });
   const devices = [...group.volumes].map((it) => `${it.device} instead of ${it.oldDevice}`)
     .join(", ") || "/dev/nbd… instead of /dev/drbd…";
   draft.open.add(
     unit.endsWith(".mount")
       ? `if ${unit} mounts a DRBD device, delete that unit on every node at the cutover, and ` +
         `replace it with ${
-          tomlText(`mount:${pathOf(unit)}`)
+          tomlString(`mount:${pathOf(unit)}`)
         } directly after its volume, with the ` +
         `same mount options. If you keep the unit, its What= must specify ${devices}`
       : `check the units of group ${group.name}: they must not operate DRBD or depend on its ` +

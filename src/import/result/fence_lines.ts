@@ -1,6 +1,7 @@
 /** Writes the fence methods of a node. */
 
-import { type Settings, tomlDuration, tomlKey, tomlTable, tomlText } from "./toml.ts";
+import { tomlKey, tomlString } from "../../base/quote.ts";
+import { type Settings, tomlDuration, tomlTable } from "./toml.ts";
 import type { AgentDraft, MethodDraft } from "./fence_devices.ts";
 
 /** One table for each method, in the order in which they are tried. */
@@ -17,14 +18,14 @@ function settingsOf(device: AgentDraft): Settings {
   const table = (key: string, values: ReadonlyMap<string, string>): Settings =>
     values.size === 0
       ? []
-      : [[key, tomlTable([...values].map(([name, value]) => [name, tomlText(value)]))]];
+      : [[key, tomlTable([...values].map(([name, value]) => [name, tomlString(value)]))]];
   const duration = (key: string, value: number | undefined): Settings =>
     value ? [[key, tomlDuration(value)]] : [];
   return [
-    ["agent", tomlText(device.agent)],
+    ["agent", tomlString(device.agent)],
     ...table("parameters", device.parameters),
     ...table("parameter_files", device.files),
-    ...device.action === "reboot" ? [["action", tomlText("reboot")] as const] : [],
+    ...device.action === "reboot" ? [["action", tomlString("reboot")] as const] : [],
     ...duration("timeout", device.timeout),
     ...duration("monitor_interval", device.monitorInterval),
   ];

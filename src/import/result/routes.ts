@@ -1,8 +1,9 @@
 /** Adds a route, which several old formats describe in the terms of `ip route`. */
 
+import { tomlString } from "../../base/quote.ts";
 import { parseIp, parseNetwork } from "../../config/values/address.ts";
 import type { Target } from "./services.ts";
-import { optionalText, tomlTable, tomlText } from "./toml.ts";
+import { optionalText, tomlTable } from "./toml.ts";
 
 /** The parts of a route as the old file gives them. An empty part counts as missing. */
 export type RouteWords = Partial<
@@ -24,7 +25,7 @@ export function addRoute({ group, settings = [] }: Target, route: RouteWords): b
   const texts = (["destination", "gateway", "interface", "source"] as const)
     .flatMap((key) => optionalText(key, route[key]));
   group.resources.push({
-    toml: tomlTable([["kind", tomlText("route")], ...texts, ...numbers, ...settings]),
+    toml: tomlTable([["kind", tomlString("route")], ...texts, ...numbers, ...settings]),
   });
   return true;
 }

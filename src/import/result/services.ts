@@ -1,10 +1,11 @@
 /** Adds the resources that several old formats have in common: addresses, mounts and volumes. */
 
+import { tomlString } from "../../base/quote.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { shown } from "../tree/account.ts";
 import type { Item } from "../tree/item.ts";
 import type { Draft, GroupDraft, VolumeDraft } from "./draft.ts";
-import { optionalText, type Settings, tomlTable, tomlText } from "./toml.ts";
+import { optionalText, type Settings, tomlTable } from "./toml.ts";
 import { MOST_ANNOUNCEMENTS } from "../../config/groups/ip_resource.ts";
 import { takeInteger } from "../tree/values.ts";
 
@@ -34,7 +35,7 @@ export function addVolume(group: GroupDraft, volume: VolumeDraft): void {
   if (group.volumes.has(volume)) return;
   group.volumes.add(volume);
   group.lastVolume = volume;
-  group.resources.push({ toml: tomlText(`volume:${volume.name}`) });
+  group.resources.push({ toml: tomlString(`volume:${volume.name}`) });
 }
 
 /** The text with the devices of the volumes in place of DRBD's devices. */
@@ -75,14 +76,14 @@ export function addAddress(target: Target, { ip, prefix, device, label }: Addres
   ];
   group.resources.push({
     toml: more.length === 0
-      ? tomlText(`ip:${whole}`)
-      : tomlTable([["kind", tomlText("ip")], ["address", tomlText(whole)], ...more]),
+      ? tomlString(`ip:${whole}`)
+      : tomlTable([["kind", tomlString("ip")], ["address", tomlString(whole)], ...more]),
   });
 }
 
 /** The interface in TOML. An alias such as `eth0:1` also specifies a label. */
 export function interfaceOf(name: string): { device: string; label?: string } {
-  return { device: tomlText(name.split(":")[0]!), ...name.includes(":") && { label: name } };
+  return { device: tomlString(name.split(":")[0]!), ...name.includes(":") && { label: name } };
 }
 
 /** Translates the number of announcements after a start. */
@@ -143,7 +144,7 @@ export function addMount(target: Target, { device, path, type, options }: Mount)
       ...optionalText("bind", device),
       ...optionalText("options", others),
     ];
-    group.resources.push({ toml: tomlTable([["kind", tomlText("mount")], ...own, ...settings]) });
+    group.resources.push({ toml: tomlTable([["kind", tomlString("mount")], ...own, ...settings]) });
     return;
   }
   const volume = draft.devices.get(device);
@@ -159,13 +160,13 @@ export function addMount(target: Target, { device, path, type, options }: Mount)
   // These types are detected from the device.
   const isDetected = /^(|auto|ext[234]|xfs|btrfs)$/.test(type ?? "");
   if (isLast && isDetected && !given && settings.length === 0) {
-    group.resources.push({ toml: tomlText(`mount:${path}`) });
+    group.resources.push({ toml: tomlString(`mount:${path}`) });
     return;
   }
   group.resources.push({
     toml: tomlTable([
-      ["kind", tomlText("mount")],
-      ["path", tomlText(path)],
+      ["kind", tomlString("mount")],
+      ["path", tomlString(path)],
       ...optionalText("device", isLast ? undefined : volume?.device ?? devicePath(device)),
       ...optionalText("type", type === "auto" ? undefined : type),
       ...optionalText("options", given),

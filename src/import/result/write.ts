@@ -1,11 +1,12 @@
 /** Writes a draft as the text of a `bascule.toml`, with the lists of outcomes as comments. */
 
+import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { fenceLines } from "./fence_lines.ts";
 import type { Account, Entry } from "../tree/account.ts";
 import type { Draft, GroupDraft, NodeDraft, VolumeDraft } from "./draft.ts";
 import { ocfs2Lines } from "./shared_volumes.ts";
-import { tomlArray, tomlDuration, tomlKey, tomlTable, tomlText } from "./toml.ts";
+import { tomlDuration, tomlTable } from "./toml.ts";
 
 const WIDTH = 100;
 const LINK_PORT = 6940;
@@ -93,7 +94,7 @@ function clusterLines({ cluster }: Draft): string[] {
     "",
     "[cluster]",
     ...name === undefined ? comment("Clusters on the same network must have different names.") : [],
-    `name = ${tomlText(name ?? "cluster")}`,
+    `name = ${tomlString(name ?? "cluster")}`,
     `key_file = "/etc/bascule/key"`,
     ...deadtime > 5000
       ? comment(
@@ -106,8 +107,8 @@ function clusterLines({ cluster }: Draft): string[] {
     ...duration("initdead", initdead),
     ...ping.size === 0 ? [] : [`ping = ${tomlArray([...ping])}`],
     ...duration("ping_settle", cluster.pingSettle),
-    ...watchdog === undefined ? [] : [`watchdog = ${tomlText(watchdog)}`],
-    `quorum = ${tomlText(cluster.quorum)}`,
+    ...watchdog === undefined ? [] : [`watchdog = ${tomlString(watchdog)}`],
+    `quorum = ${tomlString(cluster.quorum)}`,
   ];
 }
 
@@ -156,16 +157,16 @@ function volumeLines(volume: VolumeDraft): string[] {
         " The metadata is stored in a separate file, because the data fills the whole disk.",
     ),
     `[volumes.${tomlKey(name)}]`,
-    size === undefined ? `# size = "…B"` : `size = ${tomlText(formatSize(size))}`,
-    `device = ${tomlText(device)}`,
+    size === undefined ? `# size = "…B"` : `size = ${tomlString(formatSize(size))}`,
+    `device = ${tomlString(device)}`,
     ...volume.shared ? ["shared = true"] : [],
     ...[...settings].map(([key, value]) => `${key} = ${value}`),
     `[volumes.${tomlKey(name)}.replicas]`,
     ...replicas.map(({ node, disk, addresses }) =>
       `${tomlKey(node.name)} = ` + tomlTable([
-        ["disk", tomlText(disk)],
-        ["meta_disk", tomlText(`/var/lib/bascule/${name}.meta`)],
-        ["address", addresses.length === 1 ? tomlText(addresses[0]!) : tomlArray(addresses)],
+        ["disk", tomlString(disk)],
+        ["meta_disk", tomlString(`/var/lib/bascule/${name}.meta`)],
+        ["address", addresses.length === 1 ? tomlString(addresses[0]!) : tomlArray(addresses)],
       ])
     ),
   ];
@@ -191,8 +192,8 @@ function groupLines(group: GroupDraft, { cluster, nodes }: Draft): string[] {
   const allowed = able.filter((node) => group.canRunOn(node) && !group.banned.has(node));
   const checks = [...group.checks].map(([check, weight]) =>
     weight === "required"
-      ? tomlText(check)
-      : tomlTable([["name", tomlText(check)], ["weight", String(weight)]])
+      ? tomlString(check)
+      : tomlTable([["name", tomlString(check)], ["weight", String(weight)]])
   );
   const list = (key: string, items: readonly { readonly name: string }[]) =>
     items.length === 0 ? [] : [`${key} = ${tomlArray(items.map((each) => each.name))}`];
@@ -202,7 +203,7 @@ function groupLines(group: GroupDraft, { cluster, nodes }: Draft): string[] {
     ...group.everywhere ? ["everywhere = true"] : [],
     ...allowed.length < able.length ? list("nodes", allowed) : [],
     ...list("prefer", prefer),
-    ...failback === undefined || group.everywhere ? [] : [`failback = ${tomlText(failback)}`],
+    ...failback === undefined || group.everywhere ? [] : [`failback = ${tomlString(failback)}`],
     ...checks.length === 0 ? [] : [`checks = [${checks.join(", ")}]`],
     ...list("after", [...group.after].filter(isWritten)),
     ...list("never_with", [...group.neverWith].filter(isWritten)),

@@ -1,5 +1,6 @@
 /** Opens a disk on other threads, so that a hung device or file system cannot block the caller. */
 import { setTimeout } from "node:timers/promises";
+import { errorMessage } from "../../base/errors.ts";
 import { cString } from "../libc.ts";
 import { lockAfterExit } from "../process/blocked_exit.ts";
 import { openFlags } from "./files.ts";
@@ -36,7 +37,7 @@ export async function openAside(path: string, retries: number): Promise<OpenedDi
       if (fd < 0) (await Deno.open(path, { read: true, write: true })).close();
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
-      return { problem: isMissing ? `${path} does not exist` : (error as Error).message };
+      return { problem: isMissing ? `${path} does not exist` : errorMessage(error) };
     }
     if (left === 0) return { problem: await whyBusy(path) };
     await setTimeout(RETRY_INTERVAL);

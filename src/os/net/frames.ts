@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { sameBytes } from "../../base/bytes.ts";
 
 /** EtherType of ARP. */
 export const ETHERTYPE_ARP = 0x0806;
@@ -81,13 +82,13 @@ export function arpClaimant(
   ip: Uint8Array,
 ): Uint8Array | undefined {
   if (frame.length < 42 || frame[12] !== 0x08 || frame[13] !== 0x06) return undefined;
-  if (!equal(frame.subarray(14, 21), [0, 1, 0x08, 0x00, 6, 4, 0])) return undefined;
+  if (!sameBytes(frame.subarray(14, 21), [0, 1, 0x08, 0x00, 6, 4, 0])) return undefined;
   const senderMac = frame.slice(22, 28);
   const senderIp = frame.subarray(28, 32);
-  if (equal(senderMac, ownMac)) return undefined;
-  const claims = equal(senderIp, ip);
-  const probes = frame[21] === ARP_REQUEST && equal(senderIp, NO_IPV4) &&
-    equal(frame.subarray(38, 42), ip);
+  if (sameBytes(senderMac, ownMac)) return undefined;
+  const claims = sameBytes(senderIp, ip);
+  const probes = frame[21] === ARP_REQUEST && sameBytes(senderIp, NO_IPV4) &&
+    sameBytes(frame.subarray(38, 42), ip);
   return claims || probes ? senderMac : undefined;
 }
 
@@ -178,15 +179,11 @@ export function neighbourClaimant(
   // Ethernet 14, IPv6 40, message 24; hop limit 255 proves that it comes from this link.
   if (frame.length < 78 || frame[12] !== 0x86 || frame[13] !== 0xdd) return undefined;
   if (frame[20] !== ICMPV6 || frame[21] !== 255 || frame[55] !== 0) return undefined;
-  if (!equal(frame.subarray(62, 78), ip)) return undefined;
+  if (!sameBytes(frame.subarray(62, 78), ip)) return undefined;
   const senderMac = frame.slice(6, 12);
-  if (equal(senderMac, ownMac)) return undefined;
+  if (sameBytes(senderMac, ownMac)) return undefined;
   const fromNobody = frame.subarray(22, 38).every((byte) => byte === 0);
   const claims = frame[54] === NEIGHBOUR_ADVERTISEMENT ||
     (frame[54] === NEIGHBOUR_SOLICITATION && fromNobody);
   return claims ? senderMac : undefined;
-}
-
-function equal(a: Uint8Array, b: ArrayLike<number>): boolean {
-  return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }

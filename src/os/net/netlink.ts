@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { formatIp, parseIp } from "./address.ts";
+import { formatIp, ipBytes } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
 import {
   type Attribute,
@@ -146,7 +146,7 @@ export function interfaceByName(name: string): NetworkInterface | undefined {
  * @param within lists only this address, or its network if a prefix is given, which is much faster
  */
 export function listAddresses(within?: string, prefix = 128): InterfaceAddress[] {
-  const wanted = within === undefined ? undefined : parseIp(within);
+  const wanted = within === undefined ? undefined : ipBytes(within);
   const start = wanted?.slice(0, prefix >> 3);
   const found: InterfaceAddress[] = [];
   for (const body of dump(RTM.GETADDR, 8, "list addresses")) {
@@ -219,7 +219,7 @@ export function addAddress(
   prefix: number,
   options: AddAddressOptions = {},
 ): void {
-  const ip = parseIp(address);
+  const ip = ipBytes(address);
   const header = addressHeader(ip, prefix, interfaceIndex);
   const valid = options.validLifetime ?? LIFETIME_FOREVER;
   const preferred = options.preferredLifetime ?? valid;
@@ -268,7 +268,7 @@ export function promoteSecondaries(interfaceIndex: number): void {
  * {@link promoteSecondaries} is for. Throws an OsError.
  */
 export function deleteAddress(interfaceIndex: number, address: string, prefix: number): boolean {
-  const ip = parseIp(address);
+  const ip = ipBytes(address);
   const header = addressHeader(ip, prefix, interfaceIndex);
   const what = `delete address ${address}/${prefix} from interface ${interfaceIndex}`;
   const attributes: Attribute[] = [[IFA.LOCAL, ip], [IFA.ADDRESS, ip]];
@@ -284,7 +284,7 @@ export function addressDeletion(
   address: string,
   prefix: number,
 ): Uint8Array {
-  const ip = parseIp(address);
+  const ip = ipBytes(address);
   const header = addressHeader(ip, prefix, interfaceIndex);
   return encodeMessage(RTM.DELADDR, NLM_F.REQUEST, 0, header, [[IFA.LOCAL, ip], [IFA.ADDRESS, ip]]);
 }
@@ -312,7 +312,7 @@ export function findInterfaceFor(
   among: readonly NetworkInterface[] = listInterfaces(),
   addresses: readonly InterfaceAddress[] = listAddresses(),
 ): NetworkInterface | undefined {
-  const ip = parseIp(address);
+  const ip = ipBytes(address);
   const interfaces = new Map(among.map((entry) => [entry.index, entry]));
   let best: { readonly rank: number; readonly entry: NetworkInterface } | undefined;
   for (const other of addresses) {
@@ -336,7 +336,7 @@ function rankOf(
   ip: Uint8Array,
   prefix: number,
 ): number {
-  const its = parseIp(other.address);
+  const its = ipBytes(other.address);
   const isItself = sameNetwork(its, ip, 8 * ip.length);
   if (sameNetwork(its, ip, prefix)) {
     // On the loopback it may stand on every machine, as for direct routing.

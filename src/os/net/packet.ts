@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { formatMac, parseIp } from "./address.ts";
+import { formatMac, ipBytes } from "../../base/ip.ts";
 import { monotonicMs } from "../clock.ts";
 import { ERRNO } from "../errno.ts";
 import {
@@ -199,7 +199,7 @@ function isRouter({ name }: NetworkInterface): boolean {
  */
 export function announceAddress(networkInterface: NetworkInterface, address: string): boolean {
   if (!announceable(networkInterface)) return false;
-  const ip = parseIp(address);
+  const ip = ipBytes(address);
   const { mac } = networkInterface;
   if (ip.length === 4) {
     sendFrame(networkInterface, ETHERTYPE_ARP, arpAnnouncement(mac, ip));
@@ -240,7 +240,7 @@ export async function findDuplicate(
 ): Promise<string | undefined> {
   if (!announceable(networkInterface)) return undefined;
   const { count = 3, timeoutMs = 600, signal } = options;
-  const ip = parseIp(address);
+  const ip = ipBytes(address);
   const { mac } = networkInterface;
   const isIpv4 = ip.length === 4;
   const probe = isIpv4 ? arpProbe(mac, ip) : duplicateAddressSolicitation(mac, ip);

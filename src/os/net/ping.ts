@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { parseIp } from "./address.ts";
+import { ipBytes } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
 import { check, closeQuietly, lastErrno, libc, throwErrno } from "../libc.ts";
 import { encodeInetSockaddr } from "./sockets.ts";
@@ -104,7 +104,7 @@ export class EchoSocket {
 
 /** 4 or 6, for an address that the configuration has checked. */
 export function familyOf(host: string): 4 | 6 {
-  return parseIp(host).length === 4 ? 4 : 6;
+  return ipBytes(host).length === 4 ? 4 : 6;
 }
 
 /** A whole message. The kernel puts in the checksum of ICMPv6, and the identifier of a ping socket. */

@@ -4,8 +4,8 @@
  *
  * @module
  */
+import { ipBytes } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
-import { parseIp } from "./address.ts";
 import { type Attribute, encodeMessage, NLM_F, u32 } from "./netlink_message.ts";
 import { failure, NETLINK, request } from "./netlink_socket.ts";
 
@@ -36,7 +36,7 @@ export function addRoute(route: Route, interfaceIndex?: number): boolean {
   const [header, attributes] = keyOf(route, scopeOf(route));
   attributes.push([RTA.PRIORITY, u32(metric ?? (destination.includes(":") ? IPV6_METRIC : 0))]);
   if (interfaceIndex !== undefined) attributes.push([RTA.OIF, u32(interfaceIndex)]);
-  if (source !== undefined) attributes.push([RTA.PREFSRC, parseIp(source)]);
+  if (source !== undefined) attributes.push([RTA.PREFSRC, ipBytes(source)]);
   const what = `add route ${destination}`;
   // Without NLM_F_EXCL, only an identical route causes EEXIST, as with "ip route prepend".
   const { errno, text } = request(
@@ -79,7 +79,7 @@ function scopeOf({ destination, gateway }: Route): number {
 
 function keyOf(route: Route, scope: number): [Uint8Array, Attribute[]] {
   const [address = "", prefix] = route.destination.split("/");
-  const ip = parseIp(address);
+  const ip = ipBytes(address);
   // struct rtmsg: family, two prefix lengths, TOS, table, protocol, scope, type, flags (32 bit).
   const header = new Uint8Array(12);
   header.set([
@@ -93,6 +93,6 @@ function keyOf(route: Route, scope: number): [Uint8Array, Attribute[]] {
     UNICAST,
   ]);
   const attributes: Attribute[] = [[RTA.DST, ip], [RTA.TABLE, u32(route.table ?? MAIN_TABLE)]];
-  if (route.gateway !== undefined) attributes.push([RTA.GATEWAY, parseIp(route.gateway)]);
+  if (route.gateway !== undefined) attributes.push([RTA.GATEWAY, ipBytes(route.gateway)]);
   return [header, attributes];
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { dirname } from "node:path";
-import { formatIp, parseIp } from "./address.ts";
+import { formatIp, ipBytes } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
 import { check, closeQuietly, cString, lastErrno, libc, OsError, throwErrno } from "../libc.ts";
 
@@ -78,7 +78,7 @@ export function encodeInetSockaddr(host: string, port: number): Uint8Array<Array
     throw new RangeError(`${port} is not a port number`);
   }
   const [text, zone] = host.split("%", 2) as [string, string | undefined];
-  const ip = parseIp(text);
+  const ip = ipBytes(text);
   const sockaddr = new Uint8Array(ip.length === 4 ? 16 : 28);
   const view = new DataView(sockaddr.buffer);
   view.setUint16(0, ip.length === 4 ? AF_INET : AF_INET6, true);

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { parseIp } from "./address.ts";
+import { ipBytes } from "../../base/ip.ts";
 import { ERRNO } from "../errno.ts";
 import { transportChecksum } from "./frames.ts";
 import { check, closeQuietly, lastErrno, libc, throwErrno } from "../libc.ts";
@@ -29,7 +29,7 @@ export function strayAcknowledgement({ local, peer }: ConnectionEnds): Uint8Arra
   view.setUint16(2, peer.port);
   segment[12] = (HEADER_BYTES / 4) << 4;
   segment[13] = ACK;
-  const [from, to] = [parseIp(local.host), parseIp(peer.host)];
+  const [from, to] = [ipBytes(local.host), ipBytes(peer.host)];
   view.setUint16(16, transportChecksum(IPPROTO_TCP, from, to, segment));
   return segment;
 }

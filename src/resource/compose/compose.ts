@@ -9,6 +9,7 @@
  */
 
 import { resolve } from "node:path";
+import { errorMessage } from "../../base/errors.ts";
 import type { ComposeResource } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { isRunning } from "../../os/process/process.ts";
@@ -125,7 +126,7 @@ export class ComposeKind implements ResourceKind {
       await checkObjects(this.#config, project, signal);
       return project;
     } catch (error) {
-      throw signal.aborted ? error : new Lacking((error as Error).message);
+      throw signal.aborted ? error : new Lacking(errorMessage(error));
     }
   }
 

@@ -10,9 +10,10 @@
  */
 
 import { resolve } from "node:path";
+import { errorMessage } from "../../base/errors.ts";
+import { ipBytes } from "../../base/ip.ts";
 import { freezeCgroup, isPopulated, makeCgroup } from "../../os/process/cgroup.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { parseIp } from "../../os/net/address.ts";
 import { addressDeletion } from "../../os/net/netlink.ts";
 import { every } from "../../os/process/periodic.ts";
 import { identityOf } from "../../os/process/process.ts";
@@ -207,12 +208,12 @@ export class GroupGuard implements Reach {
 
   /** A script of the group adds this address, or has added it. */
   addScriptAddress(resource: string, address: string): void {
-    this.#life?.cell.claim(resource, "scriptAddress", hexOf(parseIp(address)));
+    this.#life?.cell.claim(resource, "scriptAddress", hexOf(ipBytes(address)));
   }
 
   /** The script has removed its address. */
   dropScriptAddress(address: string): void {
-    this.#life?.cell.strike("scriptAddress", hexOf(parseIp(address)));
+    this.#life?.cell.strike("scriptAddress", hexOf(ipBytes(address)));
   }
 
   /** An address is up for the group. On the loopback it harms nobody, and may be the machine's own. */
@@ -305,7 +306,7 @@ export class GroupGuard implements Reach {
     try {
       cell = Cell.create(cellPath(runtimeDir, group, id), deadtime);
     } catch (error) {
-      const why = (error as Error).message;
+      const why = errorMessage(error);
       const text = `${group} has no guard and would keep running if the agent died: ${why}`;
       this.#note("warning", "guard-absent", text);
       this.#saidAbsent = true;
@@ -334,8 +335,7 @@ export class GroupGuard implements Reach {
       cell.add("cgroup", directory);
       cell.add("cgroupName", name);
     } catch (error) {
-      const text =
-        `Cannot create a cgroup for ${group} (${(error as Error).message}), so its guard ` +
+      const text = `Cannot create a cgroup for ${group} (${errorMessage(error)}), so its guard ` +
         "finds processes only by their environment and their parents, and freezes them with SIGSTOP";
       if (!this.#saidLimit) this.#note("info", "guard-limited", text);
       this.#saidLimit = true;

@@ -1,6 +1,6 @@
 /** Puts the address of an IPaddr, IPaddr2 or IPv6addr script under the guard. */
 
-import { formatIp, parseIpv4, parseIpv6 } from "../../os/net/address.ts";
+import { formatIp, parseIpv4, parseIpv6 } from "../../base/ip.ts";
 import type { ResourceContext } from "../kind.ts";
 import { keepNeighbours } from "../service_address.ts";
 

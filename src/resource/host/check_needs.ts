@@ -1,4 +1,5 @@
 /** Finds the programs, users and interfaces that the named checks need and this machine lacks. */
+import { errorMessage } from "../../base/errors.ts";
 import type { CheckConfig } from "../../config/check_types.ts";
 import { interfaceByName } from "../../os/net/netlink.ts";
 import { findAccount } from "../process/account.ts";
@@ -16,6 +17,6 @@ export async function lackOfCheck(check: CheckConfig, node: string): Promise<str
     if (check.user !== undefined) await findAccount(check.user);
     return null;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return errorMessage(error);
   }
 }

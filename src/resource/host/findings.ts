@@ -1,5 +1,6 @@
 /** The checks that `bascule check` performs on the services of the local machine. */
 
+import { errorMessage } from "../../base/errors.ts";
 import type {
   IpResource,
   LsbResource,
@@ -113,7 +114,7 @@ async function furtherFindings(
         return [];
     }
   } catch (error) {
-    return [error instanceof Error ? error.message : String(error)];
+    return [errorMessage(error)];
   }
 }
 

@@ -1,4 +1,5 @@
 /** Checks the prerequisites of a group on this machine, as far as possible without starting it. */
+import { errorMessage } from "../../base/errors.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -50,7 +51,7 @@ export function refusalOf(
       return null;
     } catch (error) {
       if (signal.aborted) return null;
-      return error instanceof Error ? error.message : String(error);
+      return errorMessage(error);
     }
   });
 }

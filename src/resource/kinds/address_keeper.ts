@@ -5,7 +5,8 @@
  * dies.
  */
 
-import { formatMac } from "../../os/net/address.ts";
+import { errorMessage } from "../../base/errors.ts";
+import { formatMac } from "../../base/ip.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { listInterfaces, type NetworkInterface } from "../../os/net/netlink.ts";
 import { announceAddress } from "../../os/net/packet.ts";
@@ -172,7 +173,10 @@ export class AddressKeeper {
         this.#announce(0);
       }
     } catch (error) {
-      this.#log("warning", `cannot renew ${address}/${prefix} on ${on.name}: ${text(error)}`);
+      this.#log(
+        "warning",
+        `cannot renew ${address}/${prefix} on ${on.name}: ${errorMessage(error)}`,
+      );
     }
     this.#renewLater(this.#interval);
   }
@@ -191,7 +195,7 @@ export class AddressKeeper {
       }
       if (time === 0) this.#log("info", `announced ${address} on ${on.name} (${this.#toldMac})`);
     } catch (error) {
-      const why = `cannot announce ${address} on ${on.name}: ${text(error)}`;
+      const why = `cannot announce ${address} on ${on.name}: ${errorMessage(error)}`;
       this.#log(time === 0 ? "warning" : "debug", why);
     }
     const next = nextAnnouncement(time, this.#kept.announceCount, this.#kept.announceInterval);
@@ -214,8 +218,4 @@ export class AddressKeeper {
 
 function macOf({ mac }: NetworkInterface): string {
   return mac === undefined ? "" : formatMac(mac);
-}
-
-function text(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -1,5 +1,6 @@
 /** The `container` resource: a Podman or Docker container. */
 
+import { errorMessage } from "../../base/errors.ts";
 import { healthWaitOf } from "../../config/ties/resource_times.ts";
 import type { ContainerResource } from "../../config/types.ts";
 import {
@@ -221,7 +222,7 @@ export class ContainerKind implements ResourceKind {
       if (isRunning(first)) throw error;
       this.#context.log(
         "warning",
-        `${id}: ${(error as Error).message}. Sent SIGKILL to pid ${first.pid}`,
+        `${id}: ${errorMessage(error)}. Sent SIGKILL to pid ${first.pid}`,
       );
     }
   }

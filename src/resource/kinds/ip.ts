@@ -1,7 +1,8 @@
 /** The `ip` resource: a virtual IP address (IPv4 or IPv6) on the interface of its network. */
 
+import { errorMessage } from "../../base/errors.ts";
 import type { IpResource } from "../../config/types.ts";
-import { formatMac } from "../../os/net/address.ts";
+import { formatMac } from "../../base/ip.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import {
   findInterfaceFor,
@@ -196,7 +197,7 @@ export class IpKind implements ResourceKind {
       } catch (error) {
         const isLate = this.#sinceBoot() > BOOTING || runningMs() > end;
         if (signal.aborted || isLate) throw error;
-        const reason = error instanceof Error ? error.message : String(error);
+        const reason = errorMessage(error);
         const text =
           `${this.#config.id}: waiting for the network because ${this.#context.node} has just ` +
           `booted: ${reason}`;

@@ -6,6 +6,7 @@
 
 import { rmSync } from "node:fs";
 import { resolve } from "node:path";
+import { errorMessage } from "../../base/errors.ts";
 import { cgroupDirectory } from "../../os/process/cgroup.ts";
 import type { ResourceContext } from "../kind.ts";
 import { cgroupfsName, type Placed } from "./container_scopes.ts";
@@ -30,7 +31,7 @@ export function announceStarts(
     context.guard?.addPendingStarts(path);
   } catch (error) {
     // A full disk must not keep the service down.
-    const why = (error as Error).message;
+    const why = errorMessage(error);
     context.log("warning", `${resource}: the guard would miss a delayed start: ${why}`);
   }
 }

@@ -1,5 +1,6 @@
 /** The `process` resource: a child process that the agent supervises itself. */
 
+import { errorMessage } from "../../base/errors.ts";
 import { SIGNAL, signalText } from "../../config/values/signals.ts";
 import type { ProcessResource } from "../../config/types.ts";
 import { isRunning } from "../../os/process/process.ts";
@@ -168,7 +169,7 @@ export class ProcessKind implements ResourceKind {
       }, signal);
       return code === 0 ? null : text;
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return errorMessage(error);
     }
   }
 

@@ -1,5 +1,6 @@
 /** The `route` resource: a route that exists only while the node holds the group's lease. */
 
+import { errorMessage } from "../../base/errors.ts";
 import type { RouteResource } from "../../config/resource_types.ts";
 import { addRoute, deleteRoute, routeDeletion } from "../../os/net/routes.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
@@ -71,7 +72,7 @@ export class RouteKind implements ResourceKind {
       if (isNew && isExpected) log("warning", `${this.#config.id} was missing and was added again`);
       return { state: "running" };
     } catch (error) {
-      return { state: "failed", reason: error instanceof Error ? error.message : String(error) };
+      return { state: "failed", reason: errorMessage(error) };
     }
   }
 }

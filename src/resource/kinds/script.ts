@@ -2,6 +2,7 @@
  * The common base of LSB, Heartbeat and OCF scripts. It decides when their exit codes are trusted.
  */
 
+import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { childEnvironment, operationOutput } from "../kind.ts";
@@ -194,7 +195,7 @@ export abstract class ScriptKind implements ResourceKind {
       return await this.act(action, signal);
     } catch (error) {
       if (!isAbsence(error)) throw error;
-      return { why: (error as Error).message, refused: true, absence: error as Error };
+      return { why: errorMessage(error), refused: true, absence: error as Error };
     }
   }
 

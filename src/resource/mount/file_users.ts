@@ -3,6 +3,7 @@
  * because reading the memory mappings of a process that is blocked on a dead disk can block too.
  */
 
+import { errorMessage } from "../../base/errors.ts";
 import { identityOf, parentOf, type ProcessIdentity } from "../../os/process/process.ts";
 import { socketDevices } from "../../os/net/unix_diag.ts";
 import { isWithin, majorAndMinor } from "./mount_table.ts";
@@ -135,7 +136,7 @@ async function search(
   } catch (error) {
     complain(
       `cannot determine which processes use ${where}: ` +
-        `${error instanceof Error ? error.message : error}`,
+        `${errorMessage(error)}`,
     );
     return false;
   }

@@ -2,6 +2,7 @@
  * Detects that the kernel has shut down a mounted file system after an error, which the mount table
  * does not always show.
  */
+import { hasErrorCode } from "../../base/errors.ts";
 import type { MountResource } from "../../config/types.ts";
 import { Child } from "../process/child.ts";
 import type { Mount } from "./mount_table.ts";
@@ -87,5 +88,5 @@ async function ext4Errors({ type, device }: Mount): Promise<string> {
 }
 
 function hasIoError(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "EIO";
+  return hasErrorCode(error, "EIO");
 }

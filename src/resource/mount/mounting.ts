@@ -1,4 +1,5 @@
 /** Mounts a device: runs the configured file system check, and then mount(8). */
+import { errorMessage } from "../../base/errors.ts";
 import type { MountResource } from "../../config/types.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
 import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./file_systems.ts";
@@ -126,7 +127,7 @@ export class Mounting {
     try {
       seen = await this.#probe();
     } catch (error) {
-      const reason = error instanceof Error ? error.message : error;
+      const reason = errorMessage(error);
       return `${why}; cannot determine what the device contains: ${reason}`;
     }
     const disk = volume === undefined ? device : `volume ${volume}`;

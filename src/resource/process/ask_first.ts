@@ -3,6 +3,7 @@
  * started twice.
  */
 
+import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { endMarked } from "./marked.ts";
@@ -81,7 +82,7 @@ export class AskFirst {
       return await within(monitorTimeout, (limit) => look(AbortSignal.any([signal, limit])));
     } catch (error) {
       if (signal.aborted) throw error;
-      return { state: "failed", reason: (error as Error).message };
+      return { state: "failed", reason: errorMessage(error) };
     }
   }
 

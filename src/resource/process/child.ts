@@ -1,5 +1,6 @@
 /** Runs the agent's child processes, each in its own process group, and reads their output. */
 
+import { errorMessage } from "../../base/errors.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { signalText } from "../../config/values/signals.ts";
 import {
@@ -356,7 +357,5 @@ function cannotRun(program: string, directory: string | undefined, error: unknow
       "that runs it" +
       entry;
   }
-  return `${program} cannot be run${where}: ${
-    error instanceof Error ? error.message : String(error)
-  }`;
+  return `${program} cannot be run${where}: ${errorMessage(error)}`;
 }

@@ -3,6 +3,7 @@
  * variables that they inherited.
  */
 
+import { errorMessage } from "../../base/errors.ts";
 import { isRunning, killProcess, type ProcessIdentity } from "../../os/process/process.ts";
 import { inTurn, shared } from "../../os/process/turns.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -193,7 +194,7 @@ export async function stopOrKill(
   } catch (error) {
     const pids = instance === undefined ? [] : await endMarked(id, instance);
     if (pids.length === 0) throw error;
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorMessage(error);
     log("warning", `${id}: ${why}. Sent SIGKILL to pid ${pids.join(", ")}`);
     return true;
   }

@@ -1,6 +1,7 @@
 /**
  * Runs one group's resources on this node by connecting the pure runner to resources and timers.
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { GroupRecord, Note } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { runsPrograms } from "../guard/guarded_start.ts";
@@ -358,7 +359,7 @@ export class GroupRunner {
     try {
       this.#resources[index]![what]?.();
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       const { id } = this.#config.resources[index]!;
       const rule = what === "suspend" ? "suspend-failed" : "resume-failed";
       this.#note("error", rule, `${id}: ${what} failed: ${reason}`, index);

@@ -1,4 +1,5 @@
 /** Performs one operation of the runner on a real resource. */
+import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import { startGuarded } from "../guard/guarded_start.ts";
@@ -53,7 +54,7 @@ export async function perform(
     }
   } catch (error) {
     if (action === "start") lacks.started(resource, error);
-    return { failure: error instanceof Error ? error.message : String(error) };
+    return { failure: errorMessage(error) };
   }
 }
 

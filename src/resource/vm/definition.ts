@@ -1,6 +1,7 @@
 /** Reads the XML file of a virtual machine, and checks whether this machine may start it. */
 import type { XmlElement } from "@rgrove/parse-xml";
 import { createHash } from "node:crypto";
+import { errorMessage } from "../../base/errors.ts";
 import type { Config, ResourceConfig, VmResource } from "../../config/types.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { virsh } from "./domain.ts";
@@ -50,7 +51,7 @@ export async function definitionText({ name, xml }: VmResource): Promise<string>
   try {
     domain = await parseRoot(text);
   } catch (error) {
-    throw new Error(`${xml} is not valid XML: ${(error as Error).message.split("\n")[0]}`);
+    throw new Error(`${xml} is not valid XML: ${errorMessage(error).split("\n")[0]}`);
   }
   const found = domain.name === "domain" ? select(domain, "name")[0]?.text : undefined;
   if (found === name) return await withLastingTpm(text);

@@ -1,5 +1,6 @@
 /** Restores a guest's firmware state before its boot, and saves each change while it runs. */
 import type { XmlElement } from "@rgrove/parse-xml";
+import { errorMessage } from "../../base/errors.ts";
 import type { VmResource } from "../../config/types.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -102,7 +103,7 @@ export class FirmwareKeeper {
         this.#unsaved = undefined;
       } catch (error) {
         if (cancel.aborted) return;
-        this.#unsaved = { since: runningMs(), ...this.#unsaved, why: (error as Error).message };
+        this.#unsaved = { since: runningMs(), ...this.#unsaved, why: errorMessage(error) };
         this.#unsaved.isSubstitute = error instanceof SubstituteState;
       }
       if (isLast || paths?.length === 0) return;

@@ -4,6 +4,7 @@
  * libvirt starts QEMU outside the group's cgroup. The domain is therefore created paused, and is
  * resumed only when the guard knows its process. A guest that has migrated is resumed in the same way.
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { VmResource } from "../../config/types.ts";
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
 import type { Caveat } from "../caveat.ts";
@@ -201,7 +202,7 @@ export class VmKind implements ResourceKind {
       this.#audit = audit;
       return undefined;
     } catch (error) {
-      return `its disks cannot be checked: ${(error as Error).message}`;
+      return `its disks cannot be checked: ${errorMessage(error)}`;
     }
   }
 

@@ -4,10 +4,11 @@
  * any documented reason. Nothing is required where the manual promises nothing, for example while
  * configuration files disagree about a group.
  */
+import { ownVolumes } from "../../config/ties/volume_sets.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import { names, volumesOf } from "../ground/configuration.ts";
+import { names } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, groupRecordOf, hasMajority, isGoodReplica } from "./contact.ts";
 import type { PairWatch } from "./pair_watch.ts";
@@ -134,7 +135,7 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;
   if (cluster.maintenance && (own.part !== null || own.heldFailure !== null)) return false;
   if (!attachedVolumes(group).every((volume) => canAttach(world, machine, volume))) return false;
-  const volumes = volumesOf(group);
+  const volumes = ownVolumes(group);
   return volumes.length === Object.keys(record.volumes).length &&
     volumes.every((name) => isGoodReplica(machine, name, record.volumes[name]?.upToDate ?? []));
 }

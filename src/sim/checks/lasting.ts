@@ -4,8 +4,8 @@
  * and stay on its node. At the end, no node may claim a quorum that it cannot use.
  */
 import { view } from "../../cluster/view.ts";
+import { ownVolumes } from "../../config/ties/volume_sets.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import { volumesOf } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
 import { ableToRun, mustLeave, type Watched } from "./duty.ts";
@@ -141,7 +141,7 @@ class GroupWatch {
       world.sharing.lastAnswer(owner.name, volume) < world.now - 3 * world.options.deadtime
     );
     if (paused !== undefined) return `${name} on ${owner.name} gets no answer from ${paused} (V7)`;
-    const stuck = volumesOf(this.#group).find((volume) => {
+    const stuck = ownVolumes(this.#group).find((volume) => {
       const { disk } = owner.agent!.volumes.get(volume)?.plane?.state ?? {};
       // A Primary without a disk waits for its peer while it does not hear it.
       return disk !== "Diskless" && world.history(volume).lastWrite < this.#placedAt;

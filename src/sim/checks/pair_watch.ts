@@ -2,9 +2,9 @@
  * Checks a two-node cluster: which agent process may continue without its peer, as `docs/quorum.md`
  * promises, and whether fencing removes the last good replica.
  */
+import { ownVolumes } from "../../config/ties/volume_sets.ts";
 import type { GroupRecord, Note } from "../../protocol/messages.ts";
 import { view } from "../../cluster/view.ts";
-import { volumesOf } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Agent } from "../machine/agent.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -86,7 +86,7 @@ export class PairWatch {
       Object.entries(volumes).every(([name, { upToDate }]) =>
         isGoodReplica(holder, name, upToDate)
       );
-    const records = world.file.groups.filter((group) => volumesOf(group).length > 0)
+    const records = world.file.groups.filter((group) => ownVolumes(group).length > 0)
       .map(({ name }) => [name, world.registers.newest(`group:${name}`) as GroupRecord] as const);
     // If each node has the only good replica of something, either fence loses one.
     if (records.some(([, record]) => record === undefined || !holds(target, record.volumes))) {

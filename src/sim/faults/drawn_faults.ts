@@ -6,9 +6,10 @@
  * existing seeds produce.
  */
 
+import { ownVolumes } from "../../config/ties/volume_sets.ts";
 import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
-import { CHECKS, names, volumesOf } from "../ground/configuration.ts";
+import { CHECKS, names } from "../ground/configuration.ts";
 import type { FaultName } from "../ground/fault_kinds.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -283,7 +284,7 @@ function ofOwner(draw: Draw<Aim & { readonly group: string }>): Draw {
 /** A server loses the other nodes. An operator may force the quorum, and promotes its volumes in turn. */
 function forcePromotion({ world, machine, node, chance, during, later }: Aim): readonly Fault[] {
   if (machine.witness) return [];
-  const withVolumes = world.file.groups.filter((each) => volumesOf(each).length > 0);
+  const withVolumes = world.file.groups.filter((each) => ownVolumes(each).length > 0);
   let at = during(1.2, 2);
   if (withVolumes.length === 0 || chance.is(0.3)) {
     later(at, { fault: "command", node, command: { type: "forceQuorum" } });

@@ -3,11 +3,12 @@
  * all files identical.
  */
 import { diffConfigs } from "../../config/changes/diff.ts";
+import { ownVolumes } from "../../config/ties/volume_sets.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { groupRecordOf } from "../checks/contact.ts";
 import { planesOf } from "../checks/health.ts";
 import { recordOf } from "../checks/observed.ts";
-import { names, volumesOf } from "../ground/configuration.ts";
+import { names } from "../ground/configuration.ts";
 import type { Agent } from "../machine/agent.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
@@ -48,9 +49,9 @@ export function chooseReplica(world: World, group: GroupConfig): Machine | undef
   const record = groupRecordOf(world, group.name);
   // The command is refused on a node where any replica of the group is Inconsistent.
   const refusing = planesOf(world).filter(({ volume, state }) =>
-    volumesOf(group).includes(volume) && state.disk === "Inconsistent"
+    ownVolumes(group).includes(volume) && state.disk === "Inconsistent"
   ).map(({ machine }) => machine.name);
-  for (const volume of volumesOf(group)) {
+  for (const volume of ownVolumes(group)) {
     const [one, other = one] = planesOf(world).filter((plane) => plane.volume === volume)
       .map(({ machine, state }) => ({ node: machine.name, ...state }))
       .filter(({ disk }) => disk !== "Inconsistent");

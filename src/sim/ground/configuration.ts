@@ -238,11 +238,6 @@ export function names({ nodes }: Config, name: string): boolean {
   return nodes.some((node) => node.name === name);
 }
 
-/** The names of a group's volumes. */
-export function volumesOf({ resources }: GroupConfig): string[] {
-  return resources.flatMap((each) => each.kind === "volume" ? [each.volume] : []);
-}
-
 /** Milliseconds between verifies of a volume. */
 const VERIFY_EVERY = 90_000;
 

@@ -3,6 +3,7 @@
  * as the daemon's group runner drives it.
  */
 import { stopTimeOf } from "../../config/ties/resource_times.ts";
+import { ownVolumes } from "../../config/ties/volume_sets.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
@@ -16,7 +17,6 @@ import {
   type RunnerResource,
   startOf,
 } from "../../resource/runner/runner_types.ts";
-import { volumesOf } from "../ground/configuration.ts";
 import { Guest } from "./guests.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";
@@ -94,7 +94,7 @@ export class GroupShell {
   constructor(agent: GroupAgent, config: GroupConfig) {
     this.#agent = agent;
     this.#config = config;
-    this.volumes = volumesOf(config);
+    this.volumes = ownVolumes(config);
     this.#use(config, this.#partsFrom(config, 0));
     this.#runner = new Runner(this.#forRunner(config));
   }

@@ -1,5 +1,5 @@
 /** Describes an endpoint for `bascule status` and the dashboard. */
-import { count, formatDowntime, formatDuration } from "../amounts.ts";
+import { count, formatDowntime, formatDuration } from "../../base/format.ts";
 import type { EndpointStatus } from "./types.ts";
 
 const DAY = 86_400_000;

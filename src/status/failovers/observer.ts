@@ -10,7 +10,7 @@ import { says } from "../../cluster/groups/whereabouts.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
-import { formatDowntime } from "../amounts.ts";
+import { formatDowntime } from "../../base/format.ts";
 import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
 import type { FailoverRecord, Move, MoveKind, MoveTotal } from "./types.ts";
 import { followReachability, type Unreachable } from "./unreachable.ts";

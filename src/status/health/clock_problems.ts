@@ -1,8 +1,8 @@
 /** Finds the nodes whose clocks differ from those of the others. */
-import { formatDuration } from "../amounts.ts";
+import { formatDuration, listed } from "../../base/format.ts";
 import type { Problem } from "../health_types.ts";
 import type { StatusDocument } from "../types.ts";
-import { listed, manual, problem, remedy } from "./problem.ts";
+import { manual, problem, remedy } from "./problem.ts";
 
 /** Clocks that differ by no more than so many milliseconds agree. */
 const TOLERANCE = 60_000;

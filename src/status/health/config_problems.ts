@@ -1,6 +1,7 @@
 /** The problems of configuration files, and of the scripts and certificates that they name. */
+import { listed } from "../../base/format.ts";
 import type { StatusDocument } from "../types.ts";
-import { copy, listed, manual, problem, remedy, restart, run } from "./problem.ts";
+import { copy, manual, problem, remedy, restart, run } from "./problem.ts";
 import { isActiveNode, type Report, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";
 import { restartKind } from "../../config/changes/self_restart.ts";

@@ -1,6 +1,7 @@
 /** The problems that only requests from outside reveal: a group runs, but serves no clients. */
+import { listed } from "../../base/format.ts";
 import type { Problem } from "../health_types.ts";
-import { listed, manual, problem, remedy, run } from "./problem.ts";
+import { manual, problem, remedy, run } from "./problem.ts";
 import { reachesNothing, type Survey } from "./survey.ts";
 
 /** Returns the problems of the endpoints whose groups none of the `others` already reports as down. */

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Finding } from "../../protocol/config_hints.ts";
-import { count, formatBytes } from "../amounts.ts";
+import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
 import { REPEATED } from "./crashes.ts";

@@ -1,6 +1,7 @@
 /** The problems of groups: a group is not serving, or could not run on one of its nodes. */
+import { listed } from "../../base/format.ts";
 import type { GroupStatus } from "../types.ts";
-import { confirmed, destructive, listed, manual, problem, remedy, run } from "./problem.ts";
+import { confirmed, destructive, manual, problem, remedy, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import { attachingGroups, isStoppedByOperator, type Survey } from "./survey.ts";
 import type { Problem, Remedy } from "../health_types.ts";

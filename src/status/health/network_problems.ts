@@ -1,7 +1,8 @@
 /** The problems of the networks through which clients reach the virtual IP addresses. */
+import { listed } from "../../base/format.ts";
 import { describeFaults, type InterfaceFault } from "../../protocol/client_network.ts";
 import type { Problem } from "../health_types.ts";
-import { listed, manual, problem, remedy } from "./problem.ts";
+import { manual, problem, remedy } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
 /** Returns one problem for each faulty client interface of a reachable node. */

@@ -1,7 +1,8 @@
 /** The problems of reachable nodes and of the heartbeat links between them. */
+import { listed } from "../../base/format.ts";
 import type { NodeStatus } from "../types.ts";
 import { clockProblems } from "./clock_problems.ts";
-import { listed, manual, problem, remedy, restart, run } from "./problem.ts";
+import { manual, problem, remedy, restart, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import { reachesNothing, type Report, type Survey } from "./survey.ts";
 import type { Problem } from "../health_types.ts";

@@ -1,8 +1,8 @@
 /** The problems of UPSes. A UPS that several nodes share causes one problem. */
 import { hasFlag, isOnBattery } from "../../cluster/power/supply.ts";
 import type { Supply, UpsReading, UpsReport } from "../../protocol/power.ts";
-import { formatDuration } from "../amounts.ts";
-import { listed, manual, problem, remedy, run } from "./problem.ts";
+import { formatDuration, listed } from "../../base/format.ts";
+import { manual, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 import type { Problem } from "../health_types.ts";
 

@@ -1,5 +1,5 @@
 /** Builds problems and their remedies. */
-import { shellLine } from "../shell_line.ts";
+import { shellLine } from "../../base/quote.ts";
 import { type Code, CODES } from "../../journal/problem_codes.ts";
 import type { Problem, Remedy, Severity, Step, Subject } from "../health_types.ts";
 
@@ -69,11 +69,6 @@ export function restart(node: string): Step {
 /** Returns the step that copies a file to the same path on another node. */
 export function copy(path: string, from: string, to: string): Step {
   return run(from, `Copy the file to ${to}`, shellLine("scp", "-p", path, `root@${to}:${path}`));
-}
-
-/** Joins names as in "node1, node2 and witness". */
-export function listed(names: readonly string[]): string {
-  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
 /** Whether a problem should wake somebody up. */

@@ -1,18 +1,8 @@
 /** The problems of membership: quorum, fencing, keys and missing nodes. */
-import { count } from "../amounts.ts";
+import { count, listed } from "../../base/format.ts";
 import { removedKeyText } from "../removed_keys.ts";
 import type { NodeStatus, StatusDocument } from "../types.ts";
-import {
-  confirmed,
-  copy,
-  destructive,
-  listed,
-  manual,
-  problem,
-  remedy,
-  restart,
-  run,
-} from "./problem.ts";
+import { confirmed, copy, destructive, manual, problem, remedy, restart, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 import type { Problem, Remedy, Step } from "../health_types.ts";
 

@@ -1,7 +1,8 @@
 /** The problems that show only over time: repeated crashes, lossy links and failing channels. */
+import { listed } from "../../base/format.ts";
 import type { Problem } from "../health_types.ts";
 import { REPEATED } from "./crashes.ts";
-import { listed, manual, problem, remedy, run } from "./problem.ts";
+import { manual, problem, remedy, run } from "./problem.ts";
 import type { Report, Survey } from "./survey.ts";
 
 const LATELY = `in the last ${REPEATED.hours} hours`;

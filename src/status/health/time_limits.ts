@@ -1,6 +1,6 @@
 /** Gives each problem its start time, and turns a planned one into an alarm when it lasts too long. */
 import { type Code, CODES, LIMITS } from "../../journal/problem_codes.ts";
-import { count } from "../amounts.ts";
+import { count } from "../../base/format.ts";
 import type { ClusterHealth, Problem, Remedy } from "../health_types.ts";
 import type { StatusDocument } from "../types.ts";
 import { healthOf, judged } from "./health.ts";

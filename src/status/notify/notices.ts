@@ -1,5 +1,5 @@
 /** Writes the notices for problems, moves and reminders. */
-import { count } from "../amounts.ts";
+import { count } from "../../base/format.ts";
 import type { Move } from "../failovers/types.ts";
 import type { Problem, Remedy, Verdict } from "../health_types.ts";
 import type { Notice } from "./types.ts";

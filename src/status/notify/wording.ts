@@ -1,5 +1,5 @@
 /** The title and the text of a message, which all channels share. */
-import { formatDuration } from "../amounts.ts";
+import { formatDuration } from "../../base/format.ts";
 import { harmless } from "../logging.ts";
 import type { Message } from "./types.ts";
 

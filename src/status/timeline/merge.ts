@@ -1,5 +1,5 @@
 /** Merges the logs of all nodes, and describes what the result is missing. */
-import { formatDuration } from "../amounts.ts";
+import { formatDuration, formatSeconds } from "../../base/format.ts";
 import type { NodeLog } from "./node_log.ts";
 import type { LogSource, MergedEvent, MergedLog, SourceState } from "./types.ts";
 
@@ -92,7 +92,7 @@ function reasonFor(state: Exclude<SourceState, "current">, node: string, self: s
 }
 
 function formatOffset(milliseconds: number): string {
-  if (milliseconds < 10_000) return `${(milliseconds / 1000).toFixed(1)} s`;
+  if (milliseconds < 10_000) return formatSeconds(milliseconds, 1);
   const days = Math.round(milliseconds / 86_400_000);
   return days > 2 ? `${days} days` : formatDuration(1000 * Math.round(milliseconds / 1000));
 }

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import { startWorker } from "../../os/process/scheduling.ts";
 import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
@@ -124,7 +125,7 @@ export class StatusPort {
       const snapshot: Snapshot = { document, log, reports: exchange.reports(document) };
       tell(running, { type: "snapshot", json: JSON.stringify(snapshot) });
     } catch (error) {
-      this.#broken(running, error instanceof Error ? error.message : String(error));
+      this.#broken(running, errorMessage(error));
     }
   }
 

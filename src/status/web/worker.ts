@@ -1,5 +1,6 @@
 /** The Worker that serves the status port. See `port.ts`. */
 
+import { errorMessage } from "../../base/errors.ts";
 import type { Dashboard } from "./dashboard/model.ts";
 import { SAMPLE_INTERVAL } from "./dashboard/history.ts";
 import { Recorder } from "./dashboard/recorder.ts";
@@ -98,7 +99,7 @@ class Port {
       const text = `The status port is listening on ${status.listen}`;
       this.#post({ type: "note", level: "info", rule: "status-port", text });
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorMessage(error);
       const text = `The status port cannot listen on ${status.listen}: ${why}. Retrying every ` +
         `${RETRY / 1000} s`;
       if (first) this.#post({ type: "note", level: "warning", rule: "status-port", text });

@@ -1,7 +1,7 @@
 /** Plays the situations of `table.ts`, each in a cluster of its own. */
 import assert from "node:assert/strict";
 import type { ClusterHealth } from "../../../src/status/health_types.ts";
-import { shellLine } from "../../../src/status/shell_line.ts";
+import { shellLine } from "../../../src/base/quote.ts";
 import { sh } from "../../shell.ts";
 import { type Cluster, withCluster } from "../cluster.ts";
 import { Inbox } from "../inbox.ts";

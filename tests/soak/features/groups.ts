@@ -1,7 +1,7 @@
 /** Groups with their services and constraints, the faults of services, and commands for groups. */
 import assert from "node:assert/strict";
 import { pidsBelow } from "../../../src/os/process/cgroup.ts";
-import { shellLine } from "../../../src/status/shell_line.ts";
+import { shellLine } from "../../../src/base/quote.ts";
 import { VIRTUAL_ADDRESS } from "../../e2e/cluster.ts";
 import { must } from "../../e2e/network.ts";
 import { flag, textOf } from "../files.ts";

@@ -11,6 +11,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
+import { errorMessage } from "../../../src/base/errors.ts";
 import { printError, printLine } from "../../../src/cli/base/output.ts";
 import { installed } from "../processes.ts";
 import { inNamespaces, runWith } from "../run.ts";
@@ -149,7 +150,7 @@ async function rounds(how: Settings, trials: readonly Trial[], results: Results)
           await once(scenario, trial, row);
         } catch (error) {
           // The others go on without it.
-          row.failure = `${scenario}: ${error instanceof Error ? error.message : error}`;
+          row.failure = `${scenario}: ${errorMessage(error)}`;
           printError(`${label(trial.contender)}: ${row.failure}`);
         }
       }

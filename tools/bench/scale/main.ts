@@ -8,6 +8,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
+import { errorMessage } from "../../../src/base/errors.ts";
 import { formatTable, printError, printLine } from "../../../src/cli/base/output.ts";
 import { pause } from "../../../src/resource/process/process_group.ts";
 import { ROOT } from "../../source_tree.ts";
@@ -110,7 +111,7 @@ async function measure(size: string, executable: string, idle: number): Promise<
       cells.push(Number.isNaN(figure) ? "-" : figure.toFixed(1));
     }
   } catch (error) {
-    printError(`${size}, ${executable}: ${error instanceof Error ? error.message : error}`);
+    printError(`${size}, ${executable}: ${errorMessage(error)}`);
     cells.push("failed");
   }
   if (cells.includes("failed") || crowd.suspendedGroups() > 0) {

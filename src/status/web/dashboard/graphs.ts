@@ -2,15 +2,14 @@
  * The frames and legends of the graphs. The legends give the current and the highest values as text.
  * The browser draws the curves from `/history.json`.
  */
-import { formatBytes } from "../../amounts.ts";
+import { formatBytes, formatMilliseconds } from "../../../base/format.ts";
 import { type Element, element } from "../tree.ts";
 import type { Series, Value } from "./history.ts";
-import { millisecondsText } from "./parts.ts";
 
 const FORMATS = {
   rate: (value: number) => `${formatBytes(value)}/s`,
   bytes: formatBytes,
-  milliseconds: millisecondsText,
+  milliseconds: formatMilliseconds,
 };
 
 interface Curve {

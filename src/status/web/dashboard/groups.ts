@@ -1,5 +1,5 @@
 /** Each node with the groups that it runs, and the state of each resource. */
-import { count } from "../../amounts.ts";
+import { count } from "../../../base/format.ts";
 import type { ClusterHealth } from "../../health_types.ts";
 import { sharedLinks } from "../../shared_links.ts";
 import type { GroupStatus, NodeStatus } from "../../types.ts";

@@ -1,5 +1,5 @@
 /** Small elements and formats that several sections of the dashboard use. */
-import { formatDuration } from "../../amounts.ts";
+import { formatDuration } from "../../../base/format.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import type { Tone } from "./model.ts";
 
@@ -48,11 +48,6 @@ export function spanText(milliseconds: number): string {
   if (minutes < 60) return `${minutes} min`;
   if (milliseconds < 2 * DAY) return formatDuration(minutes * 60_000);
   return `${Math.floor(milliseconds / DAY)} days`;
-}
-
-/** A short time, such as `0.25 ms` or `12 ms`. */
-export function millisecondsText(milliseconds: number): string {
-  return `${milliseconds.toFixed(milliseconds < 1 ? 2 : milliseconds < 10 ? 1 : 0)} ms`;
 }
 
 function two(value: number): string {

@@ -2,12 +2,11 @@
  * The diagram of the cluster. The nodes are in a row. Each heartbeat network is a line below them,
  * to which every node has one connection, and replication is an arrow above them.
  */
-import { count } from "../../amounts.ts";
+import { count, formatMilliseconds } from "../../../base/format.ts";
 import { sharedLinks } from "../../shared_links.ts";
 import type { LinkStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import { type Dashboard, type Replication, type Tone, toneOf } from "./model.ts";
-import { millisecondsText } from "./parts.ts";
 
 /** Sizes in the units of the drawing, which are about one pixel on a phone. */
 const BOX = { width: 108, height: 66 };
@@ -133,7 +132,7 @@ function lookOf(link: LinkStatus | undefined): Look {
   const { up, narrow, loss = 0, roundTripMs } = link;
   if (!up) return ["error broken", "down"];
   const isLossy = loss >= 0.01;
-  const trip = roundTripMs === undefined ? "up" : millisecondsText(roundTripMs);
+  const trip = roundTripMs === undefined ? "up" : formatMilliseconds(roundTripMs);
   const fault = narrow ? "MTU mismatch" : isLossy ? `${Math.round(100 * loss)} % loss` : null;
   return fault === null ? ["good", trip] : ["warning", fault];
 }

@@ -1,5 +1,5 @@
 /** The verdict, and each problem with the commands that resolve it. */
-import { count } from "../../amounts.ts";
+import { count } from "../../../base/format.ts";
 import type { ClusterHealth, Problem, Remedy, Step, Verdict } from "../../health_types.ts";
 import { type Element, element } from "../tree.ts";
 import type { Dashboard, Tone } from "./model.ts";

@@ -1,5 +1,5 @@
 /** The newest incidents on all nodes. Each one can be expanded to show its events. */
-import { count, formatFacts } from "../../amounts.ts";
+import { count, formatFacts } from "../../../base/format.ts";
 import { eventText } from "../../event_text.ts";
 import { type Incident, incidentsOf } from "../../timeline/incidents.ts";
 import { caveatsOf, loggerOf } from "../../timeline/merge.ts";

@@ -1,5 +1,5 @@
 /** Each volume with its replicas, and the progress of a resync or a verification. */
-import { formatBytes, formatDuration } from "../../amounts.ts";
+import { formatBytes, formatDuration } from "../../../base/format.ts";
 import { protectionLines } from "../../protection.ts";
 import { type Element, element } from "../tree.ts";
 import { type Dashboard, replicaOn, type Replication, toneOf } from "./model.ts";

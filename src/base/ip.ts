@@ -1,10 +1,6 @@
-/**
- * Converts addresses between text and bytes in network order, as the kernel and the wire use them.
- *
- * @module
- */
+/** Converts IP and MAC addresses between text and bytes in network order. */
 
-/** Four bytes of a dotted quad; undefined when the text is none (no leading zeroes, as RFC 6943). */
+/** Parses a dotted quad. Leading zeroes are invalid, because they may mean octal (RFC 6943). */
 export function parseIpv4(text: string): Uint8Array<ArrayBuffer> | undefined {
   const parts = text.split(".");
   if (parts.length !== 4) return undefined;
@@ -16,12 +12,12 @@ export function parseIpv4(text: string): Uint8Array<ArrayBuffer> | undefined {
   return bytes;
 }
 
-/** Sixteen bytes of an IPv6 address in any form of RFC 4291, without zone; else undefined. */
+/** Parses an IPv6 address in any form of RFC 4291. An address with a zone is invalid. */
 export function parseIpv6(text: string): Uint8Array<ArrayBuffer> | undefined {
   const halves = text.split("::");
   if (halves.length > 2) return undefined;
-  const head = groups(halves[0]!, halves.length === 1);
-  const tail = halves.length === 2 ? groups(halves[1]!, true) : [];
+  const head = parseGroups(halves[0]!, halves.length === 1);
+  const tail = halves.length === 2 ? parseGroups(halves[1]!, true) : [];
   if (head === undefined || tail === undefined) return undefined;
   const gap = 16 - head.length - tail.length;
   // "::" stands for at least one group of zeroes.
@@ -29,7 +25,7 @@ export function parseIpv6(text: string): Uint8Array<ArrayBuffer> | undefined {
   return Uint8Array.from([...head, ...new Array<number>(gap).fill(0), ...tail]);
 }
 
-function groups(text: string, mayEndInQuad: boolean): number[] | undefined {
+function parseGroups(text: string, mayEndInQuad: boolean): number[] | undefined {
   if (text === "") return [];
   const bytes: number[] = [];
   const parts = text.split(":");
@@ -47,15 +43,15 @@ function groups(text: string, mayEndInQuad: boolean): number[] | undefined {
   return bytes;
 }
 
-/** Four or sixteen bytes of an IP address. Throws a RangeError for anything else. */
-export function parseIp(text: string): Uint8Array<ArrayBuffer> {
+/** Returns the 4 or 16 bytes of an IP address. Throws a RangeError if the text is invalid. */
+export function ipBytes(text: string): Uint8Array<ArrayBuffer> {
   const bytes = parseIpv4(text) ?? parseIpv6(text);
   if (bytes === undefined) throw new RangeError(`"${text}" is not an IPv4 or IPv6 address`);
   return bytes;
 }
 
-/** Text of an address of four or sixteen bytes; IPv6 in the one form of RFC 5952. */
-export function formatIp(bytes: Uint8Array): string {
+/** Formats an address of 4 or 16 bytes. IPv6 addresses get the canonical form of RFC 5952. */
+export function formatIp(bytes: Uint8Array | readonly number[]): string {
   if (bytes.length === 4) return bytes.join(".");
   if (bytes.length !== 16) {
     throw new RangeError(`an IP address has 4 or 16 bytes, not ${bytes.length}`);
@@ -74,7 +70,7 @@ export function formatIp(bytes: Uint8Array): string {
   return `${hex(words.slice(0, start))}::${hex(words.slice(start + longest))}`;
 }
 
-/** Six bytes of `02:00:5e:10:00:01`. Throws a RangeError for anything else. */
+/** Parses an address such as `02:00:5e:10:00:01`. Throws a RangeError if the text is invalid. */
 export function parseMac(text: string): Uint8Array<ArrayBuffer> {
   if (!/^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/i.test(text)) {
     throw new RangeError(`"${text}" is not an Ethernet address`);
@@ -82,7 +78,7 @@ export function parseMac(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(text.split(":"), (part) => parseInt(part, 16));
 }
 
-/** `02:00:5e:10:00:01` for six bytes. */
+/** Formats six bytes as in `02:00:5e:10:00:01`. */
 export function formatMac(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(":");
 }
