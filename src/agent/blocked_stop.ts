@@ -1,8 +1,8 @@
 /** Completes the stop of an agent whose process cannot exit because a disk hangs. */
+import { withTimeout } from "../os/process/timers.ts";
 import type { Note } from "../protocol/messages.ts";
 import type { ServiceManager } from "../os/process/notify.ts";
 import { runCommand } from "../resource/process/child.ts";
-import { within } from "../resource/process/process_group.ts";
 
 /** The shell exits at once, so systemd becomes the parent of `sleep` and notices its exit. */
 const STAND_IN = ["/bin/sh", "-c", "sleep 3 >/dev/null 2>&1 & echo $!"];
@@ -31,7 +31,7 @@ export async function releaseUnit(manager: ServiceManager): Promise<void> {
     onLine: (line: string) => void (pid = line),
   };
   try {
-    await within(PATIENCE, (signal) => runCommand(options, signal));
+    await withTimeout(PATIENCE, (signal) => runCommand(options, signal));
     manager.notify(`MAINPID=${pid}`);
   } catch {
     // systemd then stops waiting when the unit's timeouts have expired.

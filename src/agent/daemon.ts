@@ -4,6 +4,7 @@
  * @module
  */
 import { errorMessage } from "../base/errors.ts";
+import { pause } from "../os/process/timers.ts";
 import type { Note } from "../protocol/messages.ts";
 import { copiedVoter } from "../cluster/voters/copied_voter.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
@@ -27,7 +28,6 @@ import { ConsoleReport, writeConsole } from "./power/console_report.ts";
 import { afterBattery, awaitPowerAtBoot } from "./power/outage.ts";
 import { VoterStore } from "./state/voter_store.ts";
 import { reapInherited } from "../os/process/process_end.ts";
-import { pause } from "../resource/process/process_group.ts";
 import { Program } from "./restart/program.ts";
 import { admitSignals } from "../os/process/exec.ts";
 import { volumesServedOn } from "../config/ties/shared.ts";

@@ -1,7 +1,7 @@
 /** Carries requests to a receiver, which is in this process or behind a process such as ssh. */
-import { setTimeout as pause } from "node:timers/promises";
 import { errorMessage } from "../base/errors.ts";
 import { watchPauses } from "../os/process/running_time.ts";
+import { sleep } from "../os/process/timers.ts";
 import { encode, NOTHING } from "../wire/link_messages.ts";
 import { object, type Shape, ShapeError, text } from "../wire/shape.ts";
 import { BackupError, BusyError, NoBackupError } from "./patch.ts";
@@ -174,6 +174,6 @@ async function writePaced(
   const step = Math.ceil(rate / 20);
   for (let at = 0; at < bytes.length; at += step) {
     const part = bytes.subarray(at, at + step);
-    await Promise.all([writer.write(part), rate < Infinity && pause(1000 * part.length / rate)]);
+    await Promise.all([writer.write(part), rate < Infinity && sleep(1000 * part.length / rate)]);
   }
 }

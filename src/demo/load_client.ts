@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { sleep } from "../os/process/timers.ts";
 import {
   ANSWER_HEADER,
   Operation,
@@ -138,7 +139,7 @@ class LoadClient {
         return await this.#exchange(operation, index, content);
       } catch {
         this.#drop();
-        await new Promise((resolve) => setTimeout(resolve, RETRY));
+        await sleep(RETRY);
       }
     }
   }

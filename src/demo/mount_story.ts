@@ -6,8 +6,8 @@
  */
 import { whyNoNbdModule } from "../agent/volumes/nbd_module.ts";
 import { createKeyFile } from "../config/secrets/key_file.ts";
+import { pause } from "../os/process/timers.ts";
 import { mountTable } from "../resource/mount/mount_table.ts";
-import { pause } from "../resource/process/process_group.ts";
 import { request } from "../api/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";

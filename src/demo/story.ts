@@ -8,6 +8,7 @@
 import { createKeyFile } from "../config/secrets/key_file.ts";
 import { selfCommand } from "../agent/self.ts";
 import { request } from "../api/client.ts";
+import { sleep } from "../os/process/timers.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";
 import { configuration, Files, GROUP, VOLUME } from "./configuration.ts";
@@ -261,8 +262,4 @@ function ms(value: number): string {
 
 function figure(value: number): string {
   return value.toFixed(0).padStart(5);
-}
-
-function sleep(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }

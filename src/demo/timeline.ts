@@ -4,6 +4,7 @@
  * @module
  */
 import { request } from "../api/client.ts";
+import { sleep } from "../os/process/timers.ts";
 
 /** Rules of the event log that are too frequent to show even with `--verbose`. */
 const DETAILS: ReadonlySet<string> = new Set(["link-bound", "link-up", "link-down", "peer-alive"]);
@@ -125,7 +126,7 @@ export class JournalFollower {
       } catch {
         // The agent has not started yet or has been killed. Both are expected in the demo.
       }
-      await new Promise((resolve) => setTimeout(resolve, 25));
+      await sleep(25);
     }
   }
 }

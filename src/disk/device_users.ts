@@ -1,8 +1,8 @@
 /** Finds the users of a block device, and waits until it is unused. */
 import { isClaimed } from "../os/disk/claimed.ts";
+import { pause } from "../os/process/timers.ts";
 import { nameUsers, usersOf } from "../resource/mount/file_users.ts";
 import { foreignMounts, type Mount, mountTable } from "../resource/mount/mount_table.ts";
-import { pause } from "../resource/process/process_group.ts";
 import { readAttribute } from "./block_device.ts";
 import { runningMs } from "../os/process/running_time.ts";
 

@@ -3,9 +3,10 @@
 import { errorMessage } from "../base/errors.ts";
 import type { IpResource, ResourceConfig } from "../config/types.ts";
 import { leadsGroup, readFromProcess } from "../os/process/process.ts";
+import { withTimeout } from "../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind } from "./kind.ts";
 import { endMarked, markedProcesses } from "./process/marked.ts";
-import { endGroup, within } from "./process/process_group.ts";
+import { endGroup } from "./process/process_group.ts";
 import { lifetimeOf, strangePlaces, sweepAddress } from "./service_address.ts";
 import { withinUnstalled } from "./systemd/stalls.ts";
 import { deleteRoute } from "../os/net/routes.ts";
@@ -133,7 +134,7 @@ async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
   const failed: string[] = [];
   for (const { config: { id, monitorTimeout, stopTimeout }, kind } of resources.toReversed()) {
     if (kind.leftover === undefined) continue;
-    const limited = kind.usesSystemd ? withinUnstalled : within;
+    const limited = kind.usesSystemd ? withinUnstalled : withTimeout;
     const { state, reason = "" } = await limited(monitorTimeout, (signal) => kind.leftover!(signal))
       .catch((error): Health => ({ state: "failed", reason: error.message }));
     if (state === "stopped") continue;

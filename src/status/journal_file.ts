@@ -4,6 +4,7 @@ import fs from "node:fs";
 import { promisify } from "node:util";
 import { errorMessage } from "../base/errors.ts";
 import { errnoText } from "../os/errno.ts";
+import { sleep } from "../os/process/timers.ts";
 import { WriteAside } from "../os/process/write_aside.ts";
 
 /** The maximum amount of data that is buffered while the disk is stalled. */
@@ -70,7 +71,7 @@ export class JournalFile {
   /** Resolves when all queued lines have been written. */
   async written(): Promise<void> {
     while (this.#write !== null || this.#rotating !== null) {
-      await new Promise((resolve) => setTimeout(resolve, RETRY));
+      await sleep(RETRY);
     }
   }
 

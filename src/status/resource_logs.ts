@@ -6,10 +6,10 @@
 import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import { errorMessage } from "../base/errors.ts";
+import { pause, waitAtMost } from "../os/process/timers.ts";
 import type { Note } from "../protocol/messages.ts";
 import { fileNameOf } from "../resource/process/output/file_name.ts";
 import { leaveOutlets } from "../resource/process/output/outlet.ts";
-import { pause } from "../resource/process/process_group.ts";
 
 /** The size at which a log file is rotated. */
 const MAX_BYTES = 4 * 1024 * 1024;
@@ -104,10 +104,8 @@ export class ResourceLogs {
     // Stop reading the output of resources, because anything read after the last write would be
     // lost.
     leaveOutlets();
-    const over = new AbortController();
     this.#hurry.abort();
-    await Promise.race([this.#writing, pause(patience, over.signal)]);
-    over.abort();
+    await waitAtMost(patience, this.#writing);
     this.#hurry = new AbortController();
   }
 

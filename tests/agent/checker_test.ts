@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Checker, type CheckerEvents } from "../../src/agent/network/checker.ts";
 import type { CheckConfig } from "../../src/config/check_types.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { pause } from "../../src/os/process/timers.ts";
 
 const BASE = { name: "c", interval: 10, rise: 1, fall: 1, invert: false };
 /** A killed command is reaped after its checker has been closed. */

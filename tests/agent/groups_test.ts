@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { eventually, lives, TIMES } from "../resource/fixtures.ts";
 import { Groups } from "../../src/agent/groups/groups.ts";
@@ -71,7 +72,7 @@ Deno.test("what an earlier run left counts as running until it is stopped, at th
   await Deno.remove(`${dir}/stuck`);
   const record = { version: 1, epoch: 1, owner: null, volumes: {}, cleanups: 1 };
   groups.record("web", record as unknown as GroupRecord);
-  while (groups.active) await new Promise((resolve) => setTimeout(resolve, 10));
+  while (groups.active) await sleep(10);
   assert.equal(rules.at(-1), "leftover-swept");
   groups.close();
   await Deno.remove(dir, { recursive: true });
@@ -175,7 +176,7 @@ Deno.test("a volume that waits for a silent replica is not stopped by force", as
   const groups = new Groups(config, "a", {
     ...NOTHING,
     promote: () => Promise.resolve(),
-    demote: (_, forced) => new Promise((resolve) => setTimeout(resolve, 200, { clean: !forced })),
+    demote: (_, forced) => sleep(200).then(() => ({ clean: !forced })),
     health: () => ({ state: "running" }),
     event: (event) => events.push(event),
     note: () => {},

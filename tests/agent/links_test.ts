@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import dgram from "node:dgram";
 import { Links } from "../../src/agent/links/links.ts";
 import type { Config } from "../../src/config/types.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { hasTool } from "../dataplane/fixtures.ts";
 import { SerialCable } from "../os/serial_cable.ts";
+import { until } from "../wait.ts";
 
 /** Where the first node listens, the second one at the next: the kernel gives these ports to nobody by chance. */
 const PORT = 26_940;
@@ -110,13 +112,6 @@ class End {
   }
 }
 
-async function until(what: string, probe: () => boolean): Promise<void> {
-  for (let tries = 0; !probe(); tries++) {
-    assert.ok(tries < 1000, what);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-}
-
 const GETTY = "a line that a login prompt had is of use again when that is gone";
 
 if (!hasTool("python3")) {
@@ -145,7 +140,7 @@ if (!hasTool("python3")) {
     } finally {
       for (const { links } of ends) links.close();
       // The kernel's poll ends by itself.
-      await new Promise((resolve) => setTimeout(resolve, 300));
+      await sleep(300);
     }
   });
 
@@ -172,7 +167,7 @@ if (!hasTool("python3")) {
     } finally {
       await cable.remove();
       for (const { links } of ends) links.close();
-      await new Promise((resolve) => setTimeout(resolve, 300));
+      await sleep(300);
     }
   });
 }

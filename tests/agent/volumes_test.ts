@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { VolumeWorker } from "../../src/dataplane/control/handle.ts";
 import { type VolumesInit } from "../../src/agent/volumes/volume_ports.ts";
 import { Volumes } from "../../src/agent/volumes/volumes.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import type { VolumeReport } from "../../src/volume/types.ts";
 
 /** Stands for a Worker that does not end when it is told to, since its disk hangs. */
@@ -50,8 +51,7 @@ async function workersAfterFailure(Worker: new () => StuckWorker): Promise<numbe
       note() {},
     });
     workers[0]!.onReport(FAILED);
-    const pass = (milliseconds: number) =>
-      new Promise((resolve) => setTimeout(resolve, milliseconds));
+    const pass = (milliseconds: number) => sleep(milliseconds);
     for (let tries = 0; workers.length < 2 && tries < 1000; tries++) await pass(10);
     // Another one would come as soon.
     await pass(50);

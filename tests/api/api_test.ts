@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { serveApi } from "../../src/api/api.ts";
 import { AgentRefused, AgentUnreachable, request } from "../../src/api/client.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { DOCUMENT, note, RUNNING, withApi, withDirectory } from "../status/fixtures.ts";
 
 const PROVIDER = {
@@ -41,7 +42,7 @@ withDirectory(
       for (let round = 0; round < 2; round++) {
         Deno.removeSync(runtime, { recursive: true });
         for (let left = 500; left > 0; left--) {
-          await new Promise((resolve) => setTimeout(resolve, 10));
+          await sleep(10);
           if (await request(runtime, "GET", "/v1/status").then(() => true, () => false)) break;
         }
         assert.deepEqual(await request(runtime, "GET", "/v1/status"), DOCUMENT);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { setTimeout } from "node:timers/promises";
+import { sleep } from "../../src/os/process/timers.ts";
 import { standStill } from "../os/stand_still.ts";
 import { randomBytes } from "node:crypto";
 import { BusyError, RANGE_BYTES, sumOf } from "../../src/backup/patch.ts";
@@ -172,9 +172,9 @@ test("a receiver whose sender has fallen silent releases the repository", async 
 
 test("a receiver does not take its own pause for the silence of the sender", async (root) => {
   const pull = async (stream: ReadableStreamDefaultController<Uint8Array>) => {
-    await setTimeout(0);
+    await sleep(0);
     standStill(700);
-    await setTimeout(1);
+    await sleep(1);
     stream.close();
   };
   const input = new ReadableStream({ pull }, { highWaterMark: 0 });

@@ -1,7 +1,7 @@
 /** A real S3 server for tests: MinIO, from conda-forge's package `minio-server`. */
 import assert from "node:assert/strict";
-import { setTimeout as pause } from "node:timers/promises";
 import { parseCredentials } from "../../src/backup/storage/s3_credentials.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 
 /** The programs that the server needs. */
 export const S3_TOOLS = ["minio", "getent"];
@@ -49,7 +49,7 @@ export async function startS3(
     await Promise.try(() => child.kill("SIGKILL")).catch(() => {});
     await child.status;
   });
-  for (let attempt = 0;; attempt++, await pause(100)) {
+  for (let attempt = 0;; attempt++, await sleep(100)) {
     const log = await Deno.readTextFile(`${directory}/minio.log`);
     const scheme = /^API: (https?):/m.exec(log)?.[1];
     if (scheme) return Object.assign(running.move(), { bucket: `${scheme}://${address}/vault` });

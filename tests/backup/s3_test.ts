@@ -1,11 +1,11 @@
 /** Repositories in a bucket of a real S3 server. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { setTimeout as pause } from "node:timers/promises";
 import { BackupKey } from "../../src/backup/encryption.ts";
 import { inParallel } from "../../src/backup/image.ts";
 import { BusyError, sumOf } from "../../src/backup/patch.ts";
 import { Bucket } from "../../src/backup/storage/bucket.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { NOTHING } from "../../src/wire/link_messages.ts";
 import { must, run } from "../e2e/network.ts";
 import { testWith } from "../needs.ts";
@@ -126,7 +126,7 @@ const STEPS: Record<string, (bucket: string) => Promise<void>> = {
     standStill(lease);
     await assert.rejects(paused.remove("backups/1"), /lock of the repository has expired/);
     await assert.rejects(paused.write("backups/1", NOTHING), /has expired/);
-    for (let attempt = 0;; attempt++, await pause(100)) {
+    for (let attempt = 0;; attempt++, await sleep(100)) {
       await using taken = await successor.lock("format", true);
       if (taken !== null) break;
       assert.ok(attempt < 100, "the expired lock was not broken");

@@ -2,6 +2,7 @@
  * Tests how a drill handles disturbances, with a fake agent and a two-node group without volumes.
  */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { RUNNING, withDirectory } from "../status/fixtures.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { serveApi, type StatusApi } from "../../src/api/api.ts";
@@ -99,7 +100,7 @@ drills(
     agent.onMove = (to) => {
       agent.owner = agent.movedTo = to;
       restarted = agent.stop().then(async () => {
-        await new Promise((resolve) => setTimeout(resolve, 1000));
+        await sleep(1000);
         agent.start();
       });
       return "the agent ends";

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { objections, routeOf, unsettled } from "../../src/cli/operate/drill_checks.ts";
 import { AgentWatch, ClientWatch, probeOf } from "../../src/cli/operate/drill_watch.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 
 const GROUP: GroupStatus = {
@@ -95,11 +96,11 @@ Deno.test("client downtime is measured even if the delayed probes eventually suc
     if (++asked > 5) await gate;
     return true;
   });
-  while (asked <= 5) await new Promise((resolve) => setTimeout(resolve, 10));
+  while (asked <= 5) await sleep(10);
   const began = performance.now();
-  await new Promise((resolve) => setTimeout(resolve, 400));
+  await sleep(400);
   open();
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await sleep(50);
   const silence = await watch.stop();
   // The downtime began with the last response, shortly before `began`.
   assert.ok(silence > 200 && silence < performance.now() - began + 5000, `${silence}`);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { DATA } from "../nbd/fixtures.ts";
 import { MemoryServer } from "../nbd/memory_server.ts";
 import {
@@ -141,7 +142,7 @@ Deno.test("a broken connection rejects both pending and later requests", async (
     harness.held = true;
     const reads = [connection.read(0, 512), connection.read(512, 512)];
     const settled = Promise.allSettled(reads);
-    while (harness.server!.waiting < 2) await new Promise((resolve) => setTimeout(resolve, 1));
+    while (harness.server!.waiting < 2) await sleep(1);
     harness.cut();
     for (const result of await settled) {
       assert.ok(result.status === "rejected" && result.reason instanceof NbdConnectionError);

@@ -6,10 +6,10 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import type { ComposeResource, ResourceConfig } from "../../src/config/types.ts";
+import { pause, withTimeout } from "../../src/os/process/timers.ts";
 import { ComposeKind } from "../../src/resource/compose/compose.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { lackOf } from "../../src/resource/host/prerequisites.ts";
-import { pause, within } from "../../src/resource/process/process_group.ts";
 import { must, run } from "../e2e/network.ts";
 import { lives, never, testContext, TIMES } from "../resource/fixtures.ts";
 import { GuardedGroup, guardsOf, installLauncher } from "../resource/guarded_group.ts";
@@ -164,7 +164,7 @@ const COMMON: Record<string, () => Promise<void>> = {
       top: { secrets: { word: { file: "/run/node" } } },
     });
     const kind = newKind();
-    await within(CONFIG.startTimeout, (signal) => kind.start(signal));
+    await withTimeout(CONFIG.startTimeout, (signal) => kind.start(signal));
     assert.deepEqual([...new Set(logOf(DIR))].filter((it) => it !== "db a"), ["job", "a", "web a"]);
     assert.deepEqual(await kind.monitor(never()), { state: "running" });
     await kind.stop(never(), true);
@@ -176,7 +176,7 @@ const COMMON: Record<string, () => Promise<void>> = {
     const [before, context] = [await pids(), testContext({ runtimeDir: DIR })];
     const kind = newKind(context);
     await sh(`echo '[' >${DIR}/compose.yaml`);
-    await within(CONFIG.startTimeout, (signal) => kind.start(signal));
+    await withTimeout(CONFIG.startTimeout, (signal) => kind.start(signal));
     assert.deepEqual(await pids(), before);
     await sh(`touch ${DIR}/sick`);
     const reason = async () => (await kind.monitor(never())).reason ?? "";
@@ -281,7 +281,7 @@ const DOCKER: typeof COMMON = {
   "containers that survive their engine keep running, and a forced stop ends them": () =>
     withDaemonSettings({ "live-restore": true }, async () => {
       const kind = newKind();
-      await within(CONFIG.startTimeout, (signal) => kind.start(signal));
+      await withTimeout(CONFIG.startTimeout, (signal) => kind.start(signal));
       const all = await pids();
       await sh("systemctl stop docker.socket docker");
       const { state, caveat } = await kind.monitor(never());
@@ -317,7 +317,7 @@ for (const [name, play] of Object.entries({ ...COMMON, ...(engine === "docker" &
   await installLauncher(DIR);
   writeStack(DIR);
   await play();
-  await within(CONFIG.stopTimeout, (signal) => newKind().stop(signal, true));
+  await withTimeout(CONFIG.stopTimeout, (signal) => newKind().stop(signal, true));
   assert.deepEqual(await pids(), []);
   const remove = engine === "podman" ? "podman rm -af" : "docker ps -aq | xargs -r docker rm";
   await sh(`${remove}; rm -rf ${DIR} /run/systemd/system/*.scope.d`);

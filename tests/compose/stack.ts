@@ -1,6 +1,5 @@
 /** A stack of two containers, on the image that node.sh builds. */
-import assert from "node:assert/strict";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { until as poll } from "../wait.ts";
 
 /** The longest wait for a condition, in milliseconds. */
 const PATIENCE = 180_000;
@@ -43,9 +42,7 @@ export function logOf(folder: string): string[] {
   return Deno.readTextFileSync(`${folder}/log`).split("\n").slice(0, -1);
 }
 
-/** Waits for a condition. */
-export async function until(what: string, holds: () => unknown, interval = 100): Promise<void> {
-  for (const limit = performance.now() + PATIENCE; !await holds(); await pause(interval)) {
-    assert.ok(performance.now() < limit, `timed out waiting until ${what}`);
-  }
+/** Waits for a condition, with the limits that suit these tests. */
+export function until(what: string, condition: () => unknown, interval = 100): Promise<void> {
+  return poll(what, condition, { timeout: PATIENCE, interval });
 }

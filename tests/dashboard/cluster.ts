@@ -3,6 +3,7 @@ import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { must, Network } from "../e2e/network.ts";
 import { Node } from "../e2e/node.ts";
 import { basculeExecutable } from "../executable.ts";
+import { until as poll } from "../wait.ts";
 import { type Open, withBrowser } from "./browser.ts";
 
 const HOSTS = [
@@ -48,12 +49,9 @@ export async function withSite(body: (site: Site) => Promise<void>): Promise<voi
   }
 }
 
-/** Waits for a condition. */
-export async function until(what: string, probe: () => Promise<boolean>): Promise<void> {
-  for (const deadline = performance.now() + PATIENCE; !await probe();) {
-    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
+/** Waits for a condition, with the limits that suit these tests. */
+export function until(what: string, condition: () => unknown): Promise<void> {
+  return poll(what, condition, { timeout: PATIENCE, interval: 100 });
 }
 
 function configuration(network: Network, nodes: readonly Node[]): string {

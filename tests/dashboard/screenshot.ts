@@ -5,6 +5,7 @@
  * With a directory, it saves pictures of every stage in both sizes and themes there instead.
  */
 import type { Page } from "playwright-core";
+import { sleep } from "../../src/os/process/timers.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import type { Node } from "../e2e/node.ts";
 import { shown } from "./browser.ts";
@@ -27,7 +28,7 @@ async function load(node: Node, seconds: number): Promise<void> {
     await client.write(block % BLOCKS * BLOCK, data);
     if (block % 3 === 0) await client.read(block % BLOCKS * BLOCK, BLOCK);
     const pause = 40 + 15 * Math.sin(performance.now() / 5000);
-    await new Promise((resolve) => setTimeout(resolve, pause));
+    await sleep(pause);
   }
   await client.disconnect();
 }

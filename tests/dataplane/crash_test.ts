@@ -1,6 +1,7 @@
 /** Tests the recovery after the process is killed with writes in progress. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
@@ -50,7 +51,7 @@ for (const taker of ["a", "b"] as const) {
           // Wait for enough writes, which can take a long time on a busy machine.
           for (let tries = 0; tries < 70 || acknowledged.size <= 50; tries++) {
             assert.ok(tries < 6000, `${acknowledged.size} writes were acknowledged`);
-            await new Promise((resolve) => setTimeout(resolve, 10));
+            await sleep(10);
           }
           child.kill("SIGKILL");
           await Promise.all(lanes);

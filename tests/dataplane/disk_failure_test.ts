@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_ERROR } from "../../src/nbd/mod.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { FailingDisk, held, letItLeave, PIECE, SIZE, writePieces } from "./failing_disk.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig, toolTest, withRig } from "./fixtures.ts";
 import { Pair, type PairOptions } from "./pair.ts";
@@ -159,7 +160,7 @@ toolTest(
             disk.silent = false;
           }, 20_000);
           const durable = client.write(0, randomBytes(4096), { fua: true });
-          await new Promise((resolve) => setTimeout(resolve, 2000));
+          await sleep(2000);
           await writePieces(client, 4, 200);
           await durable;
           assert.equal(woken, false, "it waited for the disk");
@@ -199,7 +200,7 @@ toolTest(
           while (!flushed && !woken) {
             await client.write(4096, randomBytes(4096));
             await client.read(0, PIECE);
-            await new Promise((resolve) => setTimeout(resolve, 50));
+            await sleep(50);
           }
           await flushing;
           assert.equal(woken, false, "the flush waited for the disk");

@@ -1,6 +1,7 @@
 /** A real disk that a test can make fail, hang and recover. */
 import assert from "node:assert/strict";
 import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig } from "./fixtures.ts";
 import type { Pair } from "./pair.ts";
 
@@ -42,7 +43,7 @@ export class FailingDisk {
     try {
       for (let tries = 0; !exists(disk.path); tries++) {
         assert.ok(tries < 200, "nbdfuse does not mount");
-        await new Promise((resolve) => setTimeout(resolve, 25));
+        await sleep(25);
       }
       // I/O on a hung file system can block the calling thread, whereas I/O on a device only
       // completes late.

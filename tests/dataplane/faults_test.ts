@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { monotonicMs } from "../../src/os/clock.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { MAIN_MODULE, MIB, randomBytes, Replica, Rig, VOLUME_WORKER, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import { Pair, type PairOptions } from "./pair.ts";
@@ -39,10 +40,6 @@ async function writeAll(client: NbdConnection, count: number, length: number): P
   }
   await Promise.all(jobs);
   return data;
-}
-
-function sleep(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
 /** Waits for the reply to a command, so that all earlier messages from the Worker have arrived. */

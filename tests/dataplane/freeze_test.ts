@@ -1,5 +1,6 @@
 /** Tests that clients of a frozen volume wait, but no longer than `freeze_limit`. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { bytes } from "../nbd/fixtures.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { HeaderStyle, NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
@@ -22,8 +23,6 @@ function watch(promise: Promise<unknown>): { readonly state: string | number } {
   return watched;
 }
 
-const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
-
 for (const engine of ENGINES) {
   Deno.test(`${engine}: requests wait while the volume is frozen, and complete when it resumes`, () =>
     withRig(async (rig) => {
@@ -44,7 +43,7 @@ for (const engine of ENGINES) {
           client.trim(8 * MIB, MIB),
         ];
         const waiting = settled.map(watch);
-        await pause(500);
+        await sleep(500);
         assert.deepEqual(waiting.map(({ state }) => state), Array(4).fill("waiting"));
         pair.a.worker.lease(pair.epoch, Infinity);
         await pair.a.until("thawed", () => !pair.a.report.frozen);
@@ -81,7 +80,7 @@ Deno.test("clients get EIO from freeze_limit until the volume resumes, and no da
       ];
       while (waiting.some(({ state }) => state === "waiting")) {
         assert.ok(performance.now() - began < FREEZE_LIMIT + 5000, "silence without end");
-        await pause(20);
+        await sleep(20);
       }
       const took = performance.now() - began;
       assert.ok(took > FREEZE_LIMIT - 500, `errors came after ${took} ms`);
@@ -96,7 +95,7 @@ Deno.test("clients get EIO from freeze_limit until the volume resumes, and no da
       const all = [...late, refused];
       for (let tries = 0; all.some(({ state }) => state === "waiting"); tries++) {
         assert.ok(tries < 200, "late requests are not answered");
-        await pause(20);
+        await sleep(20);
       }
       assert.ok(all.every(({ state }) => state === NBD_ERROR.EIO));
       await newcomer.close();
@@ -168,7 +167,7 @@ Deno.test("a request that waits for a buffer after a freeze gets the full timeou
       // Two writes use up the clients' memory, so the third waits for a buffer.
       const data = randomBytes(32 * MIB);
       await Promise.allSettled([0, 1, 2].map((n) => client.write(n * 32 * MIB, data)));
-      await pause(500);
+      await sleep(500);
       pair.a.worker.lease(pair.epoch, Infinity);
       await pair.a.until("thawed", () => !pair.a.report.frozen);
       // This write must wait, because the volume is still executing the two that timed out.

@@ -1,5 +1,6 @@
 /** A server behind its socket, fed with streams that are almost right. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { fuzzStreams } from "../nbd/fuzzer.ts";
 import { SEED } from "../seed.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
@@ -10,8 +11,6 @@ import { sized } from "../size.ts";
 /** How long a slice takes, in milliseconds. */
 const SLICE = sized(3000, 6000);
 const CLIENTS = 12;
-
-const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Says one stream, hears what comes, and goes, now in order and now not. */
 async function converse(replica: Replica, stream: Uint8Array, hasty: boolean): Promise<void> {
@@ -62,7 +61,7 @@ async function besiege(replica: Replica, away = false): Promise<void> {
           error instanceof Deno.errors.ConnectionReset;
         if (!nobody) throw error;
         if (!away) await replica.until("the reason", () => replica.fatal !== null, 5000);
-        await pause(5);
+        await sleep(5);
       }
     }
   };
@@ -97,7 +96,7 @@ for (const engine of ENGINES) {
       await replica.until("everybody is gone", () => replica.worker.stats().clients === 0);
       for (let tries = 0; descriptors() > before; tries++) {
         assert.ok(tries < 100, `${descriptors()} descriptors, ${before} before`);
-        await pause(50);
+        await sleep(50);
       }
     }));
 
@@ -112,9 +111,9 @@ for (const engine of ENGINES) {
       for (let round = 0; !over; round++) {
         // Ticks of the server, which sees to the limit, are a second apart.
         a.worker.lease(pair.epoch, 0);
-        await pause(round % 2 === 0 ? 1300 : 100);
+        await sleep(round % 2 === 0 ? 1300 : 100);
         a.worker.lease(pair.epoch, Infinity);
-        await pause(100);
+        await sleep(100);
         if (over) break;
         await pair.demote(a, round % 3 === 0);
         await pair.promote(a);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { ExportConfig } from "../../src/config/types.ts";
 import { NbdConnection, NbdRequestError } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_CMD, NBD_ERROR } from "../../src/nbd/mod.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { ENGINES, must, randomBytes, Replica, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 import { freePort } from "../ports.ts";
@@ -77,7 +78,7 @@ class ReconnectingClient {
       this.reconnects++;
       return client;
     } catch {
-      await new Promise((resolve) => setTimeout(resolve, 10));
+      await sleep(10);
       return null;
     }
   }
@@ -302,7 +303,7 @@ Deno.test("a client between two requests is let go at once", () =>
         async () => {
           for (;;) {
             await idle.read(0, 512);
-            await new Promise((resolve) => setTimeout(resolve, 5));
+            await sleep(5);
           }
         },
         (error: Error) => /closed|ESHUTDOWN|reset|Broken pipe/.test(error.message),

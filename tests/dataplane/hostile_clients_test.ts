@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { bytes } from "../nbd/fixtures.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_CMD } from "../../src/nbd/mod.ts";
@@ -161,7 +162,7 @@ for (const engine of ENGINES) {
         const failure = await assertServes(replica).then(() => null, (error: unknown) => error);
         if (failure === null) break;
         if (tries === 20) throw failure;
-        await new Promise((resolve) => setTimeout(resolve, 50));
+        await sleep(50);
       }
     }));
 }

@@ -1,5 +1,6 @@
 /** Counters and latencies of a volume. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import fc from "../property.ts";
 import { IO_KINDS, IO_PHASES, IoStats, quantile } from "../../src/dataplane/memory/io_stats.ts";
 import { NbdConnection, NbdRequestError } from "../../src/nbd_client/nbd_connection.ts";
@@ -125,7 +126,7 @@ Deno.test("clients are told what the peer may lack", () =>
     // The block before an answer is known to be missed there: its mark comes with the shrink.
     for (let tries = 0; (await dirty(client, 0, pair.a.size)).length < 5; tries++) {
       assert.ok(tries < 200, JSON.stringify(await dirty(client, 0, pair.a.size)));
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
     }
     assert.deepEqual(await dirty(client, 0, pair.a.size), [
       [0, MIB, 0],

@@ -1,4 +1,5 @@
 /** Connections to a replica's port that are nobody's. */
+import { sleep } from "../../src/os/process/timers.ts";
 import { withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
@@ -22,7 +23,7 @@ Deno.test("strangers who connect again and again, and say nothing, keep no repli
         open.delete(connection);
         connection.close();
         // A peer that proves itself within a third of a second is not overtaken.
-        if (!over) await new Promise((resolve) => setTimeout(resolve, 1000));
+        if (!over) await sleep(1000);
       }
     };
     const strangers = Array.from({ length: STRANGERS }, strange);

@@ -1,5 +1,6 @@
 /** Several volumes, each with its own Worker, behind one socket. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { bytes, hex, infoData, option, text } from "../nbd/fixtures.ts";
 import { ExportSockets } from "../../src/agent/volumes/export_sockets.ts";
 import type { ExportConfig, VolumeConfig } from "../../src/config/types.ts";
@@ -96,7 +97,7 @@ async function soon(what: string, check: () => Promise<void>): Promise<void> {
     const failure = await check().then(() => null, (error: unknown) => error);
     if (failure === null) return;
     if (tries === 100) throw new Error(`not in time: ${what}`, { cause: failure });
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await sleep(50);
   }
 }
 
@@ -230,7 +231,7 @@ Deno.test("a volume that has all the clients it takes turns away none of the oth
     try {
       for (let n = 0; n < 64; n++) clients.push(await sharing.open("alpha"));
       // Its Worker hears of it when it next looks after the socket.
-      await new Promise((resolve) => setTimeout(resolve, 1500));
+      await sleep(1500);
       for (let n = 0; n < 20; n++) clients.push(await sharing.open("beta"));
       await assert.rejects(sharing.open("alpha"));
       const [alpha, beta] = sharing.replicas;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { canShareThreads, SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { FailingDisk, PIECE, SIZE, writePieces } from "./failing_disk.ts";
 import {
@@ -56,7 +57,7 @@ testUnless(
     await pair.connected();
     await assertServes(pair.a);
     const before = pair.a.reports.length;
-    await new Promise((resolve) => setTimeout(resolve, 2500));
+    await sleep(2500);
     assert.ok(
       pair.a.reports.slice(before).every(({ peers }) => peers[0]!.connection === "Connected"),
     );

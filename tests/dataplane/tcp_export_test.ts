@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_CMD } from "../../src/nbd/mod.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { makeCertificates } from "./certificates.ts";
 import { ENGINES, MIB, must, randomBytes, run, toolTest, withRig } from "./fixtures.ts";
 import { freePort } from "../ports.ts";
@@ -50,7 +51,7 @@ Deno.test("before an address goes its clients are told, whatever they do, and no
     for (let tries = 0; again === null; tries++) {
       again = await NbdConnection.open(where, "data").catch(() => null);
       assert.ok(again !== null || tries < 600, "nobody comes in any more");
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
     }
     await again.disconnect();
     for (const each of [idle, slow, busy]) each.close();
@@ -126,7 +127,7 @@ toolTest(
         noise.on("error", () => {});
         noise.on("data", () => {});
         noise.write(STARTTLS);
-        await new Promise((resolve) => setTimeout(resolve, 300));
+        await sleep(300);
         noise.write(randomBytes(100_000));
         await new Promise((resolve) => noise.once("close", resolve));
         // A client that trusts another authority goes away, and the next one is served as ever.

@@ -2,6 +2,7 @@
 import { connect, createServer, type Socket } from "node:net";
 import { TlsRelay } from "../../src/agent/tls/tls_relay.ts";
 import type { ExportConfig, IpNetwork, TlsConfig } from "../../src/config/types.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { AGENT_WORKER, type Replica, type Rig } from "./fixtures.ts";
 import { freePort } from "../ports.ts";
 
@@ -28,7 +29,7 @@ export interface TlsExport {
 /** What the relay says next for the log; it may say it after the client has gone. */
 export async function nextNotes(notes: string[]): Promise<string> {
   for (let waited = 0; notes.length === 0 && waited < 10_000; waited += 10) {
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await sleep(10);
   }
   return notes.splice(0).join("\n");
 }

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { TlsRelay } from "../../src/agent/tls/tls_relay.ts";
 import { closeQuietly, libc } from "../../src/os/libc.ts";
 import { listenTcp, localEndpoint, setNonblocking, socketPair } from "../../src/os/net/sockets.ts";
+import { sleep } from "../../src/os/process/timers.ts";
+import { until } from "../wait.ts";
 import { makeCertificates } from "./certificates.ts";
 import { AGENT_WORKER, MIB, randomBytes, toolTest } from "./fixtures.ts";
-
-const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
 /** The volume's side of a connection: a socket that is read and written when a test says so. */
 class Inner {
@@ -30,7 +30,7 @@ class Inner {
       const part = bytes.subarray(at, at + 100_000);
       const count = libc.write(this.fd, part, part.length);
       if (count > 0) [at, idle] = [at + count, 0];
-      else await pause(20 * ++idle);
+      else await sleep(20 * ++idle);
     }
     return at;
   }
@@ -42,7 +42,7 @@ class Inner {
       const count = libc.read(this.fd, bytes.subarray(at), length - at);
       if (count === 0) return bytes.subarray(0, at);
       if (count > 0) at += count;
-      else await pause(1);
+      else await sleep(1);
     }
     return bytes;
   }
@@ -94,14 +94,6 @@ interface Connected {
 /** Descriptors that this process has open. */
 const descriptors = () => [...Deno.readDirSync("/proc/self/fd")].length;
 
-async function until(condition: () => boolean): Promise<void> {
-  const deadline = performance.now() + 20_000;
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`${descriptors()} descriptors are open`);
-    await pause(10);
-  }
-}
-
 /**
  * Connects clients to a relay, whose descriptors are gone soon after those of the test. `early` is called
  * before a client can be through its handshake.
@@ -123,7 +115,7 @@ async function withRelay(
       const connecting = Deno.connectTls({ port: localEndpoint(listener)!.port, caCerts });
       let fd = -1;
       while (fd < 0) {
-        await pause(1);
+        await sleep(1);
         fd = libc.accept4(listener, 0, 0, 0);
       }
       const [own, plain] = socketPair();
@@ -191,7 +183,7 @@ toolTest(
       const writing = client.write(data, (count) => written = count).then(() => client.end());
       for (let before = -1; written > before;) {
         before = written;
-        await pause(300);
+        await sleep(300);
       }
       assert.ok(written < MUCH / 2, `${written} bytes were taken`);
       assert.deepEqual(await inner.read(MUCH + 1), data);
@@ -213,12 +205,15 @@ toolTest(
         assert.equal((await inner.read(1)).length, 0);
         inner.close();
       }
-      await until(() => descriptors() === before);
+      await until("the relay has closed its descriptors", () => descriptors() === before);
 
       // The volume is done with these, but they stay on the line: 64 may for a while, and no more.
       const staying = await Promise.all(Array.from({ length: 70 }, connect));
       for (const { inner } of staying) inner.close();
-      await until(() => descriptors() === before + 70 + 64);
-      await until(() => descriptors() === before + 70);
+      await until(
+        "the relay has accepted 64 connections",
+        () => descriptors() === before + 70 + 64,
+      );
+      await until("the relay has closed those connections", () => descriptors() === before + 70);
     }),
 );

@@ -1,9 +1,9 @@
 /** Who uses a block device: loop devices stand for those of volumes. */
 import assert from "node:assert/strict";
+import { pause } from "../../src/os/process/timers.ts";
 import { must } from "../e2e/network.ts";
 import { deviceTest } from "../resource/loop_device.ts";
 import { whenUnused } from "../../src/disk/device_users.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
 
 function neverComplain(text: string): void {
   assert.fail(text);

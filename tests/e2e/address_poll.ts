@@ -11,6 +11,7 @@ import { formatMac, ipBytes } from "../../src/base/ip.ts";
 import { arpProbe, ETHERTYPE_ARP } from "../../src/os/net/frames.ts";
 import { interfaceByName } from "../../src/os/net/netlink.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 
 /** Between two questions, milliseconds. A kernel answers within one. */
 const PERIOD = 25;
@@ -42,7 +43,7 @@ async function main(): Promise<void> {
   let before = "";
   for (;;) {
     socket.send(question);
-    await new Promise((resolve) => setTimeout(resolve, PERIOD));
+    await sleep(PERIOD);
     const macs = new Set<string>();
     for (let frame = socket.receive(); frame !== undefined; frame = socket.receive()) {
       const mac = answerer(frame, on.mac!, ip);

@@ -1,5 +1,6 @@
 /** The agent alone is killed: its machine lives on. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { SCRIPT, services, withScript } from "./daemon.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -155,7 +156,7 @@ e2eTest(
         async () =>
           (await alpha.status())?.nodes.filter(({ state }) => state === "online").length === 3,
       );
-      await new Promise((resolve) => setTimeout(resolve, 1_000));
+      await sleep(1_000);
       assert.equal(await services(cluster, alpha), 1);
 
       assert.equal((await beta.bascule("maintenance", "off")).code, 0);

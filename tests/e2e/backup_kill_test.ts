@@ -1,13 +1,13 @@
 /** Either end of a backup, or of an update of the off-site copy, is killed at a random moment. */
 import assert from "node:assert/strict";
 import { randomBytes, randomInt } from "node:crypto";
-import { setTimeout } from "node:timers/promises";
 import { OffsiteCopy } from "../../src/backup/offsite/copy.ts";
 import { sumOf } from "../../src/backup/patch.ts";
 import { BackupReceiver } from "../../src/backup/receiver.ts";
 import { Repository } from "../../src/backup/repository.ts";
 import { localTransport } from "../../src/backup/session.ts";
 import { restore } from "../../src/backup/transfer.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { sourceOf } from "../backup/images.ts";
 import { FULL, sized } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
@@ -72,7 +72,7 @@ async function interrupt(
   await cluster.until("the receiver starts", async () => await read(file) !== "");
   const receiver = Number(await read(file));
   const isAlive = async () => await read(`/proc/${receiver}/cmdline`) !== "";
-  await setTimeout(Math.random() * within);
+  await sleep(Math.random() * within);
   try {
     if (end === "sender") sender.kill("SIGKILL");
     else if (await isAlive()) Deno.kill(receiver, "SIGKILL");

@@ -1,6 +1,7 @@
 /** Scheduled backups with real agents, when clocks, files and nodes are faulty, and their cancellation. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { sleep } from "../../src/os/process/timers.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -133,11 +134,11 @@ if (FULL) {
       await cluster.until("alpha is responsible", async () =>
         Boolean((await alpha.volume())?.backup));
       // This is longer than the interval between two checks of the schedule.
-      await new Promise((resolve) =>
-        setTimeout(resolve, 15_000)
-      );
+      await sleep(15_000);
       assert.deepEqual(await listed(alpha), []);
-      for (const node of [alpha, beta]) assert.equal(logged(node, /the backup on .* failed/), 0);
+      for (const node of [alpha, beta]) {
+        assert.equal(logged(node, /the backup on .* failed/), 0);
+      }
       await refused(alpha, "backup cancel data", /cancelled on alpha, but not on beta/);
     }));
 

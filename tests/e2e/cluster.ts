@@ -20,6 +20,7 @@
 import assert from "node:assert/strict";
 import { errorMessage } from "../../src/base/errors.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { basculeExecutable } from "../executable.ts";
 import { type HostPlan, must, Network } from "./network.ts";
 import { Node } from "./node.ts";
@@ -251,7 +252,7 @@ sleep 0.2
     const deadline = performance.now() + PATIENCE;
     do {
       if (await probe()) return;
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
     } while (performance.now() < deadline);
     assert.fail(`waited ${PATIENCE / 1000} s in vain: ${what}`);
   }

@@ -7,7 +7,7 @@
  */
 import assert from "node:assert/strict";
 import { type Cgroup, makeCgroup, removeCgroup } from "../../src/os/process/cgroup.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { lives } from "../resource/fixtures.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";

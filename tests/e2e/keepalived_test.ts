@@ -4,7 +4,7 @@
  * have reported the same states to the notify scripts.
  */
 import assert from "node:assert/strict";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must, run } from "./network.ts";
 

@@ -7,6 +7,7 @@
  */
 import assert from "node:assert/strict";
 import { errorMessage } from "../../src/base/errors.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { SEED } from "../seed.ts";
 import { type Cluster, withCluster } from "./cluster.ts";
@@ -65,10 +66,6 @@ class VerifiedLoad {
     const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
     assert.doesNotMatch(said, /verify|crc32c: |bad (magic|header|length)/i);
   }
-}
-
-function sleep(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
 async function round(

@@ -1,5 +1,6 @@
 /** What an operator does with a running cluster: maintenance, failback, pings, another configuration. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { CLIENT_ADDRESS, type Cluster, DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
@@ -7,7 +8,7 @@ import type { Node } from "./node.ts";
 const APP = `{ kind = "process", name = "app", command = ["/bin/sleep", "86400"] }`;
 
 function pass(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
+  return sleep(milliseconds);
 }
 
 /** Process ids of the group's program on a node. */

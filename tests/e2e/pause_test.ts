@@ -1,6 +1,6 @@
 /** Pauses of all nodes at once, as in a snapshot of the host that runs them. */
 import assert from "node:assert/strict";
-import { setTimeout } from "node:timers/promises";
+import { sleep } from "../../src/os/process/timers.ts";
 import { DEADTIME, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
@@ -16,7 +16,7 @@ e2eTest(
       for (const node of nodes) node.pause();
       const written = client.write(0, new Uint8Array(4096).fill(1));
       // The volume's timeout is twice the deadtime.
-      await setTimeout(2.25 * DEADTIME);
+      await sleep(2.25 * DEADTIME);
       for (const node of nodes) node.resume();
       await written;
       await cluster.waitInSync(alpha);

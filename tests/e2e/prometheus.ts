@@ -1,5 +1,6 @@
 /** A real Prometheus server on the client host of a test cluster, with the rules from `config/`. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import type { Cluster } from "./cluster.ts";
 import { must, run } from "./network.ts";
@@ -63,7 +64,7 @@ export class Prometheus {
       await this.#cluster.until(query, async () => {
         if ((await this.query(query)).length > 0) return true;
         // Nothing can change before the next scrape.
-        await new Promise((resolve) => setTimeout(resolve, 200));
+        await sleep(200);
         return false;
       });
     }

@@ -9,6 +9,7 @@
  */
 import assert from "node:assert/strict";
 import { errorMessage } from "../../src/base/errors.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { SEED } from "../seed.ts";
 import type { Answers } from "./address_poll.ts";
@@ -20,10 +21,6 @@ import { sized } from "../size.ts";
 
 const SECONDS = Number(Deno.env.get("BASCULE_FAULT_SECONDS") ?? sized(25, 45));
 const BLOCKS = blocks(0, 512);
-
-function sleep(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
-}
 
 /** The client that asks who has the address. */
 class AddressPoll {

@@ -6,6 +6,7 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { basculeExecutable } from "../executable.ts";
 import { releasedFile, RELEASES } from "../released/releases.ts";
+import { until as poll } from "../wait.ts";
 import { e2eTest, must, Network } from "./network.ts";
 import { Node } from "./node.ts";
 import { say } from "./restarts.ts";
@@ -67,11 +68,9 @@ async function contentAt(node: Node, snapshot?: string): Promise<string> {
   return hash.digest("hex");
 }
 
-async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
-  for (const deadline = performance.now() + 60_000; !await condition();) {
-    assert.ok(performance.now() < deadline, `not in time: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
+/** Waits for a condition, with the limits that suit these tests. */
+function until(what: string, condition: () => unknown): Promise<void> {
+  return poll(what, condition, { interval: 100 });
 }
 
 const runs = async (node: Node) => {

@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { HOLD } from "../../src/cluster/register/windows.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { lives } from "../resource/fixtures.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";

@@ -1,7 +1,7 @@
 /** Shared volumes with real agents. The third node has no replica, and is not a witness in these tests. */
 import assert from "node:assert/strict";
-import { setTimeout } from "node:timers/promises";
 import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";
 import { FULL } from "../size.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
@@ -52,7 +52,7 @@ async function underLoad(
       const data = new Uint8Array(round % 50 === 0 ? 2 * MIB + 512 : 4096).fill(round + 1);
       await client.write(index * 3 * MIB, data, { fua: round % 3 === 0 });
       assert.deepEqual(await reader.read(index * 3 * MIB, data.length), data);
-      await setTimeout(5);
+      await sleep(5);
     }
   };
   await Promise.all([...clients.map(load), event().finally(() => isOver = true)]);
@@ -280,7 +280,7 @@ e2eTest(
         diskless.journal().some(({ text }) => text.includes("I/O thread has not responded")),
       );
       // The old thread now ends, and must leave the socket of the new one alone.
-      await setTimeout(300);
+      await sleep(300);
       const clients = [client, await diskless.nbd()];
       await underLoad(clients, () => Promise.resolve());
       for (const each of clients) await each.disconnect();

@@ -1,5 +1,6 @@
 /** Follows the steps of a guide on the machines of a test. */
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import type { Outcome } from "../e2e/network.ts";
 import { type Step, stepsOf } from "./steps.ts";
 
@@ -67,6 +68,6 @@ async function perform(site: Site, step: Step, host: string): Promise<void> {
       step.waits && performance.now() < deadline,
       `${step.title}\n${host}: ${step.script}: exit code ${code}: ${stdout}${stderr}`,
     );
-    await new Promise((resolve) => setTimeout(resolve, site.patience / 200));
+    await sleep(site.patience / 200);
   }
 }

@@ -1,4 +1,5 @@
 /** What the guides require beside the nodes: web servers and BMCs. They run on the client. */
+import { sleep } from "../../src/os/process/timers.ts";
 import { mustRun, type Site } from "./runner.ts";
 
 /** Starts the two web servers of the HAProxy guide. */
@@ -57,7 +58,7 @@ export async function withBmcs(site: Site, test: () => Promise<void>): Promise<v
         await site.power(node, wanted === "1");
         await mustRun(site, "client", `echo ${wanted} >/run/bmc/${node}.power`);
       }
-      await new Promise((resolve) => setTimeout(resolve, 500));
+      await sleep(500);
     }
   };
   const results = await Promise.allSettled([obey(), test().finally(() => ended = true)]);

@@ -10,6 +10,7 @@
  */
 import assert from "node:assert/strict";
 import { errorMessage } from "../../src/base/errors.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { whyNot } from "../needs.ts";
 import { must } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
@@ -263,7 +264,7 @@ export class Lab {
 
   /** Lets so many seconds pass. */
   sleep(seconds: number): Promise<void> {
-    return new Promise((resolve) => setTimeout(resolve, seconds * 1000));
+    return sleep(seconds * 1000);
   }
 
   /** An error of `act` carries the end of every agent's log. */

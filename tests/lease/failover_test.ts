@@ -6,12 +6,12 @@
  */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { pause } from "../../src/resource/process/process_group.ts";
 import { must, run } from "../e2e/network.ts";
 import { basculeExecutable } from "../executable.ts";
 import { testUnless } from "../needs.ts";
 import { besideSystemd, type System, SYSTEMS, whyNotOn } from "../resource/with_systemd.ts";
 import { FULL } from "../size.ts";
+import { until as poll } from "../wait.ts";
 
 const FAULTS = ["killed", "stopped by SIGSTOP", "isolated"] as const;
 const SERVICES = "/run/ocf/resource.d";
@@ -79,10 +79,9 @@ async function boot(system: System, name: string, folder: string) {
   };
 }
 
-async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  for (const limit = performance.now() + PATIENCE; !await holds(); await pause(100)) {
-    assert.ok(performance.now() < limit, `timed out waiting until ${what}`);
-  }
+/** Waits for a condition, with the limits that suit these tests. */
+function until(what: string, condition: () => unknown): Promise<void> {
+  return poll(what, condition, { timeout: PATIENCE, interval: 100 });
 }
 
 async function failOver(

@@ -7,6 +7,7 @@ import type { Problem } from "../../src/status/health_types.ts";
 import type { Gossip } from "../../src/status/notify/types.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
+import { until } from "../wait.ts";
 import { problem } from "./bench.ts";
 import { Recipient } from "./recipient.ts";
 
@@ -33,18 +34,11 @@ function start(recipient: Recipient, kind: WebhookChannel["kind"], ...problems: 
   return { notifications, notes };
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  for (let tries = 0; !holds(); tries++) {
-    assert.ok(tries < 3000, `waited in vain for ${holds}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
-
 Deno.test("a failure is logged once and retried, and so is the recovery", async () => {
   await using recipient = new Recipient(IN_MEMORY);
   recipient.answer = () => new Response("", { status: recipient.requests.length < 3 ? 503 : 200 });
   const { notifications, notes } = start(recipient, "webhook", problem("disk"));
-  await until(() => notes.length === 2);
+  await until("both events are logged", () => notes.length === 2);
   await notifications.close();
   assert.equal(new Set(recipient.requests.map(({ body }) => JSON.parse(body).id)).size, 1);
   assert.match(notes[0]!.text, /^Notification channel ops failed on a: .*HTTP status 503\. The/);
@@ -55,11 +49,11 @@ Deno.test("an agent does not wait for a hanging channel, and its successor sends
   await using recipient = new Recipient(IN_MEMORY);
   recipient.answer = () => recipient.closing.then(() => new Response());
   const first = start(recipient, "webhook", problem("disk"));
-  await until(() => recipient.requests.length === 1);
+  await until("request 1 arrives", () => recipient.requests.length === 1);
   await first.notifications.close("failed");
   recipient.answer = () => new Response();
   const second = start(recipient, "webhook");
-  await until(() => recipient.requests.length === 3);
+  await until("request 3 arrives", () => recipient.requests.length === 3);
   await second.notifications.close();
   const kinds = recipient.requests.map(({ body }) => JSON.parse(body).kind);
   assert.deepEqual(kinds, ["problem", "problem", "resolved"]);
@@ -68,7 +62,7 @@ Deno.test("an agent does not wait for a hanging channel, and its successor sends
 Deno.test("an open problem is repeated to Alertmanager", async () => {
   await using recipient = new Recipient(IN_MEMORY);
   const { notifications } = start(recipient, "alertmanager", problem("disk"));
-  await until(() => recipient.requests.length === 2);
+  await until("request 2 arrives", () => recipient.requests.length === 2);
   await notifications.close();
   assert.equal(recipient.requests[1]!.body, recipient.requests[0]!.body);
 });
@@ -80,7 +74,7 @@ Deno.test("entries travel in a copy of the heartbeat, and only while a ledger di
     ({ node, incarnation: 1, seq: 1, body: { type: "HEARTBEAT", notices } }) as Frame;
   const sent = () =>
     notifications.frames(heartbeat("a")).map(({ body }) => (body as { notices: Gossip }).notices);
-  await until(() => recipient.requests.length === 1);
+  await until("request 1 arrives", () => recipient.requests.length === 1);
   // The first peer runs an older version, and the second sends something unknown.
   notifications.hear(heartbeat("b"));
   notifications.hear(heartbeat("w", { future: true }));

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { closeQuietly, cString, libc } from "../../src/os/libc.ts";
 import { LogOutput } from "../../src/os/process/log_output.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 
 const O_RDWR = 2;
 const O_NONBLOCK = 0o4000;
@@ -43,7 +44,7 @@ Deno.test("nobody waits for a reader that stands still; it gets what was kept, a
     let text = "";
     while (!text.endsWith(")\n")) {
       text += read();
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await sleep(5);
     }
     output.close();
     const lines = text.trimEnd().split("\n");

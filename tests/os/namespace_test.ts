@@ -8,6 +8,7 @@ import {
   neighbourAdvertisement,
 } from "../../src/os/net/frames.ts";
 import type { InterfaceAddress, NetworkInterface } from "../../src/os/net/netlink.ts";
+import { until } from "../wait.ts";
 import { namespacesMissing, type Side, withCable } from "./namespace.ts";
 
 type ListedInterface = Omit<NetworkInterface, "mac"> & { readonly mac: string | null };
@@ -35,14 +36,6 @@ async function addressOn(side: Side, address: string): Promise<ListedAddress | u
 async function cableOf(side: Side): Promise<ListedInterface> {
   const all = await side.run<ListedInterface[]>({ do: "interfaces" });
   return all.find((entry) => entry.name === side.cable)!;
-}
-
-async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 200; i++) {
-    if (await condition()) return;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-  assert.fail(`waited in vain: ${what}`);
 }
 
 testInNamespaces("interfaces and addresses are listed, added, renewed, deleted", async (a) => {

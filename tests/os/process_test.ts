@@ -8,18 +8,11 @@ import {
 } from "../../src/os/process/process.ts";
 import { libc } from "../../src/os/libc.ts";
 import { sdNotify, takeServiceManager, watchdogInterval } from "../../src/os/process/notify.ts";
+import { until } from "../wait.ts";
 
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 const MSG_DONTWAIT = 0x40;
-
-async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 500; i++) {
-    if (await condition()) return;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-  assert.fail(`waited in vain: ${what}`);
-}
 
 function startShell(script: string, env: Record<string, string> = {}): Deno.ChildProcess {
   return new Deno.Command("sh", {

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { withTimeout } from "../../src/agent/fencing/fence_agent.ts";
 import { runningMs, runningTimeout, watchPauses } from "../../src/os/process/running_time.ts";
-import { pause, within } from "../../src/resource/process/process_group.ts";
+import { pause, withTimeout } from "../../src/os/process/timers.ts";
 import { standStill } from "./stand_still.ts";
 
 Deno.test("a timeout survives a pause of the thread, and expires afterwards", async () => {
@@ -12,8 +11,8 @@ Deno.test("a timeout survives a pause of the thread, and expires afterwards", as
   const timeouts = [
     pause(1000),
     expiry(runningTimeout(1000)),
-    within(1000, expiry),
-    withTimeout({ timeout: 1000 }, new AbortController().signal, expiry),
+    withTimeout(1000, expiry),
+    withTimeout(1000, expiry, new AbortController().signal),
   ].map((timeout) => timeout.then(() => expired++));
   standStill(1100);
   await pause(10);

@@ -4,6 +4,7 @@ import { closeQuietly, libc } from "../../src/os/libc.ts";
 import { openSsl } from "../../src/os/crypto/openssl.ts";
 import { setNonblocking, socketPair } from "../../src/os/net/sockets.ts";
 import { TlsContext } from "../../src/os/crypto/tls.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { makeCertificates } from "../dataplane/certificates.ts";
 import { toolTest } from "../dataplane/fixtures.ts";
 
@@ -58,7 +59,7 @@ class Passage {
     for (;;) {
       const count = this.open ? libc.read(this.#far, bytes, bytes.length) : -1;
       if (count === 0) return this.#conn.closeWrite().catch(() => {});
-      if (count < 0) await new Promise((resolve) => setTimeout(resolve, 1));
+      if (count < 0) await sleep(1);
       for (let at = 0; at < count;) at += await this.#conn.write(bytes.subarray(at, count));
     }
   }
@@ -80,14 +81,14 @@ toolTest(["openssl"], "a farewell that finds the socket full is said later", asy
     const passage = new Passage(far, await listener.accept());
     const client = await connecting;
     const shaken = client.handshake();
-    while (!stream.handshake()) await new Promise((resolve) => setTimeout(resolve, 1));
+    while (!stream.handshake()) await sleep(1);
     await shaken;
     passage.open = false;
     for (let n = 0; n < records; n++) assert.equal(stream.write(new Uint8Array(RECORD)), RECORD);
     assert.equal(stream.end(), false);
     assert.equal(stream.end(), false);
     passage.open = true;
-    while (!stream.end()) await new Promise((resolve) => setTimeout(resolve, 1));
+    while (!stream.end()) await sleep(1);
     closeQuietly(near);
     // An end without a farewell throws here.
     let received = 0;

@@ -1,6 +1,5 @@
 /** NUT's real `upsd` with its `dummy-ups` driver, in a directory and on a port of the test's own. */
-import assert from "node:assert/strict";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { until as poll } from "../wait.ts";
 
 const [UPSD, DRIVER] = ["/lib/nut/upsd", "/lib/nut/dummy-ups"];
 /** What a test with a {@linkcode Nut} needs. */
@@ -73,9 +72,7 @@ export class Nut {
   }
 }
 
-/** Waits for a condition. */
-export async function until(what: string, probe: () => boolean | Promise<boolean>): Promise<void> {
-  for (const end = performance.now() + 90_000; !await probe(); await pause(50)) {
-    assert.ok(performance.now() < end, `waited in vain until ${what}`);
-  }
+/** Waits for a condition, with the limits that suit these tests. */
+export function until(what: string, condition: () => unknown): Promise<void> {
+  return poll(what, condition, { timeout: 90_000, interval: 50 });
 }

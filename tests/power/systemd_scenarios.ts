@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 import { must, run } from "../e2e/network.ts";
 import { MockUpsd } from "./mock_upsd.ts";

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { CommandResource } from "../../src/config/types.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
 import { CommandKind } from "../../src/resource/kinds/command.ts";
 import {
@@ -156,7 +157,7 @@ withDirectory(
     const began = performance.now();
     const start = kind.start(limit.signal).then(() => "it ended", (error: Error) => error.message);
     const pids = [ends(await numberIn(`${dir}/deep`)), ends(await numberIn(`${dir}/script`))];
-    await new Promise((resolve) => setTimeout(resolve, 400));
+    await sleep(400);
     limit.abort();
     const said = await start;
     const killed =
@@ -186,7 +187,7 @@ withDirectory(
     const daemon = ends(await numberIn(`${dir}/pid`));
     assert.ok(lives(daemon));
     while (!context.lines.includes("info command:web: still here")) {
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await sleep(20);
     }
     assert.ok(lives(daemon));
     await kind.stop(never(), false);

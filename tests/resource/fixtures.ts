@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
 import { leaveOutlets } from "../../src/resource/process/output/outlet.ts";
 import { testUnless, whyNot } from "../needs.ts";
+import { until } from "../wait.ts";
 
 /** A context that writes down what it is told. */
 export interface TestContext extends Omit<ResourceContext, "guard"> {
@@ -70,16 +71,9 @@ export function lives(pid: number): boolean {
   }
 }
 
-/** Resolves once the condition holds; rejects after ten seconds. */
-export async function eventually(
-  what: string,
-  holds: () => boolean | Promise<boolean>,
-): Promise<void> {
-  for (let turn = 0; turn < 1000; turn++) {
-    if (await holds()) return;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-  throw new Error(`did not come: ${what}`);
+/** Waits for a condition, with the limits that suit these tests. */
+export function eventually(what: string, condition: () => unknown): Promise<void> {
+  return until(what, condition, { timeout: 15_000 });
 }
 
 /** The whole number in a file, once it is there. */

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import type { GroupRecord, Note } from "../../src/protocol/messages.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
@@ -121,7 +122,7 @@ withDirectory("what a start lacked is watched for, and its coming told once", as
   runner.stop({ forced: false, epoch: 1 });
   await eventually("the stop", () => told.includes("stopped 1 clean"));
   await Deno.mkdir(path);
-  await new Promise((resolve) => setTimeout(resolve, 1_200));
+  await sleep(1_200);
   assert.ok(!told.includes("mended"), "the source is not there yet");
   await Deno.mkdir(device);
   await eventually("the word that all is there", () => told.at(-1) === "mended");

@@ -9,7 +9,7 @@ import type {
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
 import { leadsGroup, parentOf, statOf } from "../../src/os/process/process.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { ran } from "../shell.ts";
 import { eventually, lives, numberIn, sh, TIMES, withDirectory } from "./fixtures.ts";
 import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded_group.ts";

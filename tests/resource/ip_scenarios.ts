@@ -13,6 +13,7 @@ import {
   interfaceByName,
   listAddresses,
 } from "../../src/os/net/netlink.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { formatIp, formatMac } from "../../src/base/ip.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
@@ -66,10 +67,6 @@ function record(...addresses: string[]) {
   return { has: (one: string) => known.has(one), add: (one: string) => void known.add(one) };
 }
 
-function wait(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
-}
-
 /** Everything of this EtherType that arrives at v1 while `during` runs, which may look at it. */
 async function heard(
   etherType: number,
@@ -98,7 +95,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.start(never());
     assert.equal(where("10.9.0.5"), "v0 2");
     assert.deepEqual(await kind.monitor(never()), { state: "running" });
-    await wait(3_200);
+    await sleep(3_200);
     assert.match(where("10.9.0.5"), /^v0 [12]$/, "renewed beyond its lifetime");
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
     assert.equal(where("10.9.0.5"), "");
@@ -217,7 +214,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   async "hold for ever"() {
     const kind = new IpKind(config("10.9.0.6", 24), testContext({ addressLifetime: 2 }));
     await kind.start(never());
-    await wait(60_000);
+    await sleep(60_000);
   },
 
   async "no renewal without a lease"() {
@@ -228,7 +225,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     );
     await kind.start(never());
     lease = false;
-    const calls = await heard(0x0806, () => wait(700));
+    const calls = await heard(0x0806, () => sleep(700));
     assert.equal(calls.length, 0, "clients are not called here without a lease");
     await eventually("the end of the address", () => where("10.9.0.5") === "");
     lease = true;
@@ -243,7 +240,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       config("10.9.0.5", 24),
       testContext({ addressLifetime: 2, leaseHolds: () => lease }),
     );
-    const calls = await heard(0x0806, () => kind.start(never()).then(() => wait(700)));
+    const calls = await heard(0x0806, () => kind.start(never()).then(() => sleep(700)));
     assert.equal(calls.length, 0);
     assert.equal(where("10.9.0.5"), "");
     lease = true;
@@ -257,7 +254,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     kind.suspend();
     assert.equal(where("10.9.0.5"), "");
     assert.equal((await kind.monitor(never())).state, "stopped");
-    await wait(1_600);
+    await sleep(1_600);
     assert.equal(where("10.9.0.5"), "", "nothing renews a suspended address");
     await heard(0x0806, async (soFar) => {
       kind.resume();
@@ -276,7 +273,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       await kind.start(never());
       // At once and five times more, request and reply.
       await eventually("twelve frames", () => soFar().length >= 12);
-      await wait(150);
+      await sleep(150);
     });
     await kind.stop(never(), false);
     assert.equal(frames.length, 12);
@@ -304,7 +301,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const first = "02:00:00:00:00:07";
     assert.deepEqual(await senders(first), [first]);
     // By then the next announcement would come after seconds.
-    await wait(2_000);
+    await sleep(2_000);
     const second = "02:00:00:00:00:08";
     assert.deepEqual(await senders(second), [second]);
     await kind.stop(never(), false);
@@ -355,7 +352,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     for (let renewals = 0; renewals < 2; renewals++) {
       assert.equal(await source("fd00:9::4"), "fd00:9::1");
       assert.match(where("fd00:9::5"), /^v0 [12]$/);
-      await wait(1_200);
+      await sleep(1_200);
     }
     // Where the node has no other address there it still reaches its neighbours.
     removeAddress("fd00:9::1");
@@ -406,7 +403,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     // Breaks when a power cut of all nodes ends with a group that failed on each, as its bridge was not up.
     const kind = new IpKind(config("192.0.2.5", 24), testContext(), () => 60_000);
     const started = kind.start(never());
-    await wait(300);
+    await sleep(300);
     addAddress(interfaceByName("v1")!.index, "192.0.2.1", 24);
     await started;
     assert.match(where("192.0.2.5"), /^v1/);

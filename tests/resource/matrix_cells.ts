@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { printLine } from "../../src/cli/base/output.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { GroupGuard } from "../../src/resource/guard/group_guard.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
 import { createResource } from "../../src/resource/runner/resource.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { never, testContext } from "./fixtures.ts";

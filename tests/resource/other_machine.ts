@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { IpResource } from "../../src/config/types.ts";
 import { formatMac } from "../../src/base/ip.ts";
 import { interfaceByName } from "../../src/os/net/netlink.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { IpKind } from "../../src/resource/kinds/ip.ts";
 import { addressPresent } from "../../src/resource/service_address.ts";
 import { eventually, never, testContext } from "./fixtures.ts";
@@ -54,7 +55,7 @@ export function addressConflict(config: IpResource): Promise<void> {
     runsElsewhere = false;
 
     const start = kind.start(never());
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await sleep(200);
     assert.equal(isTaken(), false);
     await ip(`address del ${address}/${prefix} dev v1`);
     await start;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { ProcessResource } from "../../src/config/types.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { ProcessKind } from "../../src/resource/kinds/process.ts";
 import {
   abortAfter,
@@ -202,7 +203,7 @@ withDirectory("with a health command the start waits for health", async (dir, en
   let started = false;
   const start = kind.start(never()).then(() => started = true);
   ends(await numberIn(`${dir}/pid`));
-  await new Promise((resolve) => setTimeout(resolve, 300));
+  await sleep(300);
   assert.equal(started, false);
   await Deno.writeTextFile(`${dir}/good`, "");
   await start;

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sleep } from "../../src/os/process/timers.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
 import { checkPresence, findProgram, Missing } from "../../src/resource/process/program.ts";
 import { never } from "./fixtures.ts";
@@ -60,7 +61,7 @@ Deno.test("what a group mounts itself is not looked for, everything else is", as
       const command = [`${directory}/start`];
       const run = runCommand({ command, environment: {}, onLine: () => {} }, never());
       // What is blocked comes to this only when the file system is gone.
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
       const took = performance.now() - began;
       await mount.stdin.close();
       await assert.rejects(run, /cannot be run/);

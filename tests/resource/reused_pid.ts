@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { identityOf, isRunning } from "../../src/os/process/process.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { Child } from "../../src/resource/process/child.ts";
 import { eventually } from "./fixtures.ts";
 
@@ -48,7 +49,7 @@ async function sparesTheStranger(): Promise<void> {
     const stranger = new Deno.Command("setsid", { args: ["sleep", "20"] }).spawn();
     const identity = identityOf(stranger.pid)!;
     if (stranger.pid === child.pid) {
-      await new Promise((resolve) => setTimeout(resolve, 200));
+      await sleep(200);
       child.signal("SIGKILL");
       await child.kill();
       assert.ok(isRunning(identity));

@@ -6,6 +6,7 @@
 
 import assert from "node:assert/strict";
 import type { SystemdResource } from "../../src/config/types.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { showUnit } from "../../src/resource/systemd/systemctl.ts";
@@ -50,7 +51,7 @@ async function untilDown(kind: SystemdKind): Promise<string> {
     const { state, reason } = await kind.monitor(never());
     if (state === "failed") return reason ?? "";
     assert.equal(state, "running");
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await sleep(50);
   }
 }
 
@@ -111,7 +112,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await Deno.writeTextFile("/run/end", "");
     while (await activeState("web.service") !== "activating");
     assert.equal((await kind.monitor(never())).state, "running");
-    await new Promise((resolve) => setTimeout(resolve, 600));
+    await sleep(600);
     const { state, reason } = await kind.monitor(never());
     assert.equal(state, "failed");
     assert.match(reason ?? "", /is activating \(auto-restart\), result exit-code, exit code 1/);
@@ -173,7 +174,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     limit.clear();
     assert.equal(Number((await showUnit("web.service", never())).Job), 0);
     assert.deepEqual(await kind.stop(never(), true), { clean: true });
-    await new Promise((resolve) => setTimeout(resolve, 300));
+    await sleep(300);
     assert.match(await activeState("web.service"), /^(inactive|failed)$/);
   },
 

@@ -1,8 +1,9 @@
 /** The clients of the soak test. They find their server without asking the cluster. */
 import { Buffer } from "node:buffer";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { BLOCK, dataOf, imageAfter, offsetOf, SLOTS, writeAt } from "./history.ts";
-import { sleep, within } from "./waiting.ts";
+import { within } from "./waiting.ts";
 
 /** After this many milliseconds without an answer, a client connects again. */
 const PATIENCE = 3000;

@@ -1,4 +1,5 @@
 /** Plays the faults and commands of one round. */
+import { sleep } from "../../src/os/process/timers.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { readyGroups, testForecast } from "./checkers/forecast.ts";
 import { isHealthy } from "./checkers/remedies.ts";
@@ -6,7 +7,7 @@ import { ACTIONS } from "./features/table.ts";
 import type { Entry, Plan } from "./plan.ts";
 import type { Site } from "./site.ts";
 import type { Action, Turn, Undo } from "./types.ts";
-import { becomes, sleep } from "./waiting.ts";
+import { becomes } from "./waiting.ts";
 
 /** An action that is still in effect. */
 interface Lasting {

@@ -1,11 +1,12 @@
 /** A running cluster of the soak test, with its machines, its clients and its administrator's shell. */
+import { sleep } from "../../src/os/process/timers.ts";
 import type { Cluster } from "../e2e/cluster.ts";
 import type { Outcome } from "../e2e/network.ts";
 import { type Client, Visitor, Writer } from "./clients.ts";
 import { Machine, signal } from "./machine.ts";
 import type { Report } from "./report.ts";
 import type { Settings } from "./settings.ts";
-import { sleep, within } from "./waiting.ts";
+import { within } from "./waiting.ts";
 
 /** The address of the test's own process on the client network. */
 export const OBSERVER = "10.88.0.101";

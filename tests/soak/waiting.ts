@@ -1,9 +1,5 @@
 /** Waits with time limits, in milliseconds. */
-
-/** Waits for a fixed time. */
-export function sleep(time: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, time));
-}
+import { sleep } from "../../src/os/process/timers.ts";
 
 /** Returns whether a condition became true within the limit. */
 export async function becomes(limit: number, probe: () => unknown): Promise<boolean> {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { openSync } from "node:fs";
 import { VoterStore } from "../../src/agent/state/voter_store.ts";
 import { LogOutput } from "../../src/os/process/log_output.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { Journal } from "../../src/status/journal.ts";
 import { readJournal } from "../../src/status/journal_entries.ts";
 import { LogReader } from "../../src/status/log_reader.ts";

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
+import { sleep } from "../../src/os/process/timers.ts";
 import { HttpServer, plain, type ServerSettings } from "../../src/status/web/server.ts";
 import { exchange, readAll } from "./exchange.ts";
 import { freePort } from "../ports.ts";
@@ -73,7 +74,7 @@ serverTest("connections that ask nothing keep nobody out, and are never many", a
   // Of each client all but the newest 16 are gone, and then one for each who asks.
   assert.match(await exchange(port, GET), /^HTTP\/1\.1 200 /);
   for (let tries = 0; ended.size < 17 && tries < 500; tries++) {
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await sleep(10);
   }
   assert.equal(ended.size, 17);
   assert.ok(held.slice(0, 4).every((socket) => ended.has(socket)), "the oldest stay");
@@ -113,5 +114,5 @@ serverTest("a client that goes away harms nobody", async (port) => {
     if (n % 2 === 0) await connection.write(new TextEncoder().encode(GET));
     connection.close();
   }
-  while (await exchange(port, GET) === "") await new Promise((resolve) => setTimeout(resolve, 10));
+  while (await exchange(port, GET) === "") await sleep(10);
 });

@@ -1,9 +1,9 @@
 /** The state with which a guest boots after its copies have diverged, or before they exist. */
 import assert from "node:assert/strict";
 import type { VmResource } from "../../src/config/types.ts";
+import { pause } from "../../src/os/process/timers.ts";
 import { idleContext } from "../../src/resource/host/prerequisites.ts";
 import { Lacking } from "../../src/resource/process/lacking.ts";
-import { pause } from "../../src/resource/process/process_group.ts";
 import { AdoptedState } from "../../src/resource/vm/adopted_state.ts";
 import { Archive, SubstituteState } from "../../src/resource/vm/firmware/archive.ts";
 import { hasOutrun, type Lineage } from "../../src/resource/vm/firmware/lineage.ts";

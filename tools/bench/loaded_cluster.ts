@@ -5,6 +5,7 @@
 import { printError } from "../../src/cli/base/output.ts";
 import { createKeyFile } from "../../src/config/secrets/key_file.ts";
 import { request } from "../../src/api/client.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { AGENTS, MAIN, runAgent, runtimeOf } from "./failover/agents.ts";
@@ -108,7 +109,7 @@ export class LoadedCluster {
         }
       }
       if (performance.now() > deadline) throw new Error("the cluster did not start");
-      await new Promise((resolve) => setTimeout(resolve, 100));
+      await sleep(100);
     }
   }
 

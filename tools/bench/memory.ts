@@ -7,6 +7,7 @@
  */
 import { parseArgs } from "node:util";
 import { formatTable, printLine } from "../../src/cli/base/output.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import { AGENTS, MAIN } from "./failover/agents.ts";
 import type { HostName, Site } from "./failover/site.ts";
 import { atSite, LoadedCluster } from "./loaded_cluster.ts";
@@ -66,7 +67,7 @@ async function runtimeMiB(): Promise<number> {
     stdout: "null",
   }).spawn();
   try {
-    await new Promise((resolve) => setTimeout(resolve, 2000));
+    await sleep(2000);
     return residentMiB(idle.pid);
   } finally {
     idle.kill("SIGKILL");

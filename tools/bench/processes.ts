@@ -1,6 +1,7 @@
 /**
  * Starts the measured server processes, waits for them, accounts for their usage and stops them.
  */
+import { sleep } from "../../src/os/process/timers.ts";
 
 /** How long a server may take to listen, and to end, in milliseconds. */
 const PATIENCE = 20_000;
@@ -73,7 +74,7 @@ export class Daemon {
         if (!(error instanceof Deno.errors.NotFound)) throw error;
       }
       if (tries > 100) throw new Error(`${pidFile} was not written`);
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await sleep(20);
     }
   }
 
@@ -113,7 +114,7 @@ async function answers(address: Address, check: () => Promise<void>): Promise<vo
       return;
     } catch (error) {
       if (performance.now() > deadline) throw error;
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await sleep(20);
     }
   }
 }

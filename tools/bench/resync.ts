@@ -14,6 +14,7 @@
 import { parseArgs } from "node:util";
 import { createReplica } from "../../src/disk/volume_create.ts";
 import { formatTable, printError, printLine } from "../../src/cli/base/output.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import type { VolumeRecord } from "../../src/protocol/messages.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { benchVolume, exportUri, type Plane, planeStarter } from "./bascule.ts";
@@ -206,7 +207,7 @@ async function scattered(directory: string, { size, rounds }: Settings): Promise
       );
       Deno.writeFileSync(blocks, new Uint8Array(writtenBlocks(Deno.readTextFileSync(log)).buffer));
       await output("sync", []);
-      await new Promise((resolve) => setTimeout(resolve, CLIENTS_GONE));
+      await sleep(CLIENTS_GONE);
       const found = await pair.resync();
       await pair.part();
       await output("sync", []);

@@ -1,7 +1,7 @@
 /** Checks the fence devices of other nodes at intervals, so that a failure shows before a fence is needed. */
 import { type Config, devicesOf, type FenceAgent } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { pause } from "../../resource/process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { FenceDeviceStatus } from "../../status/fence_status.ts";
 import { deviceName, probeDevice } from "./fence_agent.ts";
 import { whyUnusable } from "../../config/values/fence_traits.ts";

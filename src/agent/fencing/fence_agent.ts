@@ -7,8 +7,8 @@
 import { basename } from "node:path";
 import { errorMessage } from "../../base/errors.ts";
 import type { FenceAgent } from "../../config/types.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { afterRunning } from "../../os/process/running_time.ts";
 import { isFalse, withoutFalseFlags } from "./fence_flags.ts";
 import { standardName } from "../../config/values/fence_traits.ts";
 
@@ -70,7 +70,7 @@ export async function runAgent(
     const input = Object.entries(values).map(([name, value]) => `${name}=${quoted(value)}\n`);
     // The first error is the cause. Further errors follow from it.
     let [reason, isError] = ["", false];
-    const { code } = await withTimeout(device, signal, (signal) =>
+    const { code } = await withTimeout(device.timeout, (signal) =>
       runCommand({
         command: [device.agent],
         title: deviceName(device),
@@ -82,7 +82,7 @@ export async function runAgent(
           if (!isError) [reason, isError] = [text, / ERROR: /.test(line)];
           onLine?.(text);
         },
-      }, signal));
+      }, signal), signal);
     const said = reason === "" ? "" : `: ${reason}`;
     return { code, text: `${deviceName(device)} exited with code ${code}${said}` };
   } catch (error) {
@@ -100,13 +100,13 @@ export async function metadataOf(device: FenceAgent, signal: AbortSignal): Promi
 /** An agent of the administrator's own may have no metadata, and must still be able to fence. */
 async function describe(device: FenceAgent, signal: AbortSignal) {
   const lines: string[] = [];
-  const { code, text } = await withTimeout(device, signal, (signal) =>
+  const { code, text } = await withTimeout(device.timeout, (signal) =>
     runCommand({
       command: [device.agent],
       environment: ENVIRONMENT,
       input: "action=metadata\n",
       onLine: (line, from) => void (from === "stdout" && lines.push(line)),
-    }, signal));
+    }, signal), signal);
   return { code, text, xml: lines.join("\n") };
 }
 
@@ -127,21 +127,6 @@ export async function probeDevice(
   return monitor.code === 0
     ? { state: "on", detail: "" }
     : { state: "failed", detail: monitor.text };
-}
-
-/** Runs `work` with a signal that is also aborted after a timeout in milliseconds. */
-export async function withTimeout<T>(
-  { timeout }: { readonly timeout: number },
-  signal: AbortSignal,
-  work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const late = new AbortController();
-  const cancel = afterRunning(timeout, () => late.abort(`timed out after ${timeout / 1000} s`));
-  try {
-    return await work(AbortSignal.any([late.signal, signal]));
-  } finally {
-    cancel();
-  }
 }
 
 /** The files are read for every run, so a changed password needs no restart. */

@@ -10,8 +10,9 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import type { BoundedCommand, Config, FenceAgent } from "../../config/types.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { type AgentCall, deviceName, runAgent, withTimeout } from "./fence_agent.ts";
+import { type AgentCall, deviceName, runAgent } from "./fence_agent.ts";
 import { whyNotIsolating } from "../../config/values/fence_traits.ts";
 
 /** The outcome of a fence. */
@@ -85,9 +86,9 @@ async function runFenceCommand(
   };
   try {
     const { code, text } = await withTimeout(
-      method,
-      signal,
+      method.timeout,
       (signal) => runCommand({ command: method.command, environment, onLine }, signal),
+      signal,
     );
     return { confirmed: code === 0, detail: text };
   } catch (error) {

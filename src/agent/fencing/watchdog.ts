@@ -14,11 +14,11 @@
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { WatchdogConfig } from "../../config/types.ts";
 import { OsError } from "../../os/libc.ts";
 import { armWatchdog, type Watchdog } from "../../os/device/watchdog.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import type { WatchdogStatus } from "../../status/types.ts";
 import type { WatchdogMark } from "./watchdog_mark.ts";
 import type { Rule } from "../../journal/rules.ts";

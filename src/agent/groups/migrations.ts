@@ -1,8 +1,9 @@
 /** Carries out the core's orders for the live migrations of one group. */
+import { pause } from "../../os/process/timers.ts";
 import type { MigrationEffect, MigrationEvent } from "../../protocol/migration.ts";
 import type { GroupConfig, VmResource } from "../../config/types.ts";
 import type { MigrationControl, VolumeControl } from "../../resource/kind.ts";
-import { LOOK_INTERVAL, pause } from "../../resource/process/process_group.ts";
+import { LOOK_INTERVAL } from "../../resource/process/process_group.ts";
 import type { Reach } from "../../resource/reach.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";

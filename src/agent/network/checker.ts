@@ -5,8 +5,8 @@ import { canonical } from "../../config/syntax/canonical.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
 import { resultKey, type Results } from "../../config/ties/check_results.ts";
 import { interfaceByName } from "../../os/net/netlink.ts";
+import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import { instanceName } from "../../config/ties/instances.ts";
 
 /** What a checker reports, and what it needs to know. */

@@ -2,7 +2,7 @@
 import dgram from "node:dgram";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { isTcpPortTaken } from "../../os/net/sockets.ts";
-import { pause } from "../../resource/process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 
 /** How often an export's port must be found in use, and the milliseconds between two probes. */
 const PROBES = { count: 20, pause: 50 } as const;

@@ -5,12 +5,12 @@
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { type HookConfig, runsHook } from "../../config/hook_types.ts";
 import type { Config } from "../../config/types.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import type { HookStatus } from "../../status/health_types.ts";
 import { type Call, Triggers } from "../../status/hooks/triggers.ts";
 import type { StatusDocument } from "../../status/types.ts";

@@ -4,10 +4,10 @@
  *
  * @module
  */
+import { waitAtMost } from "../../os/process/timers.ts";
 import type { Frame, Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import type { Move } from "../../status/failovers/types.ts";
 import { type Delivery, Notifier, type Observation } from "../../status/notify/notifier.ts";
 import { readGossip, readStored, writeStored } from "../../status/notify/shapes.ts";
@@ -136,9 +136,7 @@ export class Notifications {
     await Promise.all(this.#running);
     clearTimeout(timer);
     this.#store();
-    const written = new AbortController();
-    await Promise.race([this.#file.written(), pause(FAREWELL.hurried, written.signal)]);
-    written.abort();
+    await waitAtMost(FAREWELL.hurried, this.#file.written());
   }
 
   #step(moves: readonly Move[] = []): void {

@@ -6,10 +6,10 @@
  */
 import { existsSync } from "node:fs";
 import { assess, remember } from "../../cluster/power/supply.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { PowerConfig } from "../../config/power_types.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import { LOCK, underUmask } from "../../api/api.ts";
 import { POWER_FILE } from "../../api/client.ts";
 import { afterShutdown, type BatteryOutcome } from "../after_shutdown.ts";

@@ -1,8 +1,8 @@
 /** One UPS: its readings, the login, and the command that cuts and restores its output. */
 import { errorMessage } from "../../base/errors.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { UpsReading, UpsReport } from "../../protocol/power.ts";
 import type { PowerConfig, UpsConfig } from "../../config/power_types.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import { Upsd, UpsdRefusal } from "./upsd.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
 

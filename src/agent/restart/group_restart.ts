@@ -6,7 +6,7 @@ import type { ClusterState } from "../../cluster/cluster.ts";
 import { runsAt } from "../../cluster/groups/facts.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isUnderWay } from "../../cluster/state/migration_state.ts";
-import { pause } from "../../resource/process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { Groups } from "../groups/groups.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 

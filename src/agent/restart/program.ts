@@ -3,11 +3,11 @@
  * replaced the file at that path.
  */
 import { resolve } from "node:path";
+import { withTimeout } from "../../os/process/timers.ts";
 import type { ProtocolRange } from "../../protocol/messages.ts";
 import { SIGNAL } from "../../config/values/signals.ts";
 import { replaceProcess } from "../../os/process/exec.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { within } from "../../resource/process/process_group.ts";
 import { findProgram } from "../../resource/process/program.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
@@ -51,7 +51,7 @@ export class Program {
     const lines: string[] = [];
     const command = [this.path, ...this.#words.slice(1), "--dry-run"];
     const began = runningMs();
-    const ended = await within(
+    const ended = await withTimeout(
       limit,
       (signal) =>
         runCommand({ command, environment: {}, onLine: (line) => lines.push(line) }, signal),

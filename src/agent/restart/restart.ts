@@ -8,6 +8,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import type { ClusterState } from "../../cluster/cluster.ts";
+import { sleep } from "../../os/process/timers.ts";
 import { unfitFor } from "../../protocol/versions.ts";
 import { knownCluster } from "../../cluster/state/cluster_state.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
@@ -141,7 +142,7 @@ function goesOn({ config }: RunningGroup, state: ClusterState, next: Config): bo
 }
 
 async function park({ volumes, hooks, network }: RestartParts): Promise<void> {
-  const late = new Promise((resolve) => setTimeout(resolve, PARK));
+  const late = sleep(PARK);
   // The new program would not know the commands of checks and hooks, nor enforce their timeouts.
   network.close();
   await Promise.race([Promise.allSettled([volumes.park(), hooks.interrupt()]), late]);

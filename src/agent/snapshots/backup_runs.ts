@@ -1,5 +1,4 @@
 /** Each `backup run` leaves a file in the runtime directory, so that the agent can cancel it. */
-import { setTimeout as pause } from "node:timers/promises";
 import { boottimeMs } from "../../os/clock.ts";
 import {
   identityOf,
@@ -7,6 +6,7 @@ import {
   killProcess,
   type ProcessIdentity,
 } from "../../os/process/process.ts";
+import { sleep } from "../../os/process/timers.ts";
 
 const SIGUSR2 = 12;
 /** After each signal, a run is checked so many times, so many milliseconds apart. */
@@ -51,7 +51,7 @@ export function runsIn(runtime: string): BackupRun[] {
 export async function endRun(run: BackupRun): Promise<boolean> {
   for (const signal of [SIGUSR2, "SIGKILL"] as const) {
     killProcess(run, signal);
-    for (let check = 0; check < CHECKS && isRunning(run); check++) await pause(INTERVAL);
+    for (let check = 0; check < CHECKS && isRunning(run); check++) await sleep(INTERVAL);
   }
   return !isRunning(run);
 }

@@ -1,6 +1,6 @@
 /** A small file in the state directory that is written in the background. */
 import { dirname } from "node:path";
-import { pause } from "../../resource/process/process_group.ts";
+import { waitAtMost } from "../../os/process/timers.ts";
 
 /**
  * Milliseconds to wait for a pending write, so that a hung disk cannot keep the agent from exiting.
@@ -28,9 +28,7 @@ export class LazyFile {
 
   /** Resolves when the pending writes have finished, failed or timed out. */
   async written(): Promise<void> {
-    const over = new AbortController();
-    await Promise.race([this.#writing, pause(PATIENCE, over.signal)]);
-    over.abort();
+    await waitAtMost(PATIENCE, this.#writing);
   }
 
   async #write(): Promise<void> {

@@ -10,6 +10,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { readAttribute } from "../../disk/block_device.ts";
 import { BUSY_PATIENCE, openedBy, whenUnused } from "../../disk/device_users.ts";
+import { pause, waitAtMost } from "../../os/process/timers.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
@@ -21,7 +22,6 @@ import {
 } from "../../os/device/nbd_device.ts";
 import { endConnection, hasHungUp, socketPair, widenSends } from "../../os/net/sockets.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import { DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
 import type { Rule } from "../../journal/rules.ts";
@@ -192,9 +192,7 @@ export class KernelDevice {
    * timeout.
    */
   async close(): Promise<void> {
-    const patience = new AbortController();
-    await Promise.race([this.fail(), pause(CLOSE_PATIENCE, patience.signal)]);
-    patience.abort();
+    await waitAtMost(CLOSE_PATIENCE, this.fail());
     clearInterval(this.#timer);
   }
 

@@ -2,6 +2,7 @@
 import { whenUnused } from "../../disk/device_users.ts";
 import { DeviceOwner } from "../../agent/volumes/device_owner.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
+import { pause } from "../../os/process/timers.ts";
 import { serveNbd } from "./nbd_server.ts";
 import type { BackupView } from "./view.ts";
 import { FuseFile, whyNoFuse } from "../../os/device/fuse_file.ts";
@@ -15,7 +16,6 @@ import {
 import { runningMs } from "../../os/process/running_time.ts";
 import { exemptFromWriteback, spawnOrdinary } from "../../os/process/scheduling.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
-import { pause } from "../../resource/process/process_group.ts";
 
 /** Milliseconds that the process has to close its repository. */
 const PATIENCE = 10_000;

@@ -5,8 +5,8 @@
 import { Buffer } from "node:buffer";
 import http from "node:http";
 import https from "node:https";
-import { setTimeout as pause } from "node:timers/promises";
 import { afterRunning } from "../../os/process/running_time.ts";
+import { sleep } from "../../os/process/timers.ts";
 
 /** The most bytes that are written at once, so that progress shows on a slow line. */
 const STEP_BYTES = 128 << 10;
@@ -95,7 +95,7 @@ export class HttpConnection implements Disposable {
       const [part, now] = [body.subarray(at, at + step), performance.now()];
       const delay = Math.max(0, this.#nextWriteAt - now);
       this.#nextWriteAt = now + delay + 1000 * part.length / rate;
-      if (delay > 0) await pause(delay);
+      if (delay > 0) await sleep(delay);
       await new Promise((written) => request.write(part, written));
       progressed();
     }

@@ -1,8 +1,8 @@
 /** The S3 operations that a repository needs, with retries. aws4fetch signs the requests. */
 import { createHash } from "node:crypto";
-import { setTimeout as pause } from "node:timers/promises";
 import { parseXml, XmlElement } from "@rgrove/parse-xml";
 import { AwsV4Signer } from "aws4fetch";
+import { sleep } from "../../os/process/timers.ts";
 import { NOTHING } from "../../wire/link_messages.ts";
 import { BackupError } from "../patch.ts";
 import { HttpConnection, type HttpLimits, type HttpReply } from "./http_connection.ts";
@@ -155,7 +155,7 @@ export class S3Client implements Disposable {
         if (!isCorrected && !isTransient(reply.status, code)) throw failure;
       }
       if (attempt >= (this.#hasAnswered ? ATTEMPTS : FIRST_ATTEMPTS)) throw failure;
-      await pause(this.#delay * 2 ** (attempt - 1) * (0.5 + Math.random()));
+      await sleep(this.#delay * 2 ** (attempt - 1) * (0.5 + Math.random()));
     }
   }
 

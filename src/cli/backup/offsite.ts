@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { setTimeout as pause } from "node:timers/promises";
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
@@ -21,6 +20,7 @@ import {
 } from "../../backup/offsite/update.ts";
 import { BusyError } from "../../backup/patch.ts";
 import { errorMessage } from "../../base/errors.ts";
+import { sleep } from "../../os/process/timers.ts";
 import { standsIn } from "../../wire/copy_origin.ts";
 import type { Destination, OffsiteSettings } from "../../config/backup_types.ts";
 import { scheduledSet } from "../../config/ties/volume_sets.ts";
@@ -165,7 +165,7 @@ async function claimInTurn(options: RunOptions, sender: OffsiteSender): ReturnTy
       if (attempt === 0) {
         printError(`volume ${options.volume}: waiting for another update to finish`);
       }
-      await pause(1000);
+      await sleep(1000);
     }
   }
 }

@@ -3,6 +3,7 @@ import { type Disk, DiskError, lockDisk, releaseDisk } from "../../disk/disk.ts"
 import { contentOf, readAt, volumeAtEnd } from "../../disk/disk_content.ts";
 import { loadConfig } from "../../config/load.ts";
 import type { Config } from "../../config/types.ts";
+import { pause } from "../../os/process/timers.ts";
 import { nameUsers, usersOf } from "../../resource/mount/file_users.ts";
 import { findHeader, TABLE_OFFSET } from "../../snapshot/format.ts";
 import {
@@ -18,7 +19,6 @@ import { printError } from "../base/output.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { basename } from "node:path";
 import { exists } from "../../backup/image.ts";
-import { pause } from "../../resource/process/process_group.ts";
 
 /** The number of the block device at this path, or null if there is none. */
 export function deviceAt(path: string): number | null {

@@ -1,5 +1,6 @@
 /** Obtains the events of all nodes for `bascule events --all`. */
 import { AgentRefused, AgentUnreachable } from "../../api/client.ts";
+import { sleep } from "../../os/process/timers.ts";
 import { type JournalEntry, readJournal } from "../../status/journal_entries.ts";
 import { formatTime, harmless } from "../../status/logging.ts";
 import { caveatsOf, loggerOf, mergeLogs, sourceOf } from "../../status/timeline/merge.ts";
@@ -54,7 +55,7 @@ export async function followAllEvents(
   const directory = runtimeDirectory(options);
   const seen = new Set(first.events.map(keyOf));
   for (let last = first;;) {
-    await new Promise((resolve) => setTimeout(resolve, interval));
+    await sleep(interval);
     let log: MergedLog;
     try {
       log = await askAgent(directory, "GET", `${ROUTE}?cursor=${last.cursor}`) as MergedLog;

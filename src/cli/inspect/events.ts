@@ -12,6 +12,7 @@ import { argument, option } from "@optique/core/primitives";
 import { choice, integer } from "@optique/core/valueparser";
 import { path } from "@optique/run/valueparser";
 import { errorMessage } from "../../base/errors.ts";
+import { sleep } from "../../os/process/timers.ts";
 import { eventText } from "../../status/event_text.ts";
 import { formatFacts } from "../../base/format.ts";
 import { AgentUnreachable } from "../../api/client.ts";
@@ -106,7 +107,7 @@ export async function runEvents(options: Events): Promise<number> {
     throw new CommandError(`the event log has no entries ${aboutWhat(options)}`);
   }
   for (let seen = last;;) {
-    await new Promise((resolve) => setTimeout(resolve, FOLLOW_INTERVAL));
+    await sleep(FOLLOW_INTERVAL);
     const page = await nextPage(directory, seen);
     print(page.filter(matches));
     seen = page.at(-1)?.id ?? seen;

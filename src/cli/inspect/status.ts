@@ -7,6 +7,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
+import { sleep } from "../../os/process/timers.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
@@ -52,7 +53,7 @@ export async function runStatus(
   await askStatus(runtimeDir);
   for (;;) {
     printLine(await picture(runtimeDir, options.json === true));
-    await new Promise((resolve) => setTimeout(resolve, WATCH_INTERVAL));
+    await sleep(WATCH_INTERVAL);
   }
 }
 

@@ -9,6 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
+import { sleep } from "../../os/process/timers.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { count, formatSeconds } from "../../base/format.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
@@ -250,7 +251,7 @@ class Drill {
       } catch (error) {
         if (performance.now() - heard > RESTART || this.#interrupted) throw error;
       }
-      await new Promise((resolve) => setTimeout(resolve, PAUSE));
+      await sleep(PAUSE);
     }
   }
 
@@ -281,7 +282,7 @@ class Drill {
         const waited = `${PATIENCE / 1000} s after the move`;
         return `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`;
       }
-      await new Promise((resolve) => setTimeout(resolve, PAUSE));
+      await sleep(PAUSE);
     }
   }
 

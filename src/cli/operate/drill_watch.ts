@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { sleep } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { requestEndpoint } from "../../agent/endpoints/request.ts";
@@ -146,7 +147,7 @@ export class AgentWatch {
     let last = performance.now();
     let before: string | null = from;
     for (let isLast = false; !isLast;) {
-      await new Promise((resolve) => setTimeout(resolve, PERIOD));
+      await sleep(PERIOD);
       isLast = this.#stopped;
       const node = await runsOn().catch(() => null);
       const now = performance.now();

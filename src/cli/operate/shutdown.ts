@@ -6,7 +6,7 @@
 import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
-import { pause } from "../../resource/process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, hasSocket, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";

@@ -4,7 +4,7 @@ import { option } from "@optique/core/primitives";
 import { groupVolumes, servicesOf } from "../../config/ties/volume_sets.ts";
 import { writtenName } from "../../config/ties/instances.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
-import { pause } from "../../resource/process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";

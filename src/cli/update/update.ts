@@ -10,7 +10,7 @@ import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { parseDuration } from "../../config/syntax/units.ts";
-import { pause } from "../../resource/process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 import { awaitMove, isStillRunning } from "../operate/long_move.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import type { StatusDocument } from "../../status/types.ts";

@@ -16,7 +16,7 @@ import { basename, resolve } from "node:path";
 import { defaultXml, isDomainName } from "../../config/groups/vm_resource.ts";
 import { loadConfig } from "../../config/load.ts";
 import { DEFAULT_PATHS } from "../../config/values/default_paths.ts";
-import { within } from "../../resource/process/process_group.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import { withLastingTpm } from "../../resource/vm/definition.ts";
 import { guestDirectory } from "../../resource/vm/firmware/archive.ts";
 import { ifMissing, putFile } from "../../resource/vm/firmware/files.ts";
@@ -89,7 +89,7 @@ async function planOf(options: AdoptOptions): Promise<Adoption> {
   if (xml.startsWith("/etc/libvirt/")) {
     throw new Error(`${xml} is in a directory of libvirt. Specify another file with --xml`);
   }
-  const original = await within(PATIENCE, (signal) => inspectDomain(name, signal));
+  const original = await withTimeout(PATIENCE, (signal) => inspectDomain(name, signal));
   const lasting = await withLastingTpm(original.text);
   const host = options.node ?? Deno.hostname();
   const contents = original.files.map(({ bytes }) => bytes);
@@ -112,5 +112,5 @@ async function carryOut(plan: Adoption): Promise<void> {
   for (const { path, bytes } of original.files) await putFile(`${backup}/${basename(path)}`, bytes);
   await Deno.mkdir(resolve(xml, ".."), { recursive: true });
   await putFile(xml, encoder.encode(text));
-  await within(PATIENCE, (signal) => undefine(name, original, signal));
+  await withTimeout(PATIENCE, (signal) => undefine(name, original, signal));
 }

@@ -16,6 +16,7 @@ import { mountOf } from "../../config/groups/mounts.ts";
 import { usersOf } from "../../config/ties/shared.ts";
 import type { Config } from "../../config/types.ts";
 import { formatSize } from "../../config/syntax/units.ts";
+import { pause } from "../../os/process/timers.ts";
 import {
   FILE_SYSTEMS,
   probeCommand,
@@ -24,7 +25,6 @@ import {
 } from "../../resource/mount/file_systems.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
 import { configureO2cb, provideToolLocks, stopHeartbeats } from "../../resource/mount/o2cb.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";

@@ -9,6 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { formatSize } from "../../config/syntax/units.ts";
+import { sleep } from "../../os/process/timers.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
@@ -82,7 +83,7 @@ export async function runVolumeResize(
       : found.growth.problem;
     against = problem === null ? 0 : against + INTERVAL;
     if (against > PERSISTS) throw new CommandError(`volume ${name}: ${problem}`);
-    await new Promise((resolve) => setTimeout(resolve, INTERVAL));
+    await sleep(INTERVAL);
   }
   throw new CommandError(
     `volume ${name}: the resize has not finished after ${PATIENCE / 1000} s and continues in ` +

@@ -2,7 +2,7 @@
 import { writtenName } from "../../config/ties/instances.ts";
 import { primaryGroupName, usersOf } from "../../config/ties/shared.ts";
 import type { Config } from "../../config/types.ts";
-import { pause } from "../../resource/process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";

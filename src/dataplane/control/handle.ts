@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { pause } from "../../os/process/timers.ts";
 import { type IoSnapshot, IoStats } from "../memory/io_stats.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
@@ -33,7 +34,6 @@ import { closeAside, openAside } from "../../os/disk/open_aside.ts";
 import type { EngineName } from "../../os/io/engine.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { every } from "../../os/process/periodic.ts";
-import { pause } from "../../resource/process/process_group.ts";
 import { Silence } from "../../volume/silence.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import { LeaseCell } from "./lease_cell.ts";

@@ -5,11 +5,11 @@
  */
 import { Buffer } from "node:buffer";
 import { closeSync, openSync } from "node:fs";
-import { setTimeout as pause } from "node:timers/promises";
 import { ERRNO } from "../errno.ts";
 import { lastErrno, libc } from "../libc.ts";
 import { setNonblocking } from "../net/sockets.ts";
 import { spawnOrdinary } from "../process/scheduling.ts";
+import { sleep } from "../process/timers.ts";
 
 const OPCODE = { GETATTR: 3, SETATTR: 4, OPEN: 14, READ: 15, WRITE: 16, STATFS: 17, INIT: 26 };
 /** FORGET, INTERRUPT and BATCH_FORGET have no reply. */
@@ -95,7 +95,7 @@ export class FuseFile implements AsyncDisposable {
       if (libc.read(this.#fd, input, input.length) < 0) {
         if (lastErrno() === ERRNO.ENODEV) return;
         // Until the file is mounted, poll(2) returns immediately.
-        if (lastErrno() !== ERRNO.EAGAIN) await pause(10);
+        if (lastErrno() !== ERRNO.EAGAIN) await sleep(10);
         continue;
       }
       const opcode = input.readUInt32LE(4);

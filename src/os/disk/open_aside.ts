@@ -1,8 +1,8 @@
 /** Opens a disk on other threads, so that a hung device or file system cannot block the caller. */
-import { setTimeout } from "node:timers/promises";
 import { errorMessage } from "../../base/errors.ts";
 import { cString } from "../libc.ts";
 import { lockAfterExit } from "../process/blocked_exit.ts";
+import { sleep } from "../process/timers.ts";
 import { openFlags } from "./files.ts";
 
 const LOCK_EXCLUSIVE_NOW = 6;
@@ -40,7 +40,7 @@ export async function openAside(path: string, retries: number): Promise<OpenedDi
       return { problem: isMissing ? `${path} does not exist` : errorMessage(error) };
     }
     if (left === 0) return { problem: await whyBusy(path) };
-    await setTimeout(RETRY_INTERVAL);
+    await sleep(RETRY_INTERVAL);
   }
 }
 

@@ -11,6 +11,7 @@
 import { formatMac, ipBytes } from "../../base/ip.ts";
 import { monotonicMs } from "../clock.ts";
 import { ERRNO } from "../errno.ts";
+import { sleep } from "../process/timers.ts";
 import {
   arpAnnouncement,
   arpClaimant,
@@ -263,6 +264,6 @@ export async function findDuplicate(
     }
     deliver(listener);
     if (owner !== undefined || elapsed >= timeoutMs) return owner;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
 }

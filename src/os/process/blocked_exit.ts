@@ -3,8 +3,8 @@
  * SIGKILL. Until the disk responds, its process cannot be reaped or execute another program, and keeps
  * every descriptor and lock that it has not closed.
  */
-import { setTimeout } from "node:timers/promises";
 import { statOf } from "./process.ts";
+import { sleep } from "./timers.ts";
 
 /** A thread counts as blocked if it is in state D at so many checks, so many milliseconds apart. */
 const CHECKS = 5;
@@ -16,7 +16,7 @@ export async function hasBlockedThread(): Promise<boolean> {
   for (let check = 1;; check++) {
     threads = threads.filter((thread) => statOf(thread)?.state === "D");
     if (threads.length === 0 || check === CHECKS) return threads.length > 0;
-    await setTimeout(INTERVAL);
+    await sleep(INTERVAL);
   }
 }
 

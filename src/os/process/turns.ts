@@ -3,6 +3,7 @@
  * /proc. Each piece of that work is short, but a hundred groups that start at once would together
  * block the thread for longer than a lease.
  */
+import { sleep } from "./timers.ts";
 
 /** Work may begin for this many milliseconds before timers and sockets are served again. */
 const SLICE = 5;
@@ -48,7 +49,7 @@ export function shared<T>(survey: () => Promise<T>): () => Promise<T> {
   let [callers, restEnds] = [0, 0];
   const run = async () => {
     const left = restEnds - performance.now();
-    if (left > 0) await new Promise((resolve) => setTimeout(resolve, left));
+    if (left > 0) await sleep(left);
     const isCrowded = callers > CROWD.callers;
     [next, callers] = [null, 0];
     const result = await survey();

@@ -14,6 +14,7 @@ import type { ComposeResource } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { isRunning } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { findEngine } from "../kinds/container_engine.ts";
 import { guardContainers, prepareScopes, releaseScopes } from "../kinds/container_scopes.ts";
@@ -21,7 +22,6 @@ import { announceStarts, withdrawStarts } from "../kinds/pending_starts.ts";
 import type { Earlier } from "../preflight.ts";
 import { EndWatch } from "../process/end_watch.ts";
 import { Lacking } from "../process/lacking.ts";
-import { pause, within } from "../process/process_group.ts";
 import { call, type Container, describePolicy, listContainers, removePolicies } from "./engine.ts";
 import { checkObjects, checkPassive, providesEngine } from "./needs.ts";
 import { type Attempts, describe, nextStep } from "./order.ts";
@@ -93,7 +93,7 @@ export class ComposeKind implements ResourceKind {
   async monitor(signal: AbortSignal): Promise<Health> {
     const started = this.#record.value;
     if (started === null) return { state: "stopped", reason: "the cluster has not started it" };
-    const containers = await within(
+    const containers = await withTimeout(
       ENGINE_SHARE * this.#config.monitorTimeout,
       (limit) => listContainers(this.#config, AbortSignal.any([signal, limit])),
     ).catch((error: Error) => error);

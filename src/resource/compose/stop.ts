@@ -3,8 +3,9 @@
 import type { ComposeResource } from "../../config/types.ts";
 import { isRunning, killProcess, type ProcessIdentity } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import { findEngine } from "../kinds/container_engine.ts";
-import { endAll, within } from "../process/process_group.ts";
+import { endAll } from "../process/process_group.ts";
 import { call, listContainers, removeContainers, removePolicies } from "./engine.ts";
 import { stopOrder } from "./order.ts";
 import { inside } from "./program.ts";
@@ -27,7 +28,10 @@ export async function stopProject(
   const isOver = unconfirmed.length === 0 && !processes.some(isRunning);
   const patience = Math.min(config.monitorTimeout, config.stopTimeout / 2);
   const found = isOver
-    ? await within(patience, (limit) => listContainers(config, AbortSignal.any([signal, limit])))
+    ? await withTimeout(
+      patience,
+      (limit) => listContainers(config, AbortSignal.any([signal, limit])),
+    )
       .catch(() => [])
     : await listContainers(config, signal);
   const isIdle = found.every(({ status, restart }) => status === "down" && restart === "");

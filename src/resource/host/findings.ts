@@ -11,6 +11,7 @@ import type {
   VmResource,
 } from "../../config/types.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import { composeFindings } from "../compose/needs.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
 import { listAddresses } from "../../os/net/netlink.ts";
@@ -35,7 +36,6 @@ import {
   whyPromotable,
 } from "../kinds/ocf_metadata.ts";
 import { idleContext, refusalOf } from "./prerequisites.ts";
-import { within } from "../process/process_group.ts";
 import { findProgram } from "../process/program.ts";
 import { strangePlaces } from "../service_address.ts";
 import { showUnit, unitsIn, whyNoUnit } from "../systemd/systemctl.ts";
@@ -80,7 +80,10 @@ async function furtherFindings(
       case "systemd":
         return await ofUnit(resource);
       case "compose":
-        return await within(6 * PATIENCE, (signal) => composeFindings(resource, before, signal));
+        return await withTimeout(
+          6 * PATIENCE,
+          (signal) => composeFindings(resource, before, signal),
+        );
       case "lsb":
         return ofInitScript(resource);
       case "heartbeat":
@@ -92,7 +95,7 @@ async function furtherFindings(
       case "container": {
         const why = whyUnfit(
           resource,
-          await within(PATIENCE, (signal) => inspect(resource, signal)),
+          await withTimeout(PATIENCE, (signal) => inspect(resource, signal)),
         );
         return why === null ? [] : [why];
       }
@@ -148,12 +151,12 @@ async function ofVm(
   storage: Storage | undefined,
 ): Promise<string[]> {
   const flaws = storage && hasLocalFile(vm, before)
-    ? await within(
+    ? await withTimeout(
       PATIENCE,
       async (signal) => flawsOf(await readDefinition(vm), { vm, before, storage }, signal),
     )
     : [];
-  await within(PATIENCE, (signal) => checkLibvirt(vm, signal))
+  await withTimeout(PATIENCE, (signal) => checkLibvirt(vm, signal))
     .catch(({ message }) => flaws.push(message));
   return flaws;
 }
@@ -175,7 +178,7 @@ function ofAddress(resource: IpResource, node: string): string[] {
 }
 
 async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
-  const show = (name: string) => within(PATIENCE, (signal) => showUnit(name, signal));
+  const show = (name: string) => withTimeout(PATIENCE, (signal) => showUnit(name, signal));
   const { Id, LoadState, UnitFileState, ExecStart, ConsistsOf, TriggeredBy } = await show(unit);
   const why = whyNoUnit(unit, LoadState);
   if (why !== null) return [why];
@@ -251,7 +254,7 @@ async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): P
   if (!isProgram(path)) {
     return [`cannot find the resource agent ${path}. Install the package that provides it`];
   }
-  const metadata = await within(PATIENCE, (signal) => readMetadata(resource, signal));
+  const metadata = await withTimeout(PATIENCE, (signal) => readMetadata(resource, signal));
   const promotable = whyPromotable(resource, metadata);
   if (promotable !== null) return [promotable];
   if (needsPacemaker(resource)) {
@@ -283,7 +286,7 @@ async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): P
 
 async function validate(resource: OcfResource, node: string): Promise<string[]> {
   const kind = new OcfKind(resource, idleContext(node));
-  const why = await within(PATIENCE, (signal) => kind.whyInvalid(signal));
+  const why = await withTimeout(PATIENCE, (signal) => kind.whyInvalid(signal));
   return why === null ? [] : [why];
 }
 

@@ -2,9 +2,9 @@
 import { errorMessage } from "../../base/errors.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { Earlier } from "../preflight.ts";
-import { pause, within } from "../process/process_group.ts";
 import { createResource } from "../runner/resource.ts";
 
 /** How long the checks of one resource may take, in milliseconds. */
@@ -44,7 +44,7 @@ export function refusalOf(
   const before = ["ip", "route"].includes(resource.kind) ? own : [...providers, ...own];
   const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
   const context = { ...idleContext(node), ...known, mounts };
-  return within(PATIENCE, async (signal) => {
+  return withTimeout(PATIENCE, async (signal) => {
     try {
       if (providesVolume(resource.kind)) return null;
       await createResource(resource, context).preflight(before, signal);

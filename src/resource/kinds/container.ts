@@ -9,6 +9,7 @@ import {
   killProcess,
   type ProcessIdentity,
 } from "../../os/process/process.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
 import {
   type ContainerState,
@@ -24,7 +25,6 @@ import { EndWatch } from "../process/end_watch.ts";
 import { operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
-import { pause, within } from "../process/process_group.ts";
 import { isAbsence } from "../process/program.ts";
 import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./container_scopes.ts";
 import { announceStarts, withdrawStarts } from "./pending_starts.ts";
@@ -68,7 +68,7 @@ export class ContainerKind implements ResourceKind {
     // The runner's deadline includes the wait for the health check, which the engine must not use.
     let state = most === 0
       ? await this.#launch(signal)
-      : await within(startTimeout, (limit) => this.#launch(AbortSignal.any([signal, limit])));
+      : await withTimeout(startTimeout, (limit) => this.#launch(AbortSignal.any([signal, limit])));
     const isStarting = () => state.status === "running" && state.health === "starting";
     const limit = most > 0 && isStarting()
       ? startTimeout + await healthCheckTime(this.#config, signal)
@@ -206,7 +206,7 @@ export class ContainerKind implements ResourceKind {
   async #kill(signal: AbortSignal): Promise<void> {
     const { id, stopTimeout } = this.#config;
     try {
-      await within(SHARES.engine * stopTimeout, async (limit) => {
+      await withTimeout(SHARES.engine * stopTimeout, async (limit) => {
         const either = AbortSignal.any([signal, limit]);
         const why = await this.#tell(["kill"], either);
         while (!isDown(await this.#look(either))) {

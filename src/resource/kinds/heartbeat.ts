@@ -4,10 +4,10 @@
  */
 
 import type { HeartbeatResource } from "../../config/types.ts";
+import { pause } from "../../os/process/timers.ts";
 import { AskingScriptKind } from "./asking_script.ts";
 import { addressOfScript } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
-import { pause } from "../process/process_group.ts";
 import { findProgram } from "../process/program.ts";
 import type { Outcome, ScriptAction } from "./script.ts";
 import { StartMark } from "../process/start_mark.ts";

@@ -11,11 +11,11 @@ import {
   type NetworkInterface,
 } from "../../os/net/netlink.ts";
 import { findDuplicate } from "../../os/net/packet.ts";
+import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { AddressKeeper } from "./address_keeper.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
-import { pause } from "../process/process_group.ts";
 import { addressPresent, lifetimeOf } from "../service_address.ts";
 import { LONGEST_LABEL, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";

@@ -3,6 +3,7 @@
 import { dirname } from "node:path";
 import { times } from "../../config/groups/resource_context.ts";
 import type { OcfResource } from "../../config/types.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import { AskingScriptKind } from "./asking_script.ts";
 import { addressOfAgent } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
@@ -14,7 +15,6 @@ import {
   requiredDefaults,
   whyPromotable,
 } from "./ocf_metadata.ts";
-import { within } from "../process/process_group.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
 import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
 import { checkInstalled, checkPrograms, isSystemFolder } from "../process/program_needs.ts";
@@ -150,7 +150,7 @@ export class OcfKind extends AskingScriptKind {
       OCF_RESKEY_CRM_meta_on_node: this.context.node,
       ...(action === "monitor" && { OCF_CHECK_LEVEL: String(this.#config.checkLevel) }),
     };
-    const { code, text } = await within(
+    const { code, text } = await withTimeout(
       timeout,
       (limit) =>
         this.run(action, environment, AbortSignal.any([signal, limit]), (line, from) => {

@@ -4,6 +4,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { SIGNAL, signalText } from "../../config/values/signals.ts";
 import type { ProcessResource } from "../../config/types.ts";
 import { isRunning } from "../../os/process/process.ts";
+import { pause } from "../../os/process/timers.ts";
 import { findAccount } from "../process/account.ts";
 import { checkPresence } from "../process/program.ts";
 import { Child, runCommand } from "../process/child.ts";
@@ -12,7 +13,6 @@ import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { outletsOf, readOn } from "../process/output/outlet.ts";
 import { PidNote } from "../process/pid_note.ts";
-import { pause } from "../process/process_group.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
 

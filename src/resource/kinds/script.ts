@@ -4,12 +4,12 @@
 
 import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
+import { pause } from "../../os/process/timers.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { childEnvironment, operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { endLeftovers, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
-import { pause } from "../process/process_group.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 

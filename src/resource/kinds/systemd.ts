@@ -1,9 +1,9 @@
 /** The `systemd` resource: a systemd unit. */
 
 import type { SystemdResource } from "../../config/types.ts";
+import { pause } from "../../os/process/timers.ts";
 import { EndWatch } from "../process/end_watch.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { pause } from "../process/process_group.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
 import {
   cancelJob,

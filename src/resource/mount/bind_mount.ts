@@ -3,10 +3,10 @@
 import { posix } from "node:path";
 import type { MountResource } from "../../config/types.ts";
 import { killProcess } from "../../os/process/process.ts";
+import { pause } from "../../os/process/timers.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
-import { pause } from "../process/process_group.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { checkBindPath, whyNotBindable, whyOccupied } from "./mount_needs.ts";
 import { isWithin, type Mount, mountTable, withBelow } from "./mount_table.ts";

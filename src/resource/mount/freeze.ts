@@ -4,8 +4,8 @@
  * terminate, or after ten seconds. A marker file covers the case that the child is killed.
  */
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
+import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
-import { pause } from "../process/process_group.ts";
 
 /** Milliseconds for writing the cached data back and freezing. */
 const PATIENCE = 30_000;

@@ -3,6 +3,7 @@
 import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
 import { killProcess, type SIGNAL } from "../../os/process/process.ts";
+import { pause, waitAtMost } from "../../os/process/timers.ts";
 import { Child, runCommand } from "../process/child.ts";
 import { type FileUser, holdersOf, nameUsers } from "./file_users.ts";
 import { whenThawed } from "./freeze.ts";
@@ -24,7 +25,6 @@ import {
 } from "./mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
-import { pause } from "../process/process_group.ts";
 import { question } from "../process/question.ts";
 import { patienceWith, whileWorking } from "./while_working.ts";
 import { afterRunning, runningMs } from "../../os/process/running_time.ts";
@@ -358,9 +358,7 @@ export class MountKind implements ResourceKind {
       onLine: (line) => this.#context.log("debug", `${id}: ${line}`),
     });
     // Without users it is written back at once, which may take for ever.
-    const patience = new AbortController();
-    await Promise.race([child.exited, pause(END_PATIENCE, patience.signal)]);
-    patience.abort();
+    await waitAtMost(END_PATIENCE, child.exited);
   }
 
   async #users(): Promise<string> {

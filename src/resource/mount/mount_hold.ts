@@ -3,7 +3,7 @@
  * locks a file, and the group's start waits before the mount while that file is locked. The lock is
  * released when the command exits for any reason.
  */
-import { pause } from "../process/process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 
 /** Pause between two looks at the lock, milliseconds. */
 const LOOK = 100;

@@ -1,9 +1,9 @@
 /** The `mount` resource for OCFS2 on a shared volume, which several nodes mount at once. */
 import { O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
 import type { MountResource } from "../../config/types.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
-import { pause, within } from "../process/process_group.ts";
 import { MountKind } from "./mount.ts";
 import { checkO2cb, checkO2cbFree, configureO2cb, heartbeatsOf, stopHeartbeats } from "./o2cb.ts";
 import type { Earlier } from "../preflight.ts";
@@ -45,7 +45,7 @@ export class Ocfs2MountKind extends MountKind {
 
   override async ready(): Promise<void> {
     await super.ready();
-    await within(PATIENCE, checkO2cb);
+    await withTimeout(PATIENCE, checkO2cb);
     await checkO2cbFree(this.#settings, this.#node);
     // A new mount would share the old heartbeat, which the other nodes cannot see.
     const [old] = await heartbeatsOf(this.#volume, this.#device());
@@ -68,13 +68,13 @@ export class Ocfs2MountKind extends MountKind {
   }
 
   #stopHeartbeats(): Promise<void> {
-    return within(PATIENCE, (signal) => stopHeartbeats(this.#volume, this.#device(), signal));
+    return withTimeout(PATIENCE, (signal) => stopHeartbeats(this.#volume, this.#device(), signal));
   }
 }
 
 /** The findings of `check --host` for a mount of OCFS2. */
 export async function ocfs2Findings(): Promise<string[]> {
-  await within(PATIENCE, checkO2cb);
+  await withTimeout(PATIENCE, checkO2cb);
   const isOff = async (name: string) =>
     (await Deno.readTextFile(`/proc/sys/kernel/${name}`)).trim() === "0";
   return !await isOff("panic") && !await isOff("panic_on_oops") ? [] : [

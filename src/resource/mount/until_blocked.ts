@@ -1,8 +1,8 @@
 /** Limits a command by how long it is blocked, so that a busy machine does not make it fail. */
 
 import { isRunnable } from "../../os/process/process.ts";
+import { pause } from "../../os/process/timers.ts";
 import { Child } from "../process/child.ts";
-import { pause } from "../process/process_group.ts";
 
 /** A command is given up when it was blocked at this many consecutive samples. */
 const SAMPLES = 20;

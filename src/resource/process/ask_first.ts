@@ -5,9 +5,9 @@
 
 import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { endMarked } from "./marked.ts";
-import { within } from "./process_group.ts";
 import { StartMark } from "./start_mark.ts";
 
 /** How a service is asked, ended and started. */
@@ -79,7 +79,7 @@ export class AskFirst {
     if (look === undefined) return { state: this.#last === "done" ? "running" : "stopped" };
     const { monitorTimeout } = this.#config;
     try {
-      return await within(monitorTimeout, (limit) => look(AbortSignal.any([signal, limit])));
+      return await withTimeout(monitorTimeout, (limit) => look(AbortSignal.any([signal, limit])));
     } catch (error) {
       if (signal.aborted) throw error;
       return { state: "failed", reason: errorMessage(error) };

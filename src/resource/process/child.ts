@@ -14,13 +14,14 @@ import {
 } from "../../os/process/process.ts";
 import type { ProcessIdentity, Signal } from "../../os/process/process.ts";
 import { endOf, type ProcessEnd } from "../../os/process/process_end.ts";
+import { pause, waitAtMost } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { findAccount, mayEnter, withGroups } from "./account.ts";
 import type { Enclosure } from "../reach.ts";
 import { launcherProgram } from "./launcher.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
-import { endGroup, LOOK_INTERVAL, pause } from "./process_group.ts";
+import { endGroup, LOOK_INTERVAL } from "./process_group.ts";
 import { Missing } from "./program.ts";
 import { programOf, type Reaped } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
@@ -181,9 +182,7 @@ export class Child {
 
   /** Waits a little for the last lines; what it left running may hold the pipes for ever. */
   async outputEnded(): Promise<void> {
-    const patience = new AbortController();
-    await Promise.race([this.drained(), pause(OUTPUT_PATIENCE, patience.signal)]);
-    patience.abort();
+    await waitAtMost(OUTPUT_PATIENCE, this.drained());
   }
 }
 

@@ -2,8 +2,8 @@
 
 import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning } from "../../os/process/process.ts";
+import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
-import { within } from "./process_group.ts";
 
 /** How often the process is looked for, in milliseconds: one small read, where a monitor starts a program. */
 const INTERVAL = 200;
@@ -59,7 +59,7 @@ export class EndWatch {
   async #ask(life: AbortSignal): Promise<void> {
     clearInterval(this.#timer);
     const monitor = (limit: AbortSignal) => this.#kind.monitor(AbortSignal.any([life, limit]));
-    const health = await within(this.#config.monitorTimeout, monitor).catch(() => null);
+    const health = await withTimeout(this.#config.monitorTimeout, monitor).catch(() => null);
     if (health === null || health.state === "running" || life.aborted) return;
     this.#context.died?.(health.reason ?? `it is ${health.state}`);
   }

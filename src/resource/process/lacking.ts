@@ -3,9 +3,9 @@
  * interface, and polls until they do.
  */
 
+import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceKind } from "../kind.ts";
 import { isAbsence } from "./program.ts";
-import { within } from "./process_group.ts";
 
 /** A start fails for want of something: an interface, a device, an answer of the name service. */
 export class Lacking extends Error {
@@ -70,7 +70,7 @@ export class Lacks {
   async #isThere(): Promise<boolean> {
     try {
       for (const resource of this.#lacking) {
-        await within(PATIENCE, (signal) => resource.ready!(signal));
+        await withTimeout(PATIENCE, (signal) => resource.ready!(signal));
       }
       return true;
     } catch {

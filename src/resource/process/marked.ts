@@ -5,10 +5,11 @@
 
 import { errorMessage } from "../../base/errors.ts";
 import { isRunning, killProcess, type ProcessIdentity } from "../../os/process/process.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import { inTurn, shared } from "../../os/process/turns.ts";
 import type { ResourceContext } from "../kind.ts";
 import { launcherProgram } from "./launcher.ts";
-import { endAll, LOOK_INTERVAL, pause, within } from "./process_group.ts";
+import { endAll, LOOK_INTERVAL } from "./process_group.ts";
 import { isReaper } from "./reaper.ts";
 import { type Surveyed, surveyProcesses } from "./survey.ts";
 
@@ -153,7 +154,7 @@ export async function endFound(
   };
   if (forced) return tell("SIGKILL", await killFound(find));
   for (let found = await find(); found.length > 0; found = await find()) {
-    const asked = await within(
+    const asked = await withTimeout(
       EXIT_GRACE,
       (it) => survivorsOf(found, AbortSignal.any([signal, it])),
     );
@@ -189,7 +190,10 @@ export async function stopOrKill(
   stop: (signal: AbortSignal) => Promise<void>,
 ): Promise<boolean> {
   try {
-    await within(stopTimeout * SCRIPT_SHARE, (limit) => stop(AbortSignal.any([signal, limit])));
+    await withTimeout(
+      stopTimeout * SCRIPT_SHARE,
+      (limit) => stop(AbortSignal.any([signal, limit])),
+    );
     return false;
   } catch (error) {
     const pids = instance === undefined ? [] : await endMarked(id, instance);

@@ -1,7 +1,8 @@
 /** Kills process groups and waits, with a time limit, until they have exited. */
 
 import { groupMembers, killGroup } from "../../os/process/process.ts";
-import { afterRunning, runningMs } from "../../os/process/running_time.ts";
+import { runningMs } from "../../os/process/running_time.ts";
+import { pause } from "../../os/process/timers.ts";
 
 /** How often a dying group is looked at, in milliseconds. */
 export const LOOK_INTERVAL = 20;
@@ -33,35 +34,4 @@ export async function endAll<T>(
     end = Math.min(end, runningMs() + patience);
     await pause(LOOK_INTERVAL);
   }
-}
-
-/** Does something under a signal that is aborted after so many milliseconds of running time. */
-export async function within<T>(
-  milliseconds: number,
-  action: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const limit = new AbortController();
-  const cancel = afterRunning(
-    milliseconds,
-    () => limit.abort(`timed out after ${milliseconds / 1000} s`),
-  );
-  try {
-    return await action(limit.signal);
-  } finally {
-    cancel();
-  }
-}
-
-/** Resolves after so many milliseconds of running time, or when the signal is aborted. */
-export function pause(milliseconds: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal?.aborted) return resolve();
-    const end = () => {
-      cancel();
-      signal?.removeEventListener("abort", end);
-      resolve();
-    };
-    const cancel = afterRunning(milliseconds, end);
-    signal?.addEventListener("abort", end, { once: true });
-  });
 }

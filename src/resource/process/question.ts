@@ -1,6 +1,5 @@
 /** Puts a time limit on queries that an unresponsive disk could block. */
-
-import { pause } from "./process_group.ts";
+import { pause } from "../../os/process/timers.ts";
 
 /** How long an answer may take, in milliseconds. */
 const PATIENCE = 1_000;

@@ -6,8 +6,8 @@
 
 import { endAsAnyOther, leadsGroup } from "../../os/process/process.ts";
 import { spawnLauncher, spawnOrdinary } from "../../os/process/scheduling.ts";
+import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
-import { pause } from "./process_group.ts";
 import { findProgram, locateProgram } from "./program.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 

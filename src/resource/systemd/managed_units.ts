@@ -2,11 +2,11 @@
 
 import type { ResourceBase } from "../../config/types.ts";
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { unitProcesses } from "./unit_processes.ts";
 import { endFound } from "../process/marked.ts";
 import { isDown, showParts, showUnit, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
-import { pause, within } from "../process/process_group.ts";
 import { removeStartBlock } from "./drop_in.ts";
 import { RefusedStarts } from "./refused_starts.ts";
 import { installDropIns, uninstallDropIns } from "./reload.ts";
@@ -145,7 +145,7 @@ export class ManagedUnits {
   async #answers(signal: AbortSignal): Promise<boolean> {
     const ask = (limit: AbortSignal) =>
       systemctl(["show", "--property=Version"], AbortSignal.any([signal, limit]));
-    const result = await within(SHARES.systemd * this.#config.monitorTimeout, ask).catch(() =>
+    const result = await withTimeout(SHARES.systemd * this.#config.monitorTimeout, ask).catch(() =>
       null
     );
     return result?.code === 0;

@@ -3,8 +3,8 @@
  * seconds, and most units need none, because systemd unloads a stopped unit that nothing refers to.
  */
 
+import { withTimeout } from "../../os/process/timers.ts";
 import { showProperty, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
-import { within } from "../process/process_group.ts";
 import { type DropIn, dropInPath, dropInText, removeDropIn, writeUnitFile } from "./drop_in.ts";
 
 /** A removal is loaded after this delay, so that it delays no stop or restart. In milliseconds. */
@@ -53,7 +53,7 @@ export function uninstallDropIns(units: Iterable<string>): void {
 async function loadRemovals(): Promise<void> {
   const units = [...removed];
   removed.clear();
-  await within(RELOAD_PATIENCE, async (signal) => {
+  await withTimeout(RELOAD_PATIENCE, async (signal) => {
     const needs = await showProperty("NeedDaemonReload", units, signal);
     if (needs.includes("yes")) await systemctl(["daemon-reload"], signal);
   }).catch(() => {});

@@ -1,7 +1,7 @@
 /** Controls systemd through the systemctl command. */
 
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
-import { pause, within } from "../process/process_group.ts";
 
 /** How long a question that is no operation of its own may take, in milliseconds. */
 const ASIDE_PATIENCE = 3_000;
@@ -218,7 +218,7 @@ export function cancelJob(unit: string): Promise<void> {
 
 /** That it fails changes nothing: whoever asked goes on without it. */
 async function aside(action: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
-  await within(ASIDE_PATIENCE, action).catch(() => {});
+  await withTimeout(ASIDE_PATIENCE, action).catch(() => {});
 }
 
 /** Whether systemd runs this machine, as sd_booted(3) finds it out. */

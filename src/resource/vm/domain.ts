@@ -14,8 +14,9 @@ import {
   killProcess,
   type ProcessIdentity,
 } from "../../os/process/process.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
-import { endAll, pause, within } from "../process/process_group.ts";
+import { endAll } from "../process/process_group.ts";
 import type { Enclosure } from "../reach.ts";
 import { parseRoot, select } from "./xml.ts";
 
@@ -89,7 +90,7 @@ export function ensureRunning(
   enclosure: Enclosure | undefined,
   cancel?: AbortSignal,
 ): Promise<void> {
-  return within(RESUME_PATIENCE, async (limit) => {
+  return withTimeout(RESUME_PATIENCE, async (limit) => {
     const signal = cancel ? AbortSignal.any([cancel, limit]) : limit;
     let failure: unknown;
     // A later process of the same domain may have stale memory.
@@ -113,7 +114,7 @@ export async function destroy(name: string, qemu = qemuOf(name)): Promise<void> 
     (domain) => select(domain, "devices", "hostdev").length,
     () => 0,
   );
-  await within(DESTROY_PATIENCE, (limit) => virsh(["destroy", name], limit)).catch(() => {});
+  await withTimeout(DESTROY_PATIENCE, (limit) => virsh(["destroy", name], limit)).catch(() => {});
   if (qemu === undefined) return;
   await endAll(
     () => [qemu].filter(isRunning),

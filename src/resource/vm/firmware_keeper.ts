@@ -3,9 +3,9 @@ import type { XmlElement } from "@rgrove/parse-xml";
 import { errorMessage } from "../../base/errors.ts";
 import type { VmResource } from "../../config/types.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
 import { orAborted } from "../kinds/volume.ts";
-import { pause, within } from "../process/process_group.ts";
 import { AdoptedState } from "./adopted_state.ts";
 import { runningDefinition } from "./domain.ts";
 import { Archive, guestDirectory, SubstituteState } from "./firmware/archive.ts";
@@ -71,7 +71,10 @@ export class FirmwareKeeper {
     const { last, cancel, done } = this.#watch;
     this.#watch = undefined;
     last.abort();
-    await within(STOP_PATIENCE[forced ? "forced" : "orderly"], (limit) => orAborted(limit, done))
+    await withTimeout(
+      STOP_PATIENCE[forced ? "forced" : "orderly"],
+      (limit) => orAborted(limit, done),
+    )
       .catch(() => cancel.abort("the guest has stopped"));
     if (this.#unsaved === undefined) return;
     this.#context.log(

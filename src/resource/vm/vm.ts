@@ -7,13 +7,14 @@
 import { errorMessage } from "../../base/errors.ts";
 import type { VmResource } from "../../config/types.ts";
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
+import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Caveat } from "../caveat.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { EndWatch } from "../process/end_watch.ts";
 import { question } from "../process/question.ts";
 import { Lacking } from "../process/lacking.ts";
-import { LOOK_INTERVAL, pause, within } from "../process/process_group.ts";
+import { LOOK_INTERVAL } from "../process/process_group.ts";
 import { AdoptedState } from "./adopted_state.ts";
 import { type Audit, auditGuest } from "./audit.ts";
 import {
@@ -70,10 +71,11 @@ export class VmKind implements ResourceKind {
     this.#config = config;
     this.#context = context;
     this.#watch = new EndWatch(this, config, context);
-    const tend = () => within(config.monitorTimeout, (limit) => this.#tend(limit)).catch(() => "");
+    const tend = () =>
+      withTimeout(config.monitorTimeout, (limit) => this.#tend(limit)).catch(() => "");
     this.#ask = question(tend, "", config.monitorTimeout / 4);
     this.#firmware = new FirmwareKeeper(config, context);
-    const compare = () => within(config.monitorTimeout, (limit) => this.#updateAudit(limit));
+    const compare = () => withTimeout(config.monitorTimeout, (limit) => this.#updateAudit(limit));
     this.#compare = question(compare, undefined, config.monitorTimeout / 4);
   }
 
@@ -107,7 +109,7 @@ export class VmKind implements ResourceKind {
       await guard?.admit(signal);
       this.#enclose(qemu);
       try {
-        await within(FIRST_RESUME, (limit) => this.#resume(AbortSignal.any([signal, limit])))
+        await withTimeout(FIRST_RESUME, (limit) => this.#resume(AbortSignal.any([signal, limit])))
           .catch(() => ensureRunning(name, qemu, guard?.enclosure(), signal));
       } catch (error) {
         // The stop that follows would wait for a shutdown that libvirt cannot request.
@@ -132,7 +134,7 @@ export class VmKind implements ResourceKind {
 
   async #checkHost(signal: AbortSignal): Promise<void> {
     // A daemon that hangs must not delay the failover by a full start_timeout for each restart.
-    await within(this.#config.startTimeout / 4, async (limit) => {
+    await withTimeout(this.#config.startTimeout / 4, async (limit) => {
       const either = AbortSignal.any([signal, limit]);
       if (!this.#isOnMount) await checkDisks(this.#config, this.#context, either);
       await checkLibvirt(this.#config, either);

@@ -7,6 +7,7 @@
 
 import { inNetwork, parseIp } from "../../config/values/address.ts";
 import type { IpNetwork } from "../../config/types.ts";
+import { sleep } from "../../os/process/timers.ts";
 import { parseHead, type Refusal, type RequestHead } from "./request.ts";
 
 /** The maximum size of a request in bytes. */
@@ -106,7 +107,7 @@ export class HttpServer {
         open.add(served);
       } catch {
         // The client has already disconnected, or no file descriptor is available.
-        if (!this.#closed) await new Promise((resolve) => setTimeout(resolve, PAUSE));
+        if (!this.#closed) await sleep(PAUSE);
       }
     }
     await Promise.all(open);

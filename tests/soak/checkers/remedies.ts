@@ -1,12 +1,13 @@
 /** Checks that the printed remedies alone restore OK after the faults have ended. */
 import assert from "node:assert/strict";
+import { sleep } from "../../../src/os/process/timers.ts";
 import type { Problem, Step } from "../../../src/status/health_types.ts";
 import type { Outcome } from "../../e2e/network.ts";
 import { type Administrator, repair } from "../../e2e/situations/repair.ts";
 import type { Machine } from "../machine.ts";
 import type { Site } from "../site.ts";
 import type { CheckerFactory } from "../types.ts";
-import { becomes, sleep } from "../waiting.ts";
+import { becomes } from "../waiting.ts";
 
 /** The administrator does not act on a problem that ends within this many milliseconds. */
 const REACTION_TIME = 3000;

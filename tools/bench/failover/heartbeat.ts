@@ -1,4 +1,5 @@
 /** Heartbeat 3 as a contender, configured with haresources as was usual in 2005. */
+import { sleep } from "../../../src/os/process/timers.ts";
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { MachineRoom } from "./machine_room.ts";
@@ -83,7 +84,7 @@ class Heartbeat implements Cluster {
 
   rejoin(): Promise<void> {
     // It takes no second stand-by so soon after the first.
-    return new Promise((resolve) => setTimeout(resolve, 2000));
+    return sleep(2000);
   }
 
   async upgrade(node: NodeName): Promise<void> {

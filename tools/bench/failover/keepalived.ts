@@ -2,6 +2,7 @@
  * keepalived with VRRPv3 as a contender. It detects a failure after three advertisement intervals
  * plus a skew time.
  */
+import { sleep } from "../../../src/os/process/timers.ts";
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { MachineRoom } from "./machine_room.ts";
@@ -71,7 +72,7 @@ vrrp_instance V {
 
   async rejoin(node: NodeName): Promise<void> {
     for (let n = 0; n < 100 && (await this.agents(node)).length > 0; n++) {
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
     }
     await this.start(node);
   }

@@ -2,6 +2,7 @@
  * Makes a namespace look like a separate machine to programs that expect one. It gets its own host
  * name, private replacements for system directories, and its own /run and /dev/shm.
  */
+import { sleep } from "../../../src/os/process/timers.ts";
 import type { NodeName, Site } from "./site.ts";
 
 /** Runs as the last thing before the program: `$1` host name, `$2` root, then directories up to `--`. */
@@ -93,7 +94,7 @@ export class MachineRoom {
     const running = () => this.processes(node, [name]);
     Deno.kill(Math.min(...await running()), "SIGTERM");
     for (let n = 0; n < 600 && (await running()).length > 0; n++) {
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
     }
   }
 

@@ -2,6 +2,7 @@
  * Corosync and Pacemaker as a contender, with one IPaddr2 resource and no fencing. Corosync detects
  * a failure after about twice `token`.
  */
+import { sleep } from "../../../src/os/process/timers.ts";
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { MachineRoom } from "./machine_room.ts";
@@ -72,7 +73,7 @@ op monitor interval=10s
     const deadline = performance.now() + 60_000;
     while (!(await this.#monitor("b")).includes("Online: [ node-a node-b")) {
       if (performance.now() > deadline) throw new Error("pacemaker: its nodes do not meet");
-      await new Promise((resolve) => setTimeout(resolve, 200));
+      await sleep(200);
     }
     await this.#ask("b", ["crm", "configure", "load", "update", "/var/log/site.crm"]);
   }
@@ -90,7 +91,7 @@ op monitor interval=10s
   async rejoin(node: NodeName): Promise<void> {
     const standby = ["-N", `node-${node}`, "-n", "standby", "-D", "-l", "forever"];
     await this.#ask(node, ["crm_attribute", ...standby]);
-    await new Promise((resolve) => setTimeout(resolve, 3000));
+    await sleep(3000);
   }
 
   /** As a restart of the units; by hand, in maintenance-mode, resources would stay where they are. */

@@ -1,4 +1,5 @@
 /** Runs one contender at its site and injects the failures. */
+import { sleep } from "../../../src/os/process/timers.ts";
 import type { Cluster, Contender } from "./contender.ts";
 import { Probe, type ProbeReport } from "./probe.ts";
 import { responder } from "./responder.ts";
@@ -315,9 +316,4 @@ function readOr(file: string, otherwise: string): string {
   } catch {
     return otherwise;
   }
-}
-
-/** Resolves after so many milliseconds. */
-export function sleep(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }

@@ -1,8 +1,8 @@
 /** Three agents on the loopback interface, with many groups. */
 import { createReplica } from "../../../src/disk/volume_create.ts";
 import { loadConfig } from "../../../src/config/load.ts";
-import { pause } from "../../../src/resource/process/process_group.ts";
 import { request } from "../../../src/api/client.ts";
+import { pause } from "../../../src/os/process/timers.ts";
 import type { StatusDocument } from "../../../src/status/types.ts";
 import { output } from "../processes.ts";
 

@@ -10,7 +10,7 @@
 import { parseArgs } from "node:util";
 import { errorMessage } from "../../../src/base/errors.ts";
 import { formatTable, printError, printLine } from "../../../src/cli/base/output.ts";
-import { pause } from "../../../src/resource/process/process_group.ts";
+import { pause } from "../../../src/os/process/timers.ts";
 import { ROOT } from "../../source_tree.ts";
 import { output } from "../processes.ts";
 import { inNamespaces, runWith } from "../run.ts";

@@ -1,6 +1,5 @@
 /** Converts the output of a program to lines of plain text. */
-
-import { pause } from "../process_group.ts";
+import { pause } from "../../../os/process/timers.ts";
 
 /** Longest line of output that is passed on, in UTF-16 units; the rest of it is dropped. */
 const LINE_MAX = 2_000;
