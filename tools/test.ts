@@ -13,6 +13,7 @@
  *
  * @module
  */
+import { writeAllSync } from "../src/os/write_all.ts";
 import { filesUnder, ROOT } from "./source_tree.ts";
 import { HiddenPrograms } from "./test/hiding.ts";
 import { type Job, jobsOf, runInOrder, select, type TestSet } from "./test/plan.ts";
@@ -55,7 +56,7 @@ const running = new Map<Deno.ChildProcess, { text: string }>();
 
 function print(text: string): void {
   const bytes = new TextEncoder().encode(text);
-  for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
+  writeAllSync(Deno.stdout, bytes);
 }
 
 function start({ files, computes, tests, visible }: Job, { hidden }: Run): Deno.ChildProcess {

@@ -1,4 +1,5 @@
 /** Sends requests to the local agent over its unix socket. */
+import { writeAll } from "../os/write_all.ts";
 
 /** The name of the API socket in the runtime directory. */
 export const SOCKET = "agent.sock";
@@ -80,7 +81,7 @@ async function exchange(
     const head =
       `${method} ${path} HTTP/1.0\r\nHost: agent\r\nContent-Length: ${content.length}\r\n\r\n`;
     for (const bytes of [new TextEncoder().encode(head), content]) {
-      for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
+      await writeAll(connection, bytes);
     }
     const answer = await readToEnd(connection);
     const [, status] = /^HTTP\/1\.[01] (\d{3}) /.exec(answer) ?? [];

@@ -65,12 +65,6 @@ export function readFrom(file: Deno.FsFile, offset: number, length: number): Uin
   return data;
 }
 
-/** Writes all of the data. */
-export function writeTo(file: Deno.FsFile, offset: number, data: Uint8Array): void {
-  file.seekSync(offset, Deno.SeekMode.Start);
-  for (let at = 0; at < data.length;) at += file.writeSync(data.subarray(at));
-}
-
 /** Whether a path exists. Any other error is thrown, so that it is not mistaken for absence. */
 export function exists(path: string): boolean {
   try {

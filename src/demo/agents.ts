@@ -5,6 +5,7 @@
  */
 import { selfCommand } from "../agent/self.ts";
 import { errorMessage } from "../base/errors.ts";
+import { writeAllSync } from "../os/write_all.ts";
 import type { Files } from "./configuration.ts";
 import { type NodeName, NODES, type Stage } from "./stage.ts";
 
@@ -142,7 +143,7 @@ async function keepLog(output: ReadableStream<Uint8Array>, path: string): Promis
   const log = Deno.openSync(path, { create: true, append: true });
   try {
     for await (const bytes of output) {
-      for (let at = 0; at < bytes.length;) at += log.writeSync(bytes.subarray(at));
+      writeAllSync(log, bytes);
     }
   } finally {
     log.close();

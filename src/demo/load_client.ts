@@ -9,6 +9,7 @@
  * @module
  */
 import { sleep } from "../os/process/timers.ts";
+import { writeAll, writeAllSync } from "../os/write_all.ts";
 import {
   ANSWER_HEADER,
   Operation,
@@ -17,7 +18,6 @@ import {
   recordContent,
   recordHash,
   REQUEST_HEADER,
-  writeFull,
 } from "./record_protocol.ts";
 
 /** A request that takes longer is abandoned and retried on a new connection. */
@@ -153,7 +153,7 @@ class LoadClient {
       view.setUint32(0, operation);
       view.setUint32(4, index);
       if (content) request.set(content, REQUEST_HEADER);
-      await writeFull(conn, request);
+      await writeAll(conn, request);
       const answer = new Uint8Array(ANSWER_HEADER + (content ? 0 : RECORD_SIZE));
       if (!await readFull(conn, answer)) throw new Deno.errors.UnexpectedEof("no answer");
       return answer.subarray(ANSWER_HEADER);
@@ -184,5 +184,5 @@ class LoadClient {
 
 function emit(report: LoadReport): void {
   const line = new TextEncoder().encode(`${JSON.stringify(report)}\n`);
-  for (let at = 0; at < line.length;) at += Deno.stdout.writeSync(line.subarray(at));
+  writeAllSync(Deno.stdout, line);
 }

@@ -49,8 +49,3 @@ export async function readFull(conn: Deno.Conn, target: Uint8Array): Promise<boo
   }
   return true;
 }
-
-/** Writes all of `bytes`. */
-export async function writeFull(conn: Deno.Conn, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length;) at += await conn.write(bytes.subarray(at));
-}

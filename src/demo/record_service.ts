@@ -5,13 +5,13 @@
  * @module
  */
 import { NbdConnection } from "../nbd_client/nbd_connection.ts";
+import { writeAll } from "../os/write_all.ts";
 import {
   ANSWER_HEADER,
   Operation,
   readFull,
   RECORD_SIZE,
   REQUEST_HEADER,
-  writeFull,
 } from "./record_protocol.ts";
 
 /** Serves records from the export at `socket` on TCP `host:port` until the process is ended. */
@@ -35,11 +35,11 @@ async function serveConnection(volume: NbdConnection, conn: Deno.TcpConn): Promi
       const content = new Uint8Array(RECORD_SIZE);
       if (!await readFull(conn, content)) return;
       await volume.write(offset, content, { fua: true });
-      await writeFull(conn, new Uint8Array(ANSWER_HEADER));
+      await writeAll(conn, new Uint8Array(ANSWER_HEADER));
     } else {
       const answer = new Uint8Array(ANSWER_HEADER + RECORD_SIZE);
       answer.set(await volume.read(offset, RECORD_SIZE), ANSWER_HEADER);
-      await writeFull(conn, answer);
+      await writeAll(conn, answer);
     }
   }
 }

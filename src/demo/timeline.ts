@@ -5,6 +5,7 @@
  */
 import { request } from "../api/client.ts";
 import { sleep } from "../os/process/timers.ts";
+import { writeAllSync } from "../os/write_all.ts";
 
 /** Rules of the event log that are too frequent to show even with `--verbose`. */
 const DETAILS: ReadonlySet<string> = new Set(["link-bound", "link-up", "link-down", "peer-alive"]);
@@ -78,7 +79,7 @@ export class Timeline {
 
 function write(text: string): void {
   const bytes = encoder.encode(text);
-  for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
+  writeAllSync(Deno.stdout, bytes);
 }
 
 /** The fields of an event log entry that the demo uses. */

@@ -1,4 +1,5 @@
 /** Uses the kernel's tables to find other users of a backing disk on this machine. */
+import { namesIn } from "../os/best_effort.ts";
 import { deviceOf, parseMountTable } from "../resource/mount/mount_table.ts";
 import { readAttribute, sysfsDirectory } from "./block_device.ts";
 
@@ -26,15 +27,6 @@ export function withPartitions(directory: string | undefined): string[] {
   if (directory === undefined) return [];
   const inside = namesIn(directory).map((name) => `${directory}/${name}`);
   return [directory, ...inside.filter((each) => readAttribute(each, "partition") !== undefined)];
-}
-
-/** The entries of a directory; none if it cannot be read, as in a container without sysfs. */
-export function namesIn(directory: string): string[] {
-  try {
-    return [...Deno.readDirSync(directory)].map(({ name }) => name).sort();
-  } catch {
-    return [];
-  }
 }
 
 function usersOf(directory: string): Holder[] {

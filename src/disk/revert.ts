@@ -7,6 +7,7 @@
 import { randomBytes } from "node:crypto";
 import type { Config, VolumeConfig } from "../config/types.ts";
 import { bootId } from "../os/clock.ts";
+import { writeAt } from "../os/disk/durable_file.ts";
 import {
   CHUNK_BYTES,
   findHeader,
@@ -117,9 +118,4 @@ function update({ metadata, metaStart }: ReplicaDisk, path: string, change: Part
     file.syncSync();
     metadata.set(page, offset);
   }
-}
-
-function writeAt(file: Deno.FsFile, offset: number, bytes: Uint8Array): void {
-  file.seekSync(offset, Deno.SeekMode.Start);
-  for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
 }

@@ -2,9 +2,10 @@
 import { dirname } from "node:path";
 import { MIN_STORE } from "../config/sections/snapshots.ts";
 import type { VolumeConfig } from "../config/types.ts";
-import { syncDirectory } from "../os/disk/files.ts";
+import { syncDirectory } from "../os/disk/durable_file.ts";
 import { errnoText } from "../os/errno.ts";
 import { lastErrno, libc } from "../os/libc.ts";
+import { writeAllSync } from "../os/write_all.ts";
 import { emptyStore, findHeader, TABLE_OFFSET } from "../snapshot/format.ts";
 import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt } from "./disk_content.ts";
@@ -35,7 +36,7 @@ export function createStore(volume: VolumeConfig, path: string, force: boolean):
     if (bytes < MIN_STORE) throw new DiskError(`the store ${path} is smaller than 1 MiB`);
     using file = Deno.openSync(path, { write: true });
     const start = emptyStore(volume.name);
-    for (let at = 0; at < start.length;) at += file.writeSync(start.subarray(at));
+    writeAllSync(file, start);
     file.syncSync();
     if (made.length > 0) syncDirectory(dirname(path));
     return bytes;

@@ -9,8 +9,9 @@ import { dirname } from "node:path";
 import { errorMessage } from "../base/errors.ts";
 import type { VolumeConfig } from "../config/types.ts";
 import { bootId } from "../os/clock.ts";
-import { syncDirectory } from "../os/disk/files.ts";
+import { syncDirectory } from "../os/disk/durable_file.ts";
 import { OsError } from "../os/libc.ts";
+import { writeAllSync } from "../os/write_all.ts";
 import { formatMetadata, type MetadataChunk } from "../volume/disk/format.ts";
 import {
   autoLogExtents,
@@ -122,7 +123,7 @@ export function createReplica(
         node,
       }),
     );
-    for (const path of made) syncDirectory(dirname(path));
+    made.forEach(syncCreation);
     if (renewed) offsite.markUsed();
     const { metaDisk, metaStart, metaBytes } = plan;
     const newFile = made.includes(plan.disk);
@@ -288,7 +289,7 @@ function writeChunks(path: string, start: number, chunks: Iterable<MetadataChunk
     for (const { offset, bytes } of chunks) {
       if (SUPERBLOCK_OFFSETS.includes(offset)) file.syncSync();
       file.seekSync(start + offset, Deno.SeekMode.Start);
-      for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
+      writeAllSync(file, bytes);
     }
     file.syncSync();
   } finally {
@@ -298,4 +299,12 @@ function writeChunks(path: string, start: number, chunks: Iterable<MetadataChunk
 
 function randomHex(): string {
   return randomBytes(8).toString("hex");
+}
+
+function syncCreation(path: string): void {
+  try {
+    syncDirectory(dirname(path));
+  } catch (error) {
+    throw new DiskError(`fsync ${dirname(path)}: ${errorMessage(error)}`, { cause: error });
+  }
 }

@@ -11,6 +11,7 @@ import {
   type NbdPending,
   type NbdSubmission,
 } from "../nbd/mod.ts";
+import { writeAll } from "../os/write_all.ts";
 
 /** The server answered a request with an error. */
 export class NbdRequestError extends Error {
@@ -207,7 +208,7 @@ export class NbdConnection {
   async #drainQueue(): Promise<void> {
     try {
       for (let head = this.#queue.shift(); head !== undefined; head = this.#queue.shift()) {
-        for (let at = 0; at < head.length;) at += await this.#conn.write(head.subarray(at));
+        await writeAll(this.#conn, head);
       }
     } catch (error) {
       this.#end(errorMessage(error));

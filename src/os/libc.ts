@@ -46,8 +46,6 @@ const SYMBOLS = {
   fcntl: { parameters: ["i32", "i32", "i64"], result: "i32" },
   fdatasync: { parameters: ["i32"], result: "i32" },
   flock: { parameters: ["i32", "i32"], result: "i32" },
-  fsync: { parameters: ["i32"], result: "i32" },
-  ftruncate: { parameters: ["i32", "i64"], result: "i32" },
   getpeername: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
   getsockname: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
   getsockopt: { parameters: ["i32", "i32", "i32", "buffer", "buffer"], result: "i32" },
@@ -143,7 +141,6 @@ export const libc: Libc = {
   fallocate: (fd, mode, offset, length) =>
     raw.fallocate(fd, mode, wide(0, offset), wide(1, length)),
   fcntl: (fd, what, argument) => raw.fcntl(fd, what, wide(0, argument)),
-  ftruncate: (fd, length) => raw.ftruncate(fd, wide(0, length)),
   ioctl: (fd, what, argument) => raw.ioctl(fd, wide(0, what), argument),
   lseek: (fd, offset, whence) => raw.lseek(fd, wide(0, offset), whence),
   mmap: (address, length, protection, flags, fd, offset) =>

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { addKey, createKeyFile } from "../../src/config/secrets/key_file.ts";
-import { createFolderOf } from "../../src/config/secrets/folder_sync.ts";
+import { createFolderOf } from "../../src/os/disk/durable_file.ts";
 import { withDirectory } from "../status/fixtures.ts";
 
 /** The inodes that `work` syncs, in order. */

@@ -11,8 +11,8 @@ import {
   recordContent,
   recordHash,
   REQUEST_HEADER,
-  writeFull,
 } from "../../src/demo/record_protocol.ts";
+import { writeAll } from "../../src/os/write_all.ts";
 
 Deno.test("every record has content of its own, for each index and each writing", () => {
   const hashes = new Set<string>();
@@ -40,11 +40,11 @@ async function forgetfulService(listener: Deno.TcpListener, forgotten: number): 
           const content = new Uint8Array(RECORD_SIZE);
           await readFull(conn, content);
           if (index !== forgotten) records.set(index, content);
-          await writeFull(conn, new Uint8Array(ANSWER_HEADER));
+          await writeAll(conn, new Uint8Array(ANSWER_HEADER));
         } else {
           const answer = new Uint8Array(ANSWER_HEADER + RECORD_SIZE);
           answer.set(records.get(index) ?? new Uint8Array(RECORD_SIZE), ANSWER_HEADER);
-          await writeFull(conn, answer);
+          await writeAll(conn, answer);
         }
       }
     } catch (error) {

@@ -1,17 +1,14 @@
 import assert from "node:assert/strict";
+import { syncDirectory, writeFileAtomically } from "../../src/os/disk/durable_file.ts";
 import {
   closeDisk,
   diskSize,
   extentAt,
   forgetCached,
   isCachedRange,
-  lockDirectory,
   openDisk,
   sectorSize,
-  syncDirectory,
-  writeFileAtomically,
 } from "../../src/os/disk/files.ts";
-import { fromFileUrl } from "./paths.ts";
 
 function withDirectory(run: (directory: string) => void | Promise<void>): () => Promise<void> {
   return async () => {
@@ -36,7 +33,7 @@ Deno.test(
     Deno.mkdirSync(`${directory}/taken`);
     Deno.writeTextFileSync(`${directory}/taken/x`, "");
     assert.throws(() => writeFileAtomically(`${directory}/taken`, new Uint8Array(3)));
-    assert.ok(!existsSync(`${directory}/taken.tmp`));
+    assert.ok(!existsSync(`${directory}/taken.new`));
     assert.throws(() => syncDirectory(`${directory}/none`), { code: "ENOENT" });
   }),
 );
@@ -68,46 +65,6 @@ Deno.test(
       closeDisk(fd);
     }
     assert.throws(() => closeDisk(fd), { code: "EBADF" });
-  }),
-);
-
-Deno.test(
-  "a directory is locked by one process, which is named to the other",
-  withDirectory(async (directory) => {
-    const lock = lockDirectory(directory);
-    assert.throws(() => lockDirectory(directory), {
-      code: "EAGAIN",
-      message: new RegExp(`lock \\(held by process ${Deno.pid}\\): EAGAIN`),
-    });
-    lock.release();
-    lock.release();
-    const script = `
-      import { lockDirectory } from ${
-      JSON.stringify(import.meta.resolve("../../src/os/disk/files.ts"))
-    };
-      lockDirectory(Deno.args[0]);
-      console.log("locked");
-      await Deno.stdin.read(new Uint8Array(1));
-    `;
-    const file = `${directory}/holder.ts`;
-    Deno.writeTextFileSync(file, script);
-    const child = new Deno.Command(Deno.execPath(), {
-      args: ["run", "-A", "--quiet", "--config", fromFileUrl("../../deno.json"), file, directory],
-      stdin: "piped",
-      stdout: "piped",
-    }).spawn();
-    const reader = child.stdout.getReader();
-    try {
-      assert.match(new TextDecoder().decode((await reader.read()).value), /locked/);
-      assert.throws(() => lockDirectory(directory), new RegExp(`held by process ${child.pid}`));
-    } finally {
-      child.kill("SIGKILL");
-      await child.status;
-      await reader.cancel();
-      await child.stdin.abort().catch(() => {});
-    }
-    // The kernel has let go with the process.
-    lockDirectory(directory).release();
   }),
 );
 

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { writeAll } from "../../os/write_all.ts";
 
 /** A server that sends more than this in one reply is not an upsd. */
 const MOST = { characters: 4096, lines: 4096 } as const;
@@ -61,7 +62,7 @@ export class Upsd {
    */
   async request(...words: readonly string[]): Promise<string[]> {
     const bytes = new TextEncoder().encode(`${words.map(quoteWord).join(" ")}\n`);
-    for (let at = 0; at < bytes.length;) at += await this.#connection.write(bytes.subarray(at));
+    await writeAll(this.#connection, bytes);
     return await this.#nextLine();
   }
 

@@ -1,5 +1,6 @@
 /** A small file in the state directory that is written in the background. */
-import { dirname } from "node:path";
+import { basename, dirname } from "node:path";
+import { replaceFileInBackground } from "../../os/disk/durable_file.ts";
 import { waitAtMost } from "../../os/process/timers.ts";
 
 /**
@@ -35,17 +36,8 @@ export class LazyFile {
     for (let text = this.#next; text !== null; text = this.#next) {
       this.#next = null;
       try {
-        using file = await Deno.open(`${this.#path}.new`, {
-          write: true,
-          create: true,
-          mode: 0o600,
-        });
-        await file.truncate();
-        await file.write(new TextEncoder().encode(text));
-        await file.syncData();
-        await Deno.rename(`${this.#path}.new`, this.#path);
-        using directory = await Deno.open(dirname(this.#path));
-        await directory.sync();
+        const bytes = new TextEncoder().encode(text);
+        (await replaceFileInBackground(dirname(this.#path), basename(this.#path), bytes)).close();
       } catch {
         // A full disk is reported elsewhere, and the file's previous content is still mostly
         // useful.

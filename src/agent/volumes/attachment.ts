@@ -1,6 +1,7 @@
 /** The main thread's side of this node's attachment to one shared volume. */
 import type { RelayMessage } from "../../dataplane/attachments/messages.ts";
 import type { RelayOrder, RelayStatus } from "../../attachment/relay_types.ts";
+import { tryRemove } from "../../os/best_effort.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
 import type { KernelDevice } from "./kernel_device.ts";
 import type { VolumeConfig } from "../../config/types.ts";
@@ -14,7 +15,6 @@ import { primaryGroupName } from "../../config/ties/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
 import type { Managed } from "./managed.ts";
-import { removeSocket } from "../../dataplane/clients/export_listener.ts";
 
 /** What an attachment needs from the agent. */
 export interface AttachmentParts extends VolumesInit {
@@ -202,7 +202,7 @@ export class Attachment {
     if (this.isInUse) {
       this.device?.serving(this.#worker!, null);
       // A hung thread is still listening, which would keep the next one from using the path.
-      removeSocket(this.#volume.export.path);
+      tryRemove(this.#volume.export.path);
       // The clients have lost their connections, so a later open must not continue with them.
       this.#inherited = "";
     }

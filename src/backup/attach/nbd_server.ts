@@ -9,6 +9,7 @@ import {
   type NbdRequest,
   SerialSession,
 } from "../../nbd/mod.ts";
+import { writeAll } from "../../os/write_all.ts";
 import type { BackupView } from "./view.ts";
 
 const MAX_CLIENTS = 16;
@@ -55,7 +56,7 @@ async function serveClient(socket: Deno.Conn, view: BackupView): Promise<void> {
       if (count === null) return;
       session.received(input.subarray(0, count));
     } else if (step instanceof Uint8Array) {
-      for (let at = 0; at < step.length;) at += await socket.write(step.subarray(at));
+      await writeAll(socket, step);
     } else {
       const error = await perform(step).catch(() => NBD_ERROR.EIO);
       const { header, dataBytes } = session.replyTo(step, error);

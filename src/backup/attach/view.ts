@@ -7,7 +7,8 @@
  *
  * @module
  */
-import { type Image, readFrom, writeTo } from "../image.ts";
+import { writeAt } from "../../os/disk/durable_file.ts";
+import { type Image, readFrom } from "../image.ts";
 import type { Manifest } from "../manifest.ts";
 import { assemble, BackupError, RANGE_BYTES } from "../patch.ts";
 import type { Repository } from "../repository.ts";
@@ -60,7 +61,7 @@ export class BackupView implements Image, Disposable {
       const content = new Uint8Array(BLOCK);
       if (count < BLOCK) content.set(await this.#block(block));
       content.set(data.subarray(at, at + count), skip);
-      writeTo(this.#overlay ??= openNameless(), slot * BLOCK, content);
+      writeAt(this.#overlay ??= openNameless(), slot * BLOCK, content);
       this.#slots.set(block, slot);
     });
   }

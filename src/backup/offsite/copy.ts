@@ -9,11 +9,12 @@
  * @module
  */
 import { contentOf } from "../../disk/disk_content.ts";
-import { closeDisk, diskSize, openDisk, syncDirectory } from "../../os/disk/files.ts";
+import { syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
+import { closeDisk, diskSize, openDisk } from "../../os/disk/files.ts";
 import { ERRNO } from "../../os/errno.ts";
 import { lastErrno, libc, throwErrno } from "../../os/libc.ts";
 import type { SnapshotLabel } from "../../wire/snapshot_frames.ts";
-import { exists, readFrom, writeTo } from "../image.ts";
+import { exists, readFrom } from "../image.ts";
 import { BackupError, BusyError, pieceSums, RANGE_BYTES, unpack } from "../patch.ts";
 import { appendRecord, readRecords } from "./journal.ts";
 import { EMPTY, type OffsiteState, readState, writeState } from "./state.ts";
@@ -141,7 +142,7 @@ export class OffsiteCopy implements Disposable {
       throw new BackupError(`the data for offset ${start} arrived damaged`);
     }
     if (update.journal !== null) appendRecord(update.journal, start, sum, packed);
-    else for (const { offset, data } of extents) writeTo(this.#image, start + offset, data);
+    else for (const { offset, data } of extents) writeAt(this.#image, start + offset, data);
     update.records++;
   }
 
@@ -264,7 +265,7 @@ export class OffsiteCopy implements Disposable {
       // Any damage is found before the image is changed further.
       for (const _ of readRecords(this.#journalPath, pending));
       for (const { offset, data } of readRecords(this.#journalPath, pending)) {
-        writeTo(this.#image, offset, data);
+        writeAt(this.#image, offset, data);
       }
       this.#image.syncSync();
       this.#save({ pending: 0, modifiedAt: this.#modifiedAt });

@@ -5,7 +5,8 @@
  */
 import { Buffer } from "node:buffer";
 import { crc32 } from "node:zlib";
-import { readFrom, writeTo } from "../image.ts";
+import { writeAt } from "../../os/disk/durable_file.ts";
+import { readFrom } from "../image.ts";
 import { BackupError, type Extent, unpack } from "../patch.ts";
 
 const [SIZE_AT, SUM_AT, CRC_AT, HEADER_BYTES] = [8, 12, 44, 48];
@@ -22,7 +23,7 @@ export function appendRecord(
   header.writeUInt32BE(packed.length, SIZE_AT);
   header.write(sum, SUM_AT, "hex");
   header.writeUInt32BE(crc32(header.subarray(0, CRC_AT)), CRC_AT);
-  writeTo(file, file.statSync().size, Buffer.concat([header, packed]));
+  writeAt(file, file.statSync().size, Buffer.concat([header, packed]));
 }
 
 /** The extents in the first records, with their offsets in the image. Throws at any damage. */

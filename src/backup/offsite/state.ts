@@ -1,5 +1,5 @@
 /** The file that describes an off-site copy. Replacing it is the commit of an update. */
-import { writeFileAtomically } from "../../os/disk/files.ts";
+import { writeFileAtomically } from "../../os/disk/durable_file.ts";
 import { encode } from "../../wire/link_messages.ts";
 import { count, flag, list, name, object, oneOf, optional, orNull } from "../../wire/shape.ts";
 import { labelShape } from "../../wire/snapshot_frames.ts";

@@ -1,8 +1,8 @@
 /** Keeps a repository in a directory. Files are written under a temporary name, and then renamed. */
 import { dirname } from "node:path";
-import { syncDirectory } from "../../os/disk/files.ts";
+import { syncDirectory, writeAt } from "../../os/disk/durable_file.ts";
 import { NOTHING } from "../../wire/link_messages.ts";
-import { exists, writeTo } from "../image.ts";
+import { exists } from "../image.ts";
 import { BackupError } from "../patch.ts";
 import { DeniedError, FORMAT_FILE, type Storage } from "./storage.ts";
 
@@ -122,6 +122,6 @@ export class Directory implements Storage {
 
 async function writeDurably(path: string, bytes: Uint8Array): Promise<void> {
   using file = Deno.openSync(path, { write: true, create: true, truncate: true, mode: 0o600 });
-  writeTo(file, 0, bytes);
+  writeAt(file, 0, bytes);
   await file.sync();
 }

@@ -4,10 +4,11 @@ import { message } from "@optique/core/message";
 import { argument } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
 import { BackupKey } from "../../backup/encryption.ts";
+import { writeNewFile } from "../../os/disk/durable_file.ts";
 import { encode } from "../../wire/link_messages.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf, writeNewFile } from "../base/new_file.ts";
+import { reasonOf } from "../base/file_errors.ts";
 import { printLine } from "../base/output.ts";
 import { readKey } from "../check/backup_secrets.ts";
 

@@ -4,6 +4,7 @@ import type { Manifest } from "../../backup/manifest.ts";
 import { RANGE_BYTES } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { damagedRanges, restorable, restore } from "../../backup/transfer.ts";
+import { syncDirectoryInBackground } from "../../os/disk/durable_file.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -141,8 +142,7 @@ async function restoreToFile(
   await file.truncate(manifest.head.snapshot.size);
   await fill(repository, manifest, { ...await openFile(partial), isBlank });
   await Deno.rename(partial, path);
-  using directory = await Deno.open(dirname(path));
-  await directory.sync();
+  await syncDirectoryInBackground(dirname(path));
 }
 
 async function refuseExisting(path: string): Promise<void> {

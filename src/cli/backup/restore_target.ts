@@ -1,7 +1,9 @@
 /** Opens what a restore writes to: a file, a block device or the volume. */
-import { type Image, readFrom, writeTo } from "../../backup/image.ts";
+import { type Image, readFrom } from "../../backup/image.ts";
 import { snapshotSocket } from "../../config/sections/snapshots.ts";
 import { NbdConnection } from "../../nbd_client/nbd_connection.ts";
+import { writeAt } from "../../os/disk/durable_file.ts";
+import { writeAll } from "../../os/write_all.ts";
 import { RESTORE_MARK } from "../../snapshot/names.ts";
 import { CommandError } from "../base/exit.ts";
 import { servedHere, storeOf, type Subject, tell } from "../snapshot/inventory.ts";
@@ -61,9 +63,9 @@ async function writeInBackground(
   offset: number,
   data: Uint8Array,
 ): Promise<void> {
-  if (data.length < LARGE_WRITE_BYTES) return writeTo(file, offset, data);
+  if (data.length < LARGE_WRITE_BYTES) return writeAt(file, offset, data);
   file.seekSync(offset, Deno.SeekMode.Start);
-  for (let at = 0; at < data.length;) at += await file.write(data.subarray(at));
+  await writeAll(file, data);
 }
 
 /** Marks a volume for the restore of this backup. */

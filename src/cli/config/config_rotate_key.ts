@@ -23,7 +23,7 @@ import { RemoteNode } from "../copy/remote_node.ts";
 import { lockFolderOf, Replacement } from "../copy/replacement.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { checkKey } from "../init/this_machine.ts";
-import { reasonOf } from "../base/new_file.ts";
+import { reasonOf } from "../base/file_errors.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { type SshOptions, sshOptions } from "../base/ssh.ts";

@@ -14,7 +14,7 @@ import { distrusted } from "../../config/secrets/trust.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { checkKey, nodeHere } from "../init/this_machine.ts";
-import { reasonOf } from "../base/new_file.ts";
+import { reasonOf } from "../base/file_errors.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import type { SshOptions } from "../base/ssh.ts";

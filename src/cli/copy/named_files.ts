@@ -9,7 +9,7 @@ import {
   type NamedFile,
 } from "../../resource/host/named_files.ts";
 import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfThere } from "../base/new_file.ts";
+import { reasonOf, statIfThere } from "../base/file_errors.ts";
 import type { Parcel } from "./orders.ts";
 
 /**

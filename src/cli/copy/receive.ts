@@ -15,7 +15,7 @@ import { refuseOtherKey } from "../check/backup_secrets.ts";
 import { hostFindings } from "../check/check_host.ts";
 import type { Command } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf, statIfThere } from "../base/new_file.ts";
+import { reasonOf, statIfThere } from "../base/file_errors.ts";
 import { printLine } from "../base/output.ts";
 import { hasOneOf } from "../base/own_addresses.ts";
 import { lineOf, messagesIn, nextWithin, type Order, type Parcel } from "./orders.ts";

@@ -1,10 +1,10 @@
 /** Replaces several files on one machine together, and can restore them until the commit. */
 import { Buffer } from "node:buffer";
 import { basename, dirname, join } from "node:path";
+import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfThere, writeNewFile } from "../base/new_file.ts";
+import { reasonOf, statIfThere } from "../base/file_errors.ts";
 import type { Parcel } from "./orders.ts";
-import { syncFolderOf } from "../../config/secrets/folder_sync.ts";
 
 interface Entry {
   /** The path with symbolic links resolved, so that the links themselves are not replaced. */

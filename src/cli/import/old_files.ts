@@ -5,7 +5,7 @@ import { includesOf } from "../../import/import.ts";
 import type { Surroundings } from "../../import/result/draft.ts";
 import type { SourceFile } from "../../import/tree/item.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf } from "../base/new_file.ts";
+import { reasonOf } from "../base/file_errors.ts";
 
 /** A configuration has a few kilobytes, so a much larger file is a mistake. */
 const MAX_BYTES = 16 << 20;

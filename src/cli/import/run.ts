@@ -2,8 +2,9 @@
 import { importConfiguration, type Imported } from "../../import/import.ts";
 import type { Answers } from "../../import/result/answers.ts";
 import { ImportError } from "../../import/tree/item.ts";
+import { writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf, writeNewFile } from "../base/new_file.ts";
+import { reasonOf } from "../base/file_errors.ts";
 import { printError, printLine, writeText } from "../base/output.ts";
 import { readFiles, THIS_MACHINE } from "./old_files.ts";
 import { askForGaps, fenceAgentsOf, serverOf } from "./questions.ts";

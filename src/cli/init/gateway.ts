@@ -1,5 +1,6 @@
 /** Finds the gateway that `init` offers as a ping target. */
 import { inNetwork, isLinkLocal, parseIp, parsePrefix } from "../../config/values/address.ts";
+import { readTextOrEmpty } from "../../os/best_effort.ts";
 
 /** The kernel's routing tables as text: see proc_net(5). */
 export interface RouteTables {
@@ -10,7 +11,10 @@ export interface RouteTables {
 /** Returns a default gateway in the network of one of these virtual IP addresses. */
 export function gatewayOf(
   addresses: readonly string[],
-  tables: RouteTables = { ipv4: read("route"), ipv6: read("ipv6_route") },
+  tables: RouteTables = {
+    ipv4: readTextOrEmpty("/proc/net/route"),
+    ipv6: readTextOrEmpty("/proc/net/ipv6_route"),
+  },
 ): string | undefined {
   const networks = addresses.map((each) => parsePrefix(each))
     .flatMap((each) => "value" in each ? [each.value] : []);
@@ -28,13 +32,4 @@ function defaultGateways({ ipv4, ipv6 }: RouteTables): string[] {
     ...ipv6.matchAll(/^0{32} 00 \S+ \S+ ([0-9a-f]{32}) /gm)
       .map(([, hex]) => hex!.match(/.{4}/g)!.join(":")),
   ];
-}
-
-function read(table: string): string {
-  try {
-    return Deno.readTextFileSync(`/proc/net/${table}`);
-  } catch {
-    // The kernel has no support for this address family.
-    return "";
-  }
 }

@@ -1,7 +1,7 @@
 /** The commands to run on each node after `init`. The indented lines can be pasted into a shell. */
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
-import { statIfThere } from "../base/new_file.ts";
+import { statIfThere } from "../base/file_errors.ts";
 import { nodeOfHost } from "../base/options.ts";
 import { addressesOf } from "../base/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";

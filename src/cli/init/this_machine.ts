@@ -4,14 +4,14 @@ import { checkSize, DiskError } from "../../disk/disk.ts";
 import { createKeyFile, loadKeys } from "../../config/secrets/key_file.ts";
 import { secretsOf } from "../../agent/fencing/fence_agent.ts";
 import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
+import { createFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { hostFindings } from "../check/check_host.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf, statIfThere, writeNewFile } from "../base/new_file.ts";
+import { reasonOf, statIfThere } from "../base/file_errors.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { addressesOf, hasOneOf } from "../base/own_addresses.ts";
 import { lookAtDisk } from "./own_disk.ts";
-import { createFolderOf } from "../../config/secrets/folder_sync.ts";
 
 /**
  * Identifies the local node by `--node`, otherwise by the host name, and finally by an IP address.

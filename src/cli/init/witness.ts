@@ -4,7 +4,7 @@ import { parseConfig } from "../../config/parse.ts";
 import { formatProblem, type Problem } from "../../config/syntax/problem.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { statIfThere } from "../base/new_file.ts";
+import { statIfThere } from "../base/file_errors.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
 import { ownAddresses } from "../base/own_addresses.ts";

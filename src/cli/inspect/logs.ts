@@ -21,7 +21,7 @@ import { logFilesOf } from "../../status/resource_logs.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
-import { reasonOf, statIfThere } from "../base/new_file.ts";
+import { reasonOf, statIfThere } from "../base/file_errors.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { groupMeantOn, groupsMeant } from "../../config/ties/instances.ts";

@@ -1,6 +1,7 @@
 /** Stores how far a rolling update has come, so that it can continue after a failure or a reboot. */
+import { writeFileAtomically } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfThere, writeNewFile } from "../base/new_file.ts";
+import { reasonOf, statIfThere } from "../base/file_errors.ts";
 
 /** The steps for one node, in order. */
 export const STEPS = ["standby", "run", "reboot", "rejoin"] as const;
@@ -63,12 +64,7 @@ export class ProgressFile implements Disposable {
 
   /** Replaces the file durably. */
   write(progress: Progress): void {
-    const next = `${this.#path}.new`;
-    if (statIfThere(next) !== undefined) Deno.removeSync(next);
-    writeNewFile(next, new TextEncoder().encode(`${JSON.stringify(progress)}\n`), 0o600);
-    Deno.renameSync(next, this.#path);
-    using directory = Deno.openSync(this.#path.replace(/[^/]*$/, ""));
-    directory.syncSync();
+    writeFileAtomically(this.#path, new TextEncoder().encode(`${JSON.stringify(progress)}\n`));
   }
 
   /** The update is complete. */

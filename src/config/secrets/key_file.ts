@@ -10,8 +10,8 @@
  */
 
 import { errorMessage } from "../../base/errors.ts";
+import { writeFileAtomically, writeNewFile } from "../../os/disk/durable_file.ts";
 import { formatProblem, type Problem, Problems, WHOLE_FILE } from "../syntax/problem.ts";
-import { syncFolderOf } from "./folder_sync.ts";
 
 /** The keys of a cluster, by key id. */
 export interface ClusterKeys {
@@ -137,41 +137,17 @@ export function loadKeys(path: string): ClusterKeys {
 
 /** Creates a key file with mode 0600 and one random key. Throws if the file already exists. */
 export function createKeyFile(path: string): void {
-  const file = Deno.openSync(path, { write: true, createNew: true, mode: 0o600 });
-  try {
-    const text =
-      "# The key of a bascule cluster. Copy this file to every node, and keep it secret.\n" +
-      `1 ${newKey()}\n`;
-    writeAll(file, new TextEncoder().encode(text));
-    file.syncSync();
-    syncFolderOf(path);
-  } catch (error) {
-    Deno.removeSync(path);
-    throw error;
-  } finally {
-    file.close();
-  }
+  const text =
+    "# The key of a bascule cluster. Copy this file to every node, and keep it secret.\n" +
+    `1 ${newKey()}\n`;
+  writeNewFile(path, new TextEncoder().encode(text), 0o600);
 }
 
 /** Atomically adds a random key at the top of a valid key file, and returns its id. */
 export function addKey(path: string): number {
   const { id, beside } = keyFileTexts(path);
   const place = Deno.realPathSync(path);
-  const { uid, gid } = Deno.statSync(place);
-  const temporary = `${place}.new`;
-  const file = Deno.openSync(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
-  try {
-    if (uid !== Deno.uid()) Deno.chownSync(temporary, uid, gid);
-    writeAll(file, new TextEncoder().encode(beside));
-    file.syncSync();
-    Deno.renameSync(temporary, place);
-  } catch (error) {
-    Deno.removeSync(temporary);
-    throw error;
-  } finally {
-    file.close();
-  }
-  syncFolderOf(place);
+  writeFileAtomically(place, new TextEncoder().encode(beside), Deno.statSync(place));
   return id;
 }
 
@@ -230,9 +206,4 @@ function readAll(file: Deno.FsFile): string {
     length += read;
   }
   return new TextDecoder().decode(buffer.subarray(0, length));
-}
-
-function writeAll(file: Deno.FsFile, bytes: Uint8Array): void {
-  let written = 0;
-  while (written < bytes.length) written += file.writeSync(bytes.subarray(written));
 }

@@ -1,5 +1,6 @@
 /** The listening socket of an export, and its access control. */
 import { ipBytes } from "../../base/ip.ts";
+import { tryRemove } from "../../os/best_effort.ts";
 import type { ExportInit, TcpExportInit } from "../control/messages.ts";
 import type { Completion, Operations } from "../memory/operations.ts";
 import { inNetwork } from "../../config/values/address.ts";
@@ -76,7 +77,7 @@ export class ExportListener implements Completion {
     const { path, tcp, shared } = this.#settings;
     if (shared || tcp !== null) return;
     // A thread that resumes after a hang must not remove the socket of its successor.
-    if (this.#inode === null || this.#inode === inodeOf(path)) removeSocket(path);
+    if (this.#inode === null || this.#inode === inodeOf(path)) tryRemove(path);
   }
 
   /** Retries a failed accept. Called periodically. */
@@ -135,15 +136,6 @@ export class ExportListener implements Completion {
       if (!(error instanceof OsError)) throw error;
     }
     return false;
-  }
-}
-
-/** Removes the Unix socket of an export, if that is possible. */
-export function removeSocket(path: string): void {
-  try {
-    Deno.removeSync(path);
-  } catch {
-    // The next attempt to listen reports any problem.
   }
 }
 

@@ -1,16 +1,16 @@
-/** Durable file writes: both the complete content and the directory entry reach stable storage. */
+/** Writes files atomically and durably: both the content and the directory entry are flushed. */
+import { basename, dirname } from "node:path";
+import { writeAll, writeAllSync } from "../write_all.ts";
+import { tryRemove } from "../best_effort.ts";
 
 const REPLACEMENT = { create: true, truncate: true, write: true, mode: 0o600 };
 
-/** Writes all of `bytes` at `offset`. Throws what the disk refuses. */
+type Owner = Pick<Deno.FileInfo, "uid" | "gid">;
+
+/** Writes all of `bytes` at `offset`, without flushing them. */
 export function writeAt(file: Deno.FsFile, offset: number, bytes: Uint8Array): void {
   file.seekSync(offset, Deno.SeekMode.Start);
-  let at = 0;
-  while (at < bytes.length) {
-    const written = file.writeSync(bytes.subarray(at));
-    if (written <= 0) throw new Error(`a write of ${bytes.length - at} bytes wrote nothing`);
-    at += written;
-  }
+  writeAllSync(file, bytes);
 }
 
 /** Like {@link writeAt}, but on another thread, because even a cached write can wait for the disk. */
@@ -20,35 +20,69 @@ export async function writeInBackground(
   bytes: Uint8Array,
 ): Promise<void> {
   file.seekSync(offset, Deno.SeekMode.Start);
-  for (let at = 0; at < bytes.length;) {
-    const written = await file.write(bytes.subarray(at));
-    if (written <= 0) throw new Error(`a write of ${bytes.length - at} bytes wrote nothing`);
-    at += written;
-  }
+  await writeAll(file, bytes);
 }
 
-/** Makes the names in a directory (new, renamed, removed) durable. */
+/** Makes the creation, renaming and removal of a directory's entries durable. */
 export function syncDirectory(dir: string): void {
-  const handle = Deno.openSync(dir, { read: true });
+  using directory = Deno.openSync(dir, { read: true });
+  directory.syncSync();
+}
+
+/** Like {@link syncDirectory}, but another thread waits for the disk. */
+export async function syncDirectoryInBackground(dir: string): Promise<void> {
+  using directory = await Deno.open(dir, { read: true });
+  await directory.sync();
+}
+
+/** Makes the creation, renaming or removal of a path durable. */
+export function syncFolderOf(path: string): void {
+  syncDirectory(dirname(path));
+}
+
+/** Creates the missing directories above a path durably. */
+export function createFolderOf(path: string): void {
+  const folder = dirname(path);
   try {
-    handle.syncSync();
-  } finally {
-    handle.close();
+    return void Deno.statSync(folder);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+  createFolderOf(folder);
+  Deno.mkdirSync(folder, { recursive: true, mode: 0o755 });
+  syncFolderOf(folder);
+}
+
+/** Creates a file durably. Throws if it exists already. A failed write leaves no file behind. */
+export function writeNewFile(path: string, bytes: Uint8Array, mode: number): void {
+  using file = Deno.openSync(path, { write: true, createNew: true, mode });
+  try {
+    writeAllSync(file, bytes);
+    file.syncSync();
+    syncFolderOf(path);
+  } catch (error) {
+    Deno.removeSync(path);
+    throw error;
   }
 }
 
 /**
- * Puts a file of this content into place in one step: a crash leaves the old one whole or the new one
- * whole. Durable on return. The handle is open for more writes.
- *
- * @param dir directory of the file, which must exist
+ * Replaces a file durably, and returns it open for further writes. A crash leaves either the complete
+ * old content or the complete new content. Only one process may write the file at a time.
  */
-export function replaceFile(dir: string, name: string, bytes: Uint8Array): Deno.FsFile {
-  const file = Deno.openSync(`${dir}/${name}.new`, REPLACEMENT);
+export function replaceFile(
+  dir: string,
+  name: string,
+  bytes: Uint8Array,
+  owner?: Owner,
+): Deno.FsFile {
+  const temporary = `${dir}/${name}.new`;
+  const file = Deno.openSync(temporary, REPLACEMENT);
   try {
+    if (owner && owner.uid !== Deno.uid()) Deno.chownSync(temporary, owner.uid, owner.gid);
     writeAt(file, 0, bytes);
     file.syncSync();
-    Deno.renameSync(`${dir}/${name}.new`, `${dir}/${name}`);
+    Deno.renameSync(temporary, `${dir}/${name}`);
     syncDirectory(dir);
   } catch (error) {
     file.close();
@@ -68,11 +102,27 @@ export async function replaceFileInBackground(
     await writeInBackground(file, 0, bytes);
     await file.sync();
     await Deno.rename(`${dir}/${name}.new`, `${dir}/${name}`);
-    using directory = await Deno.open(dir, { read: true });
-    await directory.sync();
+    await syncDirectoryInBackground(dir);
   } catch (error) {
     file.close();
     throw error;
   }
   return file;
+}
+
+/** Like {@link replaceFile}, but closes the file, and neither reuses nor leaves a temporary file. */
+export function writeFileAtomically(path: string, bytes: Uint8Array, owner?: Owner): void {
+  tryRemove(`${path}.new`);
+  try {
+    replaceFile(dirname(path), basename(path), bytes, owner).close();
+  } catch (error) {
+    tryRemove(`${path}.new`);
+    throw error;
+  }
+}
+
+/** Replaces a file atomically but does not flush it, which suits state that a reboot invalidates. */
+export function replaceVolatileFile(path: string, text: string, options?: { mode: number }): void {
+  Deno.writeTextFileSync(`${path}~`, text, options);
+  Deno.renameSync(`${path}~`, path);
 }

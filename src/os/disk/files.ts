@@ -1,34 +1,17 @@
-/**
- * Files that must survive a power failure, access to disks, and the lock on the state directory.
- *
- * @module
- */
+/** Opens disks and backing files, and queries their size, holes and cached pages. */
 import { ERRNO } from "../errno.ts";
-import {
-  check,
-  closeQuietly,
-  cString,
-  lastErrno,
-  libc,
-  OsError,
-  PAGE_SIZE,
-  throwErrno,
-} from "../libc.ts";
+import { check, cString, lastErrno, libc, PAGE_SIZE, throwErrno } from "../libc.ts";
 
 const TWO_32 = 4294967296;
 const O_RDONLY = 0;
 const O_RDWR = 2;
-const O_CREAT = 0o100;
 const O_EXCL = 0o200;
 const O_PATH = 0o10000000;
 const O_CLOEXEC = 0o2000000;
 // These two differ between the architectures (asm-generic/fcntl.h, arch/arm64's own).
 const O_DIRECT = Deno.build.arch === "x86_64" ? 0o40000 : 0o200000;
 const O_NOFOLLOW = Deno.build.arch === "x86_64" ? 0o400000 : 0o100000;
-const O_DIRECTORY = Deno.build.arch === "x86_64" ? 0o200000 : 0o40000;
 const F_GETFL = 3;
-const LOCK_EX = 2;
-const LOCK_NB = 4;
 const BLKGETSIZE64 = 0x80081272;
 const BLKSSZGET = 0x1268;
 const SEEK_END = 2;
@@ -158,93 +141,4 @@ export function setSocketAccess(
   } finally {
     libc.close(fd);
   }
-}
-
-/** Make the names in a directory (new, renamed, removed) durable. */
-export function syncDirectory(path: string): void {
-  const flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
-  const fd = check(libc.open(cString(path), flags, 0), "open", path);
-  try {
-    check(libc.fsync(fd), "fsync", path);
-  } finally {
-    closeQuietly(fd);
-  }
-}
-
-function directoryOf(path: string): string {
-  const slash = path.lastIndexOf("/");
-  return slash < 0 ? "." : slash === 0 ? "/" : path.slice(0, slash);
-}
-
-/**
- * Replace a file in one step: whatever happens, a reader and the next boot find the old content or
- * the new, whole. On return the new one is on stable storage. One writer at a time.
- */
-export function writeFileAtomically(path: string, content: Uint8Array, mode = 0o600): void {
-  const temporary = `${path}.tmp`;
-  try {
-    const file = Deno.openSync(temporary, { write: true, create: true, truncate: true, mode });
-    try {
-      for (let written = 0; written < content.length;) {
-        written += file.writeSync(content.subarray(written));
-      }
-      file.syncSync();
-    } finally {
-      file.close();
-    }
-    Deno.renameSync(temporary, path);
-  } catch (error) {
-    try {
-      Deno.removeSync(temporary);
-    } catch {
-      // It was never made, or the disk is past caring; the first error is the one to report.
-    }
-    throw error;
-  }
-  syncDirectory(directoryOf(path));
-}
-
-/** Held by one process at a time; the kernel lets it go when the process ends, however it ends. */
-export interface DirectoryLock {
-  readonly path: string;
-  /** Let go. */
-  release(): void;
-}
-
-/**
- * Lock a state directory against a second agent. Throws an OsError (EAGAIN) that names the pid of
- * the holder. Children do not inherit the lock.
- */
-export function lockDirectory(directory: string): DirectoryLock {
-  const path = `${directory}/lock`;
-  const flags = O_RDWR | O_CREAT | O_CLOEXEC;
-  const fd = check(libc.open(cString(path), flags, 0o600), "open", path);
-  if (libc.flock(fd, LOCK_EX | LOCK_NB) < 0) {
-    const errno = lastErrno();
-    closeQuietly(fd);
-    const holder = errno === ERRNO.EAGAIN ? holderOf(path) : "";
-    throw new OsError("flock", errno, `${path}${holder}`);
-  }
-  try {
-    const text = cString(`${Deno.pid}\n`);
-    check(libc.ftruncate(fd, 0), "ftruncate", path);
-    check(libc.write(fd, text, text.length - 1), "write", path);
-  } catch (error) {
-    closeQuietly(fd);
-    throw error;
-  }
-  let held = true;
-  return {
-    path,
-    // The file stays: removing it would let two processes lock two files of the same name.
-    release: () => {
-      if (held) closeQuietly(fd);
-      held = false;
-    },
-  };
-}
-
-function holderOf(path: string): string {
-  const pid = Deno.readTextFileSync(path).trim();
-  return /^[0-9]+$/.test(pid) ? ` (held by process ${pid})` : "";
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { readTextOrEmpty } from "../best_effort.ts";
 
 /** A control group. */
 export interface Cgroup {
@@ -11,28 +12,19 @@ export interface Cgroup {
   readonly directory: string;
 }
 
-/** Empty where the kernel has no such file, or hides it. */
-function textOf(path: string): string {
-  try {
-    return Deno.readTextFileSync(path);
-  } catch {
-    return "";
-  }
-}
-
 /** The name of a process's cgroup; empty where it has none, or that is the root. */
 export function cgroupNameOf(pid: number | "self"): string {
-  return /^0::(.*?)\/?$/m.exec(textOf(`/proc/${pid}/cgroup`))?.[1] ?? "";
+  return /^0::(.*?)\/?$/m.exec(readTextOrEmpty(`/proc/${pid}/cgroup`))?.[1] ?? "";
 }
 
 /** Where a cgroup is, or would be; null: no mount shows it. */
 export function cgroupDirectory(name: string): string | null {
-  for (const line of textOf("/proc/self/mountinfo").split("\n").toReversed()) {
+  for (const line of readTextOrEmpty("/proc/self/mountinfo").split("\n").toReversed()) {
     if (!line.includes(" - cgroup2 ")) continue;
     const [, , , shown = "", point = ""] = line.split(" ");
     const root = shown.replace(/\/$/, "");
     // Another mount may cover it.
-    if (!name.startsWith(`${root}/`) || textOf(`${point}/cgroup.stat`) === "") continue;
+    if (!name.startsWith(`${root}/`) || readTextOrEmpty(`${point}/cgroup.stat`) === "") continue;
     return point + name.slice(root.length);
   }
   return null;
@@ -54,7 +46,7 @@ export function freezeCgroup(directory: string, on: boolean): void {
 
 /** Whether a cgroup or one of its descendants has a process. */
 export function isPopulated(directory: string): boolean {
-  return textOf(`${directory}/cgroup.events`).includes("populated 1");
+  return readTextOrEmpty(`${directory}/cgroup.events`).includes("populated 1");
 }
 
 /** The pids in a cgroup and its descendants. */
@@ -70,7 +62,7 @@ export function freezeInChild(directory: string, child: string): void {
   }
   // systemd waits for the exec of a process that it has just created, and would hang with it.
   const pids = pidsIn(directory).filter((pid) =>
-    !/\(systemd\) . 1 /.test(textOf(`/proc/${pid}/stat`))
+    !/\(systemd\) . 1 /.test(readTextOrEmpty(`/proc/${pid}/stat`))
   );
   try {
     if (pids.length > 0) Deno.mkdirSync(`${directory}/${child}`);
@@ -99,7 +91,7 @@ function childrenOf(directory: string): string[] {
 }
 
 function pidsIn(directory: string): string[] {
-  return textOf(`${directory}/cgroup.procs`).match(/[1-9]\d*/g) ?? [];
+  return readTextOrEmpty(`${directory}/cgroup.procs`).match(/[1-9]\d*/g) ?? [];
 }
 
 /** Takes it away with all below it, and gives whether it is gone. Its processes go to `heir`. */

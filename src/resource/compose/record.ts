@@ -4,6 +4,7 @@
  */
 
 import { bootId } from "../../os/clock.ts";
+import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { Placed } from "../kinds/container_scopes.ts";
 import type { Service } from "./project.ts";
@@ -50,8 +51,7 @@ export class StartRecord {
     try {
       if (started === null) Deno.removeSync(this.#path);
       else {
-        Deno.writeTextFileSync(`${this.#path}~`, text, { mode: 0o600 });
-        Deno.renameSync(`${this.#path}~`, this.#path);
+        replaceVolatileFile(this.#path, text, { mode: 0o600 });
       }
       this.#written = text;
     } catch {

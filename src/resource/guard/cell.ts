@@ -4,6 +4,7 @@
  */
 
 import { Buffer } from "node:buffer";
+import { tryRemove } from "../../os/best_effort.ts";
 import { removeCgroup } from "../../os/process/cgroup.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { closeDisk } from "../../os/disk/files.ts";
@@ -199,7 +200,7 @@ export class Cell {
   remove(): void {
     this.close();
     if (this.entries("cgroup").every((directory) => removeCgroup(directory))) {
-      removeFile(this.#path);
+      tryRemove(this.#path);
     }
   }
 
@@ -246,13 +247,4 @@ export class Cell {
 /** Encodes bytes as the text of an entry. */
 export function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("hex");
-}
-
-/** Takes the file of a cell away, if that can be done. */
-export function removeFile(path: string): void {
-  try {
-    Deno.removeSync(path);
-  } catch {
-    // The next run looks at it again.
-  }
 }

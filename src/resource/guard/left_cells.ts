@@ -3,9 +3,10 @@
  * the group is adopted, they must have exited before the group is started again.
  */
 
+import { namesIn, tryRemove } from "../../os/best_effort.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { uninstallDropIns } from "../systemd/reload.ts";
-import { Cell, DISMISSED, FIRED, removeFile } from "./cell.ts";
+import { Cell, DISMISSED, FIRED } from "./cell.ts";
 import { GuardProcess } from "./guard_process.ts";
 
 /** Where a new cell goes. */
@@ -26,18 +27,10 @@ export function leftCells(runtimeDir: string, group: string): Cell[] {
       } catch {
         // Its agent died while it wrote it: nothing was started yet.
       }
-      removeFile(path);
+      tryRemove(path);
       return [];
     },
   );
-}
-
-function namesIn(directory: string): string[] {
-  try {
-    return [...Deno.readDirSync(directory)].map(({ name }) => name);
-  } catch {
-    return [];
-  }
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 
 import { bootId } from "../../os/clock.ts";
+import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 
 /** What is known of a start. */
@@ -37,8 +38,7 @@ export class StartMark {
     if (this.#path === undefined) return;
     try {
       if (started === null) return Deno.removeSync(this.#path);
-      Deno.writeTextFileSync(`${this.#path}~`, JSON.stringify({ boot: bootId(), ...started }));
-      Deno.renameSync(`${this.#path}~`, this.#path);
+      replaceVolatileFile(this.#path, JSON.stringify({ boot: bootId(), ...started }));
     } catch {
       // No reason to leave a service down: its processes are still the guard's.
     }

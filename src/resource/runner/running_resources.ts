@@ -4,6 +4,7 @@
  */
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
+import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 
 /** A group's resources in the configuration that runs. */
 export interface Configured {
@@ -45,8 +46,7 @@ export class RunningResources {
         { resources, textHash },
         (_, value) => value === Infinity ? ENDLESS : value,
       );
-      Deno.writeTextFileSync(`${this.#path}~`, text, { mode: 0o600 });
-      Deno.renameSync(`${this.#path}~`, this.#path);
+      replaceVolatileFile(this.#path, text, { mode: 0o600 });
       this.#written = { ...now, resources };
       return true;
     } catch {

@@ -8,6 +8,7 @@
 import { inNetwork, parseIp } from "../../config/values/address.ts";
 import type { IpNetwork } from "../../config/types.ts";
 import { sleep } from "../../os/process/timers.ts";
+import { writeAll } from "../../os/write_all.ts";
 import { parseHead, type Refusal, type RequestHead } from "./request.ts";
 
 /** The maximum size of a request in bytes. */
@@ -197,10 +198,6 @@ function encode({ status, type, body, headers, reason }: Reply, headOnly: boolea
   bytes.set(head);
   bytes.set(content, head.length);
   return bytes;
-}
-
-async function writeAll(connection: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
 }
 
 /** Converts the IPv4-mapped address that a dual-stack socket reports to a plain IPv4 address. */

@@ -72,11 +72,6 @@ export class DirtyBitmap {
     return this.#count;
   }
 
-  /** The number of pages that must be written to disk. */
-  get changedPages(): number {
-    return this.#changedPages;
-  }
-
   /** Whether the block is dirty. */
   has(block: number): boolean {
     return ((this.#words[wordOf(block)]! >>> (block & 31)) & 1) === 1;

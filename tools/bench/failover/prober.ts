@@ -9,6 +9,7 @@
 import { monotonicMs } from "../../../src/os/clock.ts";
 import { check, libc } from "../../../src/os/libc.ts";
 import { encodeInetSockaddr } from "../../../src/os/net/sockets.ts";
+import { writeAllSync } from "../../../src/os/write_all.ts";
 import type { ProbeReport } from "./probe.ts";
 
 /** Milliseconds between two probes. */
@@ -106,7 +107,7 @@ function main(): void {
           const report = `${JSON.stringify(log.report(monotonicMs()))}\n`;
           log = null;
           const bytes = new TextEncoder().encode(report);
-          for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
+          writeAllSync(Deno.stdout, bytes);
         }
       }
     }
