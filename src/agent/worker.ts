@@ -3,7 +3,10 @@ import { JOURNAL_PAGES, serveJournalPages } from "../status/journal_pages.ts";
 import { STATUS_PORT } from "../status/web/messages.ts";
 import { TLS_RELAY } from "./tls/tls_relay_messages.ts";
 
-/** Makes this Worker what its name says. Each part is imported where it is needed only. */
+/**
+ * Runs the function that this Worker's name selects. Modules are imported only by the Workers that
+ * need them.
+ */
 export async function serveAsWorker(): Promise<void> {
   if (globalThis.name === TLS_RELAY) {
     const { serveTlsRelay } = await import("./tls/tls_relay_worker.ts");

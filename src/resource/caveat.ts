@@ -1,6 +1,6 @@
 /** The part of a health check's result that `status` shows. */
 
-/** What is known against a resource, in addition to its state. */
+/** The known problems of a resource, in addition to its state. */
 export interface Caveat {
   /** Why it does not serve. The first cause is kept until the whole group runs again. */
   readonly failure?: string;

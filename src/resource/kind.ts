@@ -6,16 +6,18 @@ import type { Reach } from "./reach.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
 
-/** What the agent gives for each volume. */
+/** The operations that the agent offers to resources for one volume. */
 export interface VolumeControl {
   /**
-   * Makes the local replica Primary in the epoch of the group's record and serves its export.
-   * Rejects with the reason. When the signal is aborted it may stay on its way: a demotion follows.
+   * Makes the local replica Primary in the epoch of the group's record, and serves its export.
+   * Rejects on failure. The promotion may continue after the signal is aborted, because a demotion
+   * follows.
    */
   promote(signal: AbortSignal): Promise<void>;
   /**
-   * Ends the export and makes the local replica Secondary. `forced`: openers get errors, nothing is
-   * waited for. `clean`: drained, and flushed on every member.
+   * Closes the export and makes the local replica Secondary. With `forced`, it does not wait, and
+   * clients get errors. The result is `clean` if requests were drained and every in-sync replica
+   * was flushed.
    */
   demote(forced: boolean, signal: AbortSignal): Promise<StopResult>;
   /**
@@ -23,27 +25,30 @@ export interface VolumeControl {
    * node. Writes fail until `promote`, which keeps the connections. `demote` closes them.
    */
   openReadOnly?(signal: AbortSignal): Promise<void>;
-  /** The clients that an earlier run has left continue after the next `promote`. */
+  /** Lets the clients that the previous agent process left continue after the next `promote`. */
   inherit?(): void;
   /** Describes the port of the export if another program has it, or resolves to null. */
   takenPort?(): Promise<string | null>;
-  /** How the volume is now. */
+  /** Returns the current health of the volume. */
   health(): Health;
-  /** Null: the kernel is not to have it as a device. */
+  /** Returns the volume's kernel device, or null if none is configured. */
   device?(): VolumeDevice | null;
-  /** Milliseconds for which a write may wait until a silent replica is given up. */
+  /** Milliseconds for which a write may wait before an unresponsive replica is dropped. */
   readonly replicaWait?: number;
 }
 
-/** A volume as a device of the kernel. */
+/** The kernel block device of a volume. */
 export interface VolumeDevice {
-  /** `/dev/nbdN` while it is this volume's; else null. */
+  /** `/dev/nbdN` while the device belongs to this volume, and otherwise null. */
   readonly path: string | null;
-  /** The device that an earlier run has left is to get a new connection, and not to be replaced. */
+  /**
+   * Makes the next `attach` reconnect the device that the previous agent process left, instead of
+   * replacing it.
+   */
   inherit?(): void;
-  /** Connects it again, after it was failed or somebody has disconnected it. */
+  /** Connects the device again after `fail`, or after another program has disconnected it. */
   attach(): Promise<void>;
-  /** Whoever uses it, or waits for it, gets errors from now on. Never rejects. */
+  /** Makes all pending and future requests to the device fail. Never rejects. */
   fail(): Promise<void>;
 }
 
@@ -57,10 +62,13 @@ export interface MigrationControl {
   cancel(): Promise<void>;
 }
 
-/** What a monitor found. `failed` and `stopped` come with a reason for the log. */
+/** The result of a health check. `failed` and `stopped` come with a reason for the log. */
 export interface Health {
   readonly state: "running" | "stopped" | "failed";
-  /** With `failed`: by the exit code of its status it has died and left a pid or lock file. */
+  /**
+   * With `failed`: the status exit code reports that the service has died and left a pid or lock
+   * file.
+   */
   readonly dead?: boolean;
   /** With `failed`: no restart on this node can help. */
   readonly hard?: boolean;
@@ -69,79 +77,113 @@ export interface Health {
   readonly caveat?: Caveat;
 }
 
-/** Exit codes of an LSB status: dead, and its pid file or its lock file is left. */
+/** The LSB status codes for a dead service whose pid file or lock file still exists. */
 export const DEAD: readonly number[] = [1, 2];
 
-/** What a stop came to. */
+/** The result of a stop. */
 export interface StopResult {
-  /** Nothing of it is left, and nothing can be lost by the way it ended. */
+  /** Whether the resource stopped completely and without any risk of data loss. */
   readonly clean: boolean;
 }
 
 /**
- * One resource. An operation rejects with an Error that says why it did not do what it should; when
- * its signal is aborted it ends soon, taking along whatever it started. Operations are idempotent.
+ * The operations of one resource. They are idempotent, and reject with an Error that explains a
+ * failure. When its signal is aborted, an operation ends promptly and kills the commands that it
+ * started.
  */
 export interface ResourceKind {
   /** Whether its operations wait for systemd, whose stalls then extend their timeouts. */
   readonly usesSystemd?: boolean;
   /**
-   * Whether it runs though nobody started it here: its agent was killed, or the boot started it. Unlike a
-   * monitor it may find `stopped` where nothing is installed. Absent: it ends with its agent.
+   * Checks whether the resource is running although this agent process did not start it, for
+   * example after an agent crash or a boot. Unlike `monitor`, it may report `stopped` if the
+   * software is not installed. Kinds that end with their agent omit it.
    */
   leftover?(signal: AbortSignal): Promise<Health>;
-  /** What a start and a stop run, so that one that outlived its agent can be found. */
+  /**
+   * The command lines of the start and the stop, used to find such a command that has outlived its
+   * agent.
+   */
   commands?(): readonly (readonly string[])[];
-  /** An earlier run has left it running, and it is this run's from now on: a start or a stop follows. */
+  /**
+   * Adopts the resource that the previous agent process left running. A start or a stop follows.
+   */
   inherit?(): void;
-  /** The agent restarts in place: it has to last until the next run is there. */
+  /**
+   * Called before a restart in place. The resource must stay up until the next agent process adopts
+   * it.
+   */
   leave?(): void;
-  /** A start after a takeover is likely soon: asks what it will have to know. Changes nothing. */
+  /**
+   * Gathers information for a start that is likely to follow soon, as in a failover. Changes
+   * nothing.
+   */
   warmUp?(): void;
-  /** Resolves once the resource serves. Rejects with {@linkcode Lacking} for what may come by itself. */
+  /**
+   * Resolves once the resource is serving. Rejects with {@linkcode Lacking} if a prerequisite is
+   * missing that may appear later.
+   */
   start(signal: AbortSignal): Promise<void>;
-  /** Rejects as long as a start would lack something. Asked while the group is stopped; changes nothing. */
+  /**
+   * Rejects while a prerequisite of the start is missing. It is called while the group is stopped,
+   * and changes nothing.
+   */
   ready?(signal: AbortSignal): Promise<void>;
-  /** Resolves once it is stopped. `forced`: do not ask, end it. */
+  /**
+   * Resolves once the resource has stopped. With `forced`, it is killed instead of being shut down
+   * gracefully.
+   */
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult>;
-  /** Looks how it is. */
+  /** Runs one health check of the resource. */
   monitor(signal: AbortSignal): Promise<Health>;
-  /** Its group is about to be stopped by force: what stands on it must not wait for it any more. */
+  /**
+   * Called before a forced stop of the group. Fails pending requests, so that dependent resources
+   * do not block on this one.
+   */
   fail?(): void;
-  /** The lease is lost: whatever others could reach has to be gone when this returns. */
+  /**
+   * Called when the lease is lost. Other machines must be unable to reach the resource by the time
+   * this returns.
+   */
   suspend?(): void;
-  /** The lease is back. */
+  /** Undoes `suspend` when the lease has been regained. */
   resume?(): void;
 }
 
-/** Takes a line for log and journal: what a resource does. */
+/** Writes a message about a resource to the process log and the event log. */
 export type ResourceLog = (
   level: "debug" | "info" | "warning" | "error",
   text: string,
   id?: string,
 ) => void;
 
-/** What a resource is given by the agent. */
+/** The context that the agent provides to a resource. */
 export interface ResourceContext {
   /** Name of this node. */
   readonly node: string;
   /** Name of the group. */
   readonly group: string;
   readonly log: ResourceLog;
-  /** Takes a line that a program of the resource wrote: only for the log, as there is no end of them. */
+  /**
+   * Receives a line of output from one of the resource's programs. It is kept out of the event log,
+   * because the amount is unbounded.
+   */
   readonly output: (text: string, id?: string) => void;
   /** The volumes of this node. */
   readonly volumes: (name: string) => VolumeControl;
   /**
-   * An address is about to leave this node in order: resolves when the agent's own clients have been told. What
-   * it resolves to is to be called when the address is gone.
+   * Disconnects the agent's export clients that use an address, before a clean removal of that
+   * address. Resolves to a function that must be called after the removal.
    */
   readonly vacate?: (address: string) => Promise<() => void>;
   /** Whether another node reports that the whole group runs on it. */
   readonly runsElsewhere?: () => boolean;
-  /** Seconds that an address outlives its agent, 2 or more. Default 3. */
+  /**
+   * Seconds for which a virtual IP address survives its agent. The minimum is 2, and the default is
+   * 3.
+   */
   readonly addressLifetime?: number;
-  /** Mount points of the group: what is under them comes with it. */
+  /** The group's mount points. Files below them become available only when the group starts. */
   readonly mounts?: readonly string[];
   /** The disks of this node's replicas, to which only the agent may write. */
   readonly backingDisks?: readonly string[];
@@ -149,31 +191,35 @@ export interface ResourceContext {
   readonly storage?: Pick<Config, "volumes" | "paths">;
   /** The resources that the group starts before this one. */
   readonly before?: readonly ResourceConfig[];
-  /** What tells the cluster's addresses from the machine's own. */
+  /** The record that distinguishes the cluster's addresses from the machine's own. */
   readonly addresses?: AddressRecord;
-  /** Whether the group's lease holds at this moment; asked before an address is renewed. */
+  /** Whether the group's lease is currently valid. It is checked before an address is renewed. */
   readonly leaseHolds?: () => boolean;
   /** Whether the group has `requires_fence`, so that its devices may be shared with other nodes. */
   readonly requiresFence?: () => boolean;
-  /** What tells this agent from all others of the machine: its state directory. */
+  /**
+   * Distinguishes this agent from others on the same machine. It is derived from the state
+   * directory.
+   */
   readonly instance?: string;
-  /** Where the agent's sockets and the exports are. */
+  /** The directory that contains the agent's sockets and exports. */
   readonly runtimeDir?: string;
-  /** Of the group's last start in this run; 0: there was none. */
+  /** The epoch in which this agent process last started the group, or 0 if it never has. */
   readonly epoch?: () => number;
-  /** To be told of all that a start leaves running. */
+  /** The group's guard, with which everything that a start leaves running must be registered. */
   readonly guard?: Reach | undefined;
   readonly migration?: MigrationControl;
-  /** The resource ended by itself, or cannot be kept up. */
+  /** Reports that the resource has exited unexpectedly or cannot be kept running. */
   readonly died?: (reason: string) => void;
 }
 
-/** How much of what a start or a stop says is kept in the journal, in lines. */
+/** The number of output lines of a start or stop that are written to the event log. */
 const KEPT_LINES = 50;
 
 /**
- * Takes what a start or a stop says, as why it fails may stand there. A daemon that it leaves running may go on
- * writing to the same place for ever.
+ * Returns the handler for the output of a start or stop. The first lines go to the event log,
+ * because they may explain a failure. Later lines do not, because a daemon may inherit the output
+ * and write indefinitely.
  */
 export function operationOutput({ log, output }: ResourceContext, id: string) {
   let lines = 0;
@@ -183,7 +229,7 @@ export function operationOutput({ log, output }: ResourceContext, id: string) {
   };
 }
 
-/** The environment that children find: who runs them, and for what. */
+/** The environment variables that tell a child process its node, group and resource. */
 export function childEnvironment(context: ResourceContext, id: string): Record<string, string> {
   return {
     BASCULE_NODE: context.node,

@@ -2,7 +2,7 @@
 
 import type { KeptAddress } from "./service_address.ts";
 
-/** How a child comes within reach of its group's guard. */
+/** The settings that start a child process under its group's guard. */
 export interface Enclosure {
   /**
    * Takes the account, the directory, the file and the child's own command. It becomes the child,
@@ -22,9 +22,12 @@ export interface Reach {
   admit(signal: AbortSignal): Promise<void>;
   /** Whether the lease is missing now, or was after this time of CLOCK_BOOTTIME. */
   lapsedSince(time: number): boolean;
-  /** For a child that starts something; undefined: there is no guard. */
+  /**
+   * Returns the settings for a child process that starts a service, or undefined if there is no
+   * guard.
+   */
   enclosure(): Enclosure | undefined;
-  /** A unit runs for the resource of this id, or is about to. */
+  /** Puts a resource's systemd unit, which is running or about to start, under the guard. */
   addUnit(resource: string, unit: UnitPlace): void;
   /** A container is about to run in the cgroup of this name. Returns false if the plan is full. */
   addCgroup(resource: string, name: string): boolean;
@@ -32,7 +35,7 @@ export interface Reach {
   addPendingStarts(path: string): void;
   /** Withdraws the units and cgroups of a resource, or only those whose names contain `part`. */
   release(resource: string, part?: string): void;
-  /** An address is up for it. */
+  /** Puts a resource's virtual IP address under the guard. */
   addAddress(resource: string, kept: KeptAddress): void;
   /** The guard sends this rtnetlink message when the lease expires. */
   addWithdrawal(resource: string, message: Uint8Array): void;

@@ -18,12 +18,12 @@ import {
   promoteSecondaries,
 } from "../os/net/netlink.ts";
 
-/** Seconds that an address outlives its agent, where the agent does not say. */
+/** The default number of seconds for which an address survives its agent. */
 const LIFETIME = 3;
-/** And at least so many when the agent restarts in place. */
+/** The minimum lifetime of an address during a restart in place, in seconds. */
 export const RESTART_LIFETIME = 5;
 
-/** What is kept where. */
+/** A virtual IP address and its interface. */
 export interface KeptAddress {
   readonly address: string;
   readonly prefix: number;
@@ -35,11 +35,13 @@ export interface KeptAddress {
   readonly metric?: number | undefined;
 }
 
-/** The addresses that groups have had on this machine, across runs of the agent and boots. */
+/**
+ * The addresses that groups have used on this machine. The record survives agent restarts and
+ * reboots.
+ */
 export interface AddressRecord {
-  /** Whether it is one of them. */
   has(address: string): boolean;
-  /** Durable on return. */
+  /** Records an address. It may be written to disk in the background. */
   add(address: string): void;
 }
 
@@ -49,7 +51,7 @@ interface Place {
   readonly on: NetworkInterface;
 }
 
-/** Whole seconds, 2 or more, from what the agent says. */
+/** Rounds a lifetime up to whole seconds, with a minimum of 2. */
 export function lifetimeOf(seconds = LIFETIME): number {
   return Math.max(2, Math.ceil(seconds));
 }
@@ -73,31 +75,35 @@ function placesOf(entries: readonly InterfaceAddress[], zone?: string): Place[] 
   });
 }
 
-/** What was there when an address was put up or renewed. */
+/** The state of an address before it was added or renewed. */
 export interface Before {
-  /** It was on its interface. */
+  /** Whether the address was already on its interface. */
   readonly present: boolean;
-  /** Interfaces that had it by somebody else's will; it is the cluster's now. */
+  /**
+   * The interfaces on which something other than the agent had configured the address. The cluster
+   * now manages it.
+   */
   readonly adopted: readonly string[];
 }
 
-/** Puts it there for so many seconds, or renews it. Throws an OsError. */
+/** Adds or renews an address with a lifetime in seconds. Throws an OsError on failure. */
 export function putAddress(kept: KeptAddress, lifetime: number): Before {
   const { address, prefix, on } = kept;
   const entries = listAddresses(address);
   const here = entries.filter(({ interfaceIndex }) => interfaceIndex === on.index);
   const present = here.length > 0;
   const isStrange = (entry: InterfaceAddress) => !isAgents(entry, lifetime);
-  // What stands on the loopback harms nobody, and the machine may need it.
+  // Leave an existing loopback address alone. It is harmless, and the machine may need it.
   if (on.loopback && here.some(isStrange)) return { present, adopted: [] };
   const strange = placesOf(entries.filter(isStrange), kept.zone).filter((place) =>
     !place.on.loopback
   );
-  // Also when no agent is left to take it away, and its lifetime ends, it has to go alone.
+  // Protect the other addresses now, because this one may expire when no agent is running.
   if (!here.some((entry) => entry.secondary && entry.prefix === prefix)) keepOthers(on, address);
   if (isBeforeOwn(kept, lifetime, here)) deleteAddress(on.index, address, prefix);
-  // The kernel takes the newest IPv6 address of a network for connections that go out, unless it is deprecated:
-  // those of the node itself, replication among them, would break when the address moves.
+  // Add IPv6 addresses as deprecated. Otherwise the kernel would use the newest one as the source
+  // of the node's own connections, including replication, and those would break when the address
+  // moves.
   const isIpv6 = address.includes(":");
   const lifetimes = { validLifetime: lifetime, ...(isIpv6 && { preferredLifetime: 0 }) };
   addAddress(on.index, address, prefix, { ...lifetimes, label: kept.label, metric: kept.metric });
@@ -108,8 +114,8 @@ export function putAddress(kept: KeptAddress, lifetime: number): Before {
 }
 
 /**
- * Whether a restart of the network has put it before the machine's own address of the same network: connections
- * of the machine would go out from one that moves.
+ * Whether a network restart has made the virtual IP address primary, ahead of the machine's own
+ * address in that subnet. Outgoing connections would then use an address that can move.
  */
 function isBeforeOwn(
   { address, prefix, on }: KeptAddress,
@@ -126,7 +132,10 @@ function isBeforeOwn(
     );
 }
 
-/** Takes it from its interface, and nothing else. Throws an OsError. */
+/**
+ * Removes the address from its interface without affecting other addresses. Throws an OsError on
+ * failure.
+ */
 export function takeAddress({ address, prefix, on }: KeptAddress, lifetime: number): void {
   const isOurs = (entry: InterfaceAddress) =>
     entry.interfaceIndex === on.index && isAgents(entry, lifetime);
@@ -143,17 +152,21 @@ export function keepNeighbours(address: string): void {
   for (const { on } of placesOf(listAddresses(address))) if (!on.loopback) keepOthers(on, address);
 }
 
-/** When this address goes the others of its network stay. */
+/** Enables promote_secondaries, so that removing this address keeps the others in its subnet. */
 function keepOthers(on: NetworkInterface, address: string): void {
   if (address.includes(":")) return;
   try {
     promoteSecondaries(on.index);
   } catch {
-    // Whatever keeps the others from staying, this one has to come and go; an interface that is gone shows then.
+    // The address must be added or removed even if this fails. A missing interface is reported
+    // then.
   }
 }
 
-/** Interfaces that have it by somebody else's will. On the loopback it may stand, as for direct routing. */
+/**
+ * The interfaces on which something other than an agent has configured the address. The loopback
+ * interface is allowed, as for direct routing.
+ */
 export function strangePlaces(address: string, lifetime: number, zone?: string): string[] {
   const found = placesOf(
     listAddresses(address).filter((entry) => !isAgents(entry, lifetime)),
@@ -163,8 +176,8 @@ export function strangePlaces(address: string, lifetime: number, zone?: string):
 }
 
 /**
- * Takes away what an earlier run left of an address, or what a boot has brought back though it is the cluster's;
- * gives the names of the interfaces. Throws an OsError.
+ * Removes an address that a previous agent process left, or a cluster address that the boot has
+ * added again. Returns the names of the affected interfaces. Throws an OsError on failure.
  */
 export function sweepAddress(
   address: string,

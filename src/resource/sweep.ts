@@ -15,14 +15,14 @@ import { zoneOf } from "../config/groups/link_local.ts";
 
 const LEFT = "which the previous agent process left";
 
-/** What was found and taken away, one sentence each, for the journal. */
+/** The result of a cleanup, with one sentence per item for the event log. */
 export interface Swept {
   readonly removed: readonly string[];
-  /** What could not be taken away, with the reason. */
+  /** The items that could not be removed, each with the reason. */
   readonly failed: readonly string[];
 }
 
-/** What several sweeps came to. */
+/** Merges the results of several cleanups. */
 export function allSwept(sweeps: readonly Swept[]): Swept {
   return {
     removed: sweeps.flatMap(({ removed }) => removed),
@@ -30,16 +30,16 @@ export function allSwept(sweeps: readonly Swept[]): Swept {
   };
 }
 
-/** What is to be known of a group whose leftovers are swept. */
+/** The part of a group's context that the cleanup needs. */
 export type SweepContext = Pick<
   ResourceContext,
   "addressLifetime" | "addresses" | "log" | "group" | "node"
 >;
 
 /**
- * Removes the addresses of an earlier agent from this machine, and KILLs its supervised processes: those of the
- * same `instance` (its state directory; two agents never share one). To be called while no group runs. Never
- * rejects.
+ * Removes the addresses and routes that a previous agent process left, and kills its supervised
+ * processes. Those are recognized by `instance`, which is unique to each state directory. The group
+ * must not be running. Never rejects.
  */
 export async function sweepLeftovers(
   resources: readonly ResourceConfig[],
@@ -90,15 +90,15 @@ function sweepIp(resource: IpResource, context: SweepContext): string[] {
   );
 }
 
-/** A resource with what it is made of. */
+/** A resource's configuration and its implementation. */
 interface Resource {
   readonly config: ResourceConfig;
   readonly kind: ResourceKind;
 }
 
 /**
- * Stops, in reverse, what is up though nobody started the group: its agent was killed, or the boot started
- * it. Never rejects.
+ * Stops, in reverse order, the resources that are running although the group has not been started,
+ * as after an agent crash or a boot. Never rejects.
  */
 export async function stopStrays(
   resources: readonly Resource[],
@@ -118,7 +118,7 @@ export async function stopStrays(
         `killed a script of ${id} (pid ${pids.join(", ")}), which the previous agent process ` +
           "left running",
       );
-      // What it had got done by then.
+      // Stop anything that the script had started before it was killed.
       const again = await stopRunning([resource]);
       removed.push(...again.removed);
       failed.push(...again.failed);
@@ -155,8 +155,8 @@ async function stopRunning(resources: readonly Resource[]): Promise<Swept> {
 }
 
 /**
- * Pids of starts and stops that go on though their agent was killed. To be asked for when the service is
- * stopped: one that is started without a script looks just like its start.
+ * Returns the pids of start and stop commands that have outlived their agent. Call this after
+ * stopping the service, because a daemon that is run without a script looks like its start command.
  */
 async function leftOperations({ config, kind }: Resource, instance: string): Promise<number[]> {
   const commands = kind.commands?.() ?? [];
@@ -170,7 +170,10 @@ async function leftOperations({ config, kind }: Resource, instance: string): Pro
   return found;
 }
 
-/** Whether a command line results from this command; the interpreter of a script comes before it. */
+/**
+ * Whether a process's command line matches a command, allowing for a script's interpreter in front
+ * of it.
+ */
 function runs(line: readonly string[], [program = "", ...args]: readonly string[]): boolean {
   const [first = "", ...rest] = line.slice(-1 - args.length);
   return (first === program || first.endsWith(`/${program}`)) &&

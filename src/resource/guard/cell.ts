@@ -47,21 +47,26 @@ const ENTRY = {
   withdrawal: "W",
   scriptAddress: "I",
   refuge: "R",
-  // The guard passes over these two.
+  // The guard ignores these two kinds of entry.
   claim: "O",
   struck: "-",
 } as const;
 
-/** As `end`: all of the group is ended, or about to be. */
+/**
+ * The value of `end` once the guard has fired: the group's processes have been or are being killed.
+ */
 export const FIRED = -1;
-/** As `end`: the group has stopped in order. */
+/** The value of `end` once the group has stopped cleanly. */
 export const DISMISSED = 0;
-/** A time that does not come. */
+/** A deadline that is never reached. */
 export const NEVER = 2 ** 52;
 /** Why a guard fired. */
 export const CAUSE = { ordered: 0, agentDied: 1, notRenewed: 2 } as const;
 
-/** One cell. Times are milliseconds of CLOCK_BOOTTIME. */
+/**
+ * The shared memory of one guard. It contains numeric fields, such as deadlines, and the plan: a
+ * list of the things to freeze, kill or remove. Times are milliseconds of CLOCK_BOOTTIME.
+ */
 export class Cell {
   readonly #path: string;
   readonly #fd: number;
@@ -69,7 +74,7 @@ export class Cell {
   #words: BigInt64Array;
   #plan: Uint8Array;
 
-  /** Opens one that is there. Throws. */
+  /** Maps an existing cell file. Throws if it cannot be opened or has a different version. */
   constructor(path: string) {
     const { address, buffer, fd } = mapFile(path, BYTES);
     this.#path = path;
@@ -82,7 +87,10 @@ export class Cell {
     throw new Error(`${path} was written by a different version of bascule`);
   }
 
-  /** Makes one without a lease. All is written, since a store to a hole of a full disk would be fatal. Throws. */
+  /**
+   * Creates a cell without a lease, or throws. The whole file is written, because storing into a
+   * hole of a mapped file is fatal if the disk is full.
+   */
   static create(path: string, grace: number): Cell {
     const bytes = new Uint8Array(BYTES);
     new BigInt64Array(bytes.buffer).set(
@@ -92,12 +100,15 @@ export class Cell {
     return new Cell(path);
   }
 
-  /** What tells it from the cells of the group's other lives. */
+  /** The id that distinguishes this cell from the group's other cells. */
   get id(): string {
     return this.#path.slice(this.#path.lastIndexOf(".") + 1);
   }
 
-  /** What a child can open, also when somebody has emptied the runtime directory. */
+  /**
+   * A path by which a child process can open the cell, even if the runtime directory has been
+   * emptied.
+   */
   get reachedBy(): string {
     try {
       return Deno.realPathSync(this.#path);
@@ -106,33 +117,42 @@ export class Cell {
     }
   }
 
-  /** The agent has frozen the group itself: the next guard will have to thaw it. */
+  /** Records that the agent has frozen the group itself, so that the next guard thaws it. */
   markFrozen(now: number): void {
     if (this.get("frozenAt") === 0) this.#set("frozenAt", now);
   }
 
-  /** A word as it is now. */
+  /** Reads a numeric field atomically. */
   get(word: typeof WORDS[number]): number {
     return Number(Atomics.load(this.#words, WORDS.indexOf(word)));
   }
 
-  /** Lets the group run until one time, and stay frozen until the other, unless that comes too late. */
+  /**
+   * Lets the group run until `until`, and then stay frozen until it is killed at `end`. Has no
+   * effect once the guard has fired or been dismissed.
+   */
   renew(until: number, end: number): void {
     if (this.setEnd(end)) this.#set("until", until);
   }
 
-  /** For the next run of the agent. */
+  /** Stores a value for the next agent process. */
   bequeath(word: "kept" | "epoch" | "deaths", value: number): void {
     this.#set(word, value);
   }
 
-  /** Another run takes part: some voters forget, at its first take, what they granted the one before. */
+  /**
+   * Shortens the lease to `kept` when a new agent process starts. At its first take, some voters
+   * forget the lease that they granted to the previous process.
+   */
   cutToKept(): void {
     const until = this.get("until");
     if (until !== NEVER) this.#set("until", Math.min(until, this.get("kept")));
   }
 
-  /** False: it was fired or dismissed before, which nothing takes back. */
+  /**
+   * Sets `end`. Returns false if the guard has already fired or been dismissed, which is
+   * irreversible.
+   */
   setEnd(end: number): boolean {
     const before = BigInt(this.get("end"));
     return before > DISMISSED &&
@@ -144,7 +164,10 @@ export class Cell {
         ) === before;
   }
 
-  /** Tells the guard of one more thing. Processes, of which each restart brings one, leave room for the rest. */
+  /**
+   * Adds an entry to the guard's plan. Each restart adds a process entry, so those are accepted
+   * only while the plan is less than half full.
+   */
   add(kind: keyof typeof ENTRY, text: string): void {
     if (this.entries(kind).includes(text)) return;
     if (this.#retag(ENTRY.struck + text, ENTRY[kind])) return;
@@ -161,13 +184,16 @@ export class Cell {
     return this.#plan.length - this.get("planSize") < LONGEST_ENTRY;
   }
 
-  /** Adds to the plan what has a name outside the group, and is the group's only as long as this resource is. */
+  /**
+   * Adds an entry on behalf of a resource. This is for objects with system-wide names, such as
+   * units and addresses, which belong to the group only while that resource does.
+   */
   claim(resource: string, kind: keyof typeof ENTRY, text: string): void {
     this.add(kind, text);
     this.add("claim", JSON.stringify([resource, ENTRY[kind] + text]));
   }
 
-  /** Takes an entry out of the guard's reach. */
+  /** Strikes an entry out, so that the guard ignores it. */
   strike(kind: keyof typeof ENTRY, text: string): void {
     this.#retag(ENTRY[kind] + text, ENTRY.struck);
   }
@@ -182,7 +208,10 @@ export class Cell {
     }
   }
 
-  /** Strikes out what none of these resources has claimed: it may run for somebody else now. */
+  /**
+   * Strikes out the claimed entries that none of these resources owns, because they may now be in
+   * use outside the group.
+   */
   keepClaimsOf(resources: readonly string[]): void {
     const claims = this.entries("claim").map((text) => JSON.parse(text) as [string, string]);
     for (const [entry, all] of Map.groupBy(claims, ([, entry]) => entry)) {
@@ -190,13 +219,16 @@ export class Cell {
     }
   }
 
-  /** What the guard was told of this kind. */
+  /** Returns the plan's entries of one kind. */
   entries(kind: keyof typeof ENTRY): string[] {
     return new TextDecoder().decode(this.#plan.slice(0, this.get("planSize"))).split("\0")
       .filter((entry) => entry.startsWith(ENTRY[kind])).map((entry) => entry.slice(1));
   }
 
-  /** Closes it and takes cgroup and file away. A cgroup that stays keeps its file, for the next run. */
+  /**
+   * Closes the cell, and removes its cgroup and file. If the cgroup cannot be removed, the file is
+   * kept for the next agent process.
+   */
   remove(): void {
     this.close();
     if (this.entries("cgroup").every((directory) => removeCgroup(directory))) {
@@ -204,7 +236,7 @@ export class Cell {
     }
   }
 
-  /** From now on it is a copy that nobody else sees. */
+  /** Unmaps the file. Afterwards, this object works on a private copy. */
   close(): void {
     if (this.#address === null) return;
     this.#words = this.#words.slice();
@@ -231,7 +263,10 @@ export class Cell {
     return false;
   }
 
-  /** One byte changes, so the guard may be reading. False: there is no such entry. */
+  /**
+   * Changes the tag of an entry, or returns false if there is no such entry. Only one byte is
+   * written, which is safe while the guard reads.
+   */
   #retag(entry: string, tag: string): boolean {
     const plan = Buffer.concat([Uint8Array.of(0), this.#plan.subarray(0, this.get("planSize"))]);
     const at = plan.indexOf(`\0${entry}\0`);

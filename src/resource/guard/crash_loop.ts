@@ -1,6 +1,9 @@
 /** The limits that define a crash loop of the agent. */
 
-/** So many deaths in a row give the group away: three were survived in place. */
+/**
+ * After this many consecutive agent crashes, the group moves to another node. After fewer, it is
+ * adopted in place.
+ */
 export const CRASH_LOOP = 4;
-/** A run that has had the group for so long, in milliseconds, ends the row. */
+/** The crash count is reset once an agent process has run the group for this many milliseconds. */
 export const PROVEN = 10_000;

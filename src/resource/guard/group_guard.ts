@@ -36,37 +36,45 @@ import { type GuardNote, noRoomFor, reportOf, takeFreezes } from "./report.ts";
 import { claimCgroup, claimUnit, refugeDirectory, standIn } from "./unit_cgroups.ts";
 import type { Life } from "./life.ts";
 
-/** A sole group outlives a silent agent by so many deadtimes, and so many milliseconds at least. */
+/**
+ * How long a group on a sole replica keeps running while its agent is unresponsive: a multiple of
+ * deadtime, with a minimum in milliseconds.
+ */
 const SOLE = { deadtimes: 10, least: 30_000 } as const;
-/** Nothing is adopted later than this, or than its lease: by then a kernel's device fails what waits. */
+/**
+ * The milliseconds within which a group must be adopted, unless its lease is longer. After that,
+ * kernel devices fail their queued requests.
+ */
 const KEPT_MOST = 8_000;
-/** Least time between two starts of a guard that keeps ending, in milliseconds. */
+/** The minimum interval between two starts of a guard that keeps exiting, in milliseconds. */
 const RESPAWN_PAUSE = 1_000;
 
-/** What the guard of a group is given. */
+/** The settings with which the agent creates the guard of a group. */
 export interface GuardOptions {
   readonly group: string;
-  /** The launcher. */
+  /** The path of the launcher, which contains the guard program. */
   readonly program: string;
   readonly runtimeDir: string;
-  /** Milliseconds. */
+  /** The cluster's deadtime, in milliseconds. */
   readonly deadtime: number;
   readonly note: (note: GuardNote) => void;
 }
 
-/** Guards one group, through all its lives in this run. */
+/** Manages the successive guards of one group for the lifetime of this agent process. */
 export class GroupGuard implements Reach {
-  /** Called when a guard has ended the group. */
+  /** Called when a guard has killed the group. */
   onFired: () => void = () => {};
   readonly #options: GuardOptions;
-  /** Messages that take them away, by resource. */
+  /** For each resource, the rtnetlink message that removes its address or route. */
   readonly #addresses = new Map<string, readonly ["address" | "withdrawal", string]>();
   readonly #left: Cell[];
   #life: Life | null = null;
   #kept = Promise.resolve();
   #lease = 0;
   #keptUntil = 0;
-  /** From then on a death of this agent is the first in its row. */
+  /**
+   * After this time, a crash of this agent process no longer adds to the count of earlier crashes.
+   */
   #provenAt = Infinity;
   #lapsedAt = 0;
   #held = false;
@@ -82,7 +90,7 @@ export class GroupGuard implements Reach {
       if (cell.get("until") <= boottimeMs() && cell.get("end") > DISMISSED) {
         standIn(cell, true);
       }
-      // Its guard may have been killed with the agent.
+      // Start a new guard, because the cell's guard may have been killed together with the agent.
       if (inheritanceOf(cell) !== null) new GuardProcess(options.program, cell, true);
     }
   }
@@ -92,12 +100,15 @@ export class GroupGuard implements Reach {
     return this.#left.some((cell) => cell.get("end") > DISMISSED);
   }
 
-  /** What can be adopted now; null: nothing. */
+  /** The leftover resources that can be adopted now, or null if there are none. */
   get inheritance(): Inheritance | null {
     return this.#left.map(inheritanceOf).find((each) => each !== null) ?? null;
   }
 
-  /** The life that an earlier run began goes on under this one's lease. False: it is too late. */
+  /**
+   * Continues guarding the previous agent process's resources under this process's lease. Returns
+   * false if it is too late to adopt them.
+   */
   adopt(): boolean {
     const cell = this.#left.find((each) => inheritanceOf(each) !== null);
     if (cell === undefined) return false;
@@ -108,29 +119,35 @@ export class GroupGuard implements Reach {
     return true;
   }
 
-  /** No run is to adopt what is left. */
+  /** Marks the leftover resources so that no agent process adopts them. */
   disinherit(): void {
     for (const cell of this.#left) cell.bequeath("epoch", 0);
   }
 
-  /** All of the group runs, in this epoch, and the next run may adopt it; 0: not now. */
+  /**
+   * Records that the whole group is running in `epoch`, so that the next agent process may adopt
+   * it. 0 forbids adoption.
+   */
   bequeath(epoch: number): void {
     if (epoch > 0 && !this.#saidAbsent) this.#life ??= this.#begin();
     this.#life?.cell.bequeath("epoch", epoch);
   }
 
-  /** Whether the next run would find it so. */
+  /** Whether the next agent process could adopt the group. */
   get isBequeathed(): boolean {
     return this.#life !== null && this.#life.cell.get("epoch") > 0 && !this.#hasFired &&
       !this.#life.cell.reachedBy.startsWith("/proc/");
   }
 
-  /** This run ends on purpose. */
+  /** Records that this agent process is exiting deliberately, so that no crash is counted. */
   leave(): void {
     this.#life?.cell.bequeath("deaths", 0);
   }
 
-  /** The lease, in milliseconds of CLOCK_BOOTTIME; Infinity: sole. `kept`: what outlives this run. */
+  /**
+   * Sets when the lease expires, in milliseconds of CLOCK_BOOTTIME, or Infinity for a sole replica.
+   * `kept` is the deadline that applies if this agent process ends.
+   */
   lease(until: number, kept = until): void {
     if (!this.#isLeased) this.#lapsedAt = boottimeMs();
     this.#lease = until;
@@ -138,18 +155,21 @@ export class GroupGuard implements Reach {
     this.#renew();
   }
 
-  /** In maintenance no other node starts the group: it outlives its agent. */
+  /**
+   * Turns maintenance mode on or off. While it is on, the group may outlive its agent, because no
+   * other node starts it.
+   */
   hold(on: boolean): void {
     this.#held = on;
     this.#renew();
   }
 
-  /** Whether there was no lease at some moment since this one. */
+  /** Whether the group has been without a lease at any moment since `time`. */
   lapsedSince(time: number): boolean {
     return !this.#isLeased || this.#lapsedAt > time;
   }
 
-  /** Carries a sweep out; when it has resolved, nothing is left of what earlier runs had guarded. */
+  /** Runs `sweep`, and then kills whatever remains under the guards of previous agent processes. */
   async sweep<T>(sweep: () => Promise<T>): Promise<T> {
     const cells = this.#left.splice(0);
     const swept = await sweepGuarded(this.#options.program, cells, sweep);
@@ -157,7 +177,10 @@ export class GroupGuard implements Reach {
     return swept;
   }
 
-  /** Resolves when a program may be started: under a lease and a guard. Rejects when the signal is aborted. */
+  /**
+   * Waits until the group has a lease and a guard, so that a program may be started. Rejects if the
+   * signal is aborted.
+   */
   async admit(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && (!this.#isLeased || this.#hasFired)) {
       await pause(LOOK_INTERVAL, signal);
@@ -166,7 +189,10 @@ export class GroupGuard implements Reach {
     this.#life ??= this.#begin();
   }
 
-  /** How a child is started so that the guard reaches it; undefined: there is none. */
+  /**
+   * Returns the settings that start a child process under the guard, or undefined if there is no
+   * guard.
+   */
   enclosure(): Enclosure | undefined {
     if (this.#life === null) return undefined;
     const { id, cell } = this.#life;
@@ -184,7 +210,7 @@ export class GroupGuard implements Reach {
     };
   }
 
-  /** A unit runs for the group, or is about to. */
+  /** Puts a systemd unit that is running or about to start under the guard. */
   addUnit(resource: string, unit: UnitPlace): void {
     const cell = this.#life?.cell;
     if (cell !== undefined && unit.LoadState === "loaded") claimUnit(cell, resource, unit);
@@ -217,7 +243,10 @@ export class GroupGuard implements Reach {
     this.#life?.cell.strike("scriptAddress", hexOf(ipBytes(address)));
   }
 
-  /** An address is up for the group. On the loopback it harms nobody, and may be the machine's own. */
+  /**
+   * Puts a virtual IP address under the guard. An address on the loopback interface is skipped,
+   * because it is harmless and may be the machine's own.
+   */
   addAddress(resource: string, { address, prefix, on }: KeptAddress): void {
     if (on.loopback) return;
     this.#claim(resource, "address", addressDeletion(on.index, address, prefix));
@@ -234,7 +263,10 @@ export class GroupGuard implements Reach {
     this.#life?.cell.claim(resource, kind, hexOf(message));
   }
 
-  /** The group has these resources now. Units and addresses of others are left alone. */
+  /**
+   * Updates the group's list of resources. The guard no longer touches the units and addresses of
+   * removed resources.
+   */
   follow(resources: readonly string[]): void {
     this.#life?.cell.keepClaimsOf(resources);
     for (const id of this.#addresses.keys()) {
@@ -249,15 +281,19 @@ export class GroupGuard implements Reach {
   }
 
   /**
-   * The group begins to stop. What is frozen is not thawed for that, as another node may run it: it is ended,
-   * at once if the stop is `forced`, else unless the lease is back within deadtime.
+   * Called when the group begins to stop. A frozen group is not thawed for the stop, because
+   * another node may be running it. It is killed instead: immediately if `forced`, and otherwise if
+   * the lease does not return within deadtime.
    */
   stopping(forced: boolean): void {
     this.#stopping = true;
     if (forced) this.#fire();
   }
 
-  /** Resolves when programs can be stopped: they run, or the guard has ended them, at once if `forced`. */
+  /**
+   * Waits until the group's programs are no longer frozen, because they have been thawed or killed.
+   * With `forced`, frozen programs are killed immediately.
+   */
   async settled(signal: AbortSignal, forced: boolean): Promise<void> {
     const isDoomed = () => this.#stopping && !this.#isLeased && this.#life?.process != null;
     if (forced && isDoomed()) this.#fire();
@@ -281,7 +317,7 @@ export class GroupGuard implements Reach {
     life.cell.remove();
   }
 
-  /** Resolves when the guards of all lives so far have ended. */
+  /** Resolves when all guards that have been started so far have exited. */
   gone(): Promise<void> {
     return this.#kept;
   }
@@ -299,7 +335,10 @@ export class GroupGuard implements Reach {
     this.#life?.process?.wake();
   }
 
-  /** A group that cannot be guarded runs all the same. */
+  /**
+   * Creates a cell and starts its guard. Returns null on failure, in which case the group runs
+   * unguarded.
+   */
   #begin(): Life | null {
     const { runtimeDir, group, deadtime } = this.#options;
     const id = crypto.randomUUID().slice(-12);
@@ -343,7 +382,7 @@ export class GroupGuard implements Reach {
     }
   }
 
-  /** Keeps a guard on the cell until the life is over. */
+  /** Keeps a guard process running on the cell until it fires or is dismissed. */
   async #keep(life: Life, isAdopted: boolean): Promise<void> {
     const { program, group, deadtime } = this.#options;
     const { cell } = life;
@@ -373,7 +412,10 @@ export class GroupGuard implements Reach {
     cell.remove();
   }
 
-  /** A lease is passed on as it is, never counted from now: this agent may have stood still since it got it. */
+  /**
+   * Writes the current deadlines to the cell. The lease is never recomputed from the current time,
+   * because the agent may have been paused since it was granted.
+   */
   #renew(life = this.#life): void {
     if (life === null || life.cell.get("end") <= DISMISSED) return;
     const { cell, process } = life;
@@ -385,7 +427,7 @@ export class GroupGuard implements Reach {
     cell.bequeath("kept", Math.min(this.#keptUntil, now + Math.max(KEPT_MOST, 0.8 * deadtime)));
     if (now > this.#provenAt) cell.bequeath("deaths", 1);
     cell.renew(until, Math.max(until, this.#stopping ? 0 : now) + deadtime);
-    // The guard may have read the former time until a moment ago.
+    // Wake the guard if it may still be acting on the previous deadline.
     if (until < before || (before <= boottimeMs() && until > now)) process?.wake();
     if (process === null) standIn(cell, until <= now);
     for (const note of takeFreezes(this.#options.group, life)) this.#options.note(note);

@@ -3,25 +3,28 @@
 import { spawnLauncher } from "../../os/process/scheduling.ts";
 import { type Cell, DISMISSED } from "./cell.ts";
 
-/** One guard on one cell. */
+/** A guard process that watches one cell. */
 export class GuardProcess {
-  /** Resolves when it has ended: to null if its work is done, else to what became of it. Never rejects. */
+  /**
+   * Resolves when the guard exits: to null if it finished its work, and otherwise to a description
+   * of the failure. Never rejects.
+   */
   readonly ended: Promise<string | null>;
   #child: Deno.ChildProcess | null = null;
 
-  /** @param orphan the cell is of an agent that is dead */
+  /** @param orphan whether the cell belongs to an agent process that has died */
   constructor(program: string, cell: Cell, orphan = false) {
     this.ended = this.#run(program, cell, orphan).catch((error) =>
       `cannot be run: ${error.message}`
     );
   }
 
-  /** Makes it look at its cell. */
+  /** Makes the guard reread its cell. */
   wake(): void {
     try {
       this.#child?.kill("SIGCONT");
     } catch {
-      // It has ended, which is told.
+      // The guard has already exited, which `ended` reports.
     }
   }
 
@@ -33,9 +36,9 @@ export class GuardProcess {
       stdout: "null",
       stderr: "null",
     });
-    // Or Deno would take it along when the agent ends by an error.
+    // Otherwise Deno would kill the guard when the agent exits with an error.
     child.unref();
-    // The runtime must not take the wait for one that nothing will end.
+    // Without a timer, the runtime would mistake this wait for a deadlock.
     const waiting = setInterval(() => {}, 2 ** 30);
     const { code, signal } = await child.status.finally(() => clearInterval(waiting));
     if (!orphan) await child.stdin.close().catch(() => {});

@@ -7,12 +7,15 @@ import type { ResourceKind } from "../kind.ts";
 import type { GroupGuard } from "./group_guard.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 
-/** Whether what it starts is frozen and ended by the guard. */
+/** Whether a resource starts programs, which the guard can freeze and kill. */
 export function runsPrograms({ kind }: Pick<ResourceConfig, "kind">): boolean {
   return !providesVolume(kind) && kind !== "mount" && kind !== "ip" && kind !== "route";
 }
 
-/** Starts a resource under a guard. `excuse` is called when it fails, and may have for being frozen. */
+/**
+ * Starts a resource under a guard. `excuse` is called if the start fails after the lease has
+ * lapsed, since the freeze may have caused the failure.
+ */
 export async function startGuarded(
   guard: GroupGuard,
   resource: ResourceKind,

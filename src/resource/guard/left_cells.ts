@@ -9,12 +9,14 @@ import { uninstallDropIns } from "../systemd/reload.ts";
 import { Cell, DISMISSED, FIRED } from "./cell.ts";
 import { GuardProcess } from "./guard_process.ts";
 
-/** Where a new cell goes. */
+/** Returns the path of a cell file for the current boot. */
 export function cellPath(runtimeDir: string, group: string, id: string): string {
   return `${runtimeDir}/guard.${group}@${bootId()}.${id}`;
 }
 
-/** Those of a group that are there. What is of another boot, or no cell, is taken away. */
+/**
+ * Opens the existing cells of a group. Invalid files and those from an earlier boot are removed.
+ */
 export function leftCells(runtimeDir: string, group: string): Cell[] {
   const ofThisBoot = cellPath(runtimeDir, group, "");
   // The cells of the instance GROUP@NODE begin like those of GROUP.
@@ -25,7 +27,7 @@ export function leftCells(runtimeDir: string, group: string): Cell[] {
       try {
         if (path.startsWith(ofThisBoot)) return [new Cell(path)];
       } catch {
-        // Its agent died while it wrote it: nothing was started yet.
+        // An agent died while writing this cell, so nothing was started under it.
       }
       tryRemove(path);
       return [];
@@ -34,8 +36,9 @@ export function leftCells(runtimeDir: string, group: string): Cell[] {
 }
 
 /**
- * Lets a sweep stop in order what still has its lease, and then ends the rest. A guard that is started here waits
- * for the one before it, or does its work if that was killed, too.
+ * Lets `sweep` cleanly stop the resources whose lease is still valid, and then has the guards kill
+ * the rest. A guard started here waits for the cell's previous guard, or replaces it if that was
+ * killed too.
  */
 export async function sweepGuarded<T>(
   program: string,
@@ -46,12 +49,13 @@ export async function sweepGuarded<T>(
     if (cell.get("done") === 0) await new GuardProcess(program, cell, true).ended;
   };
   const guards = cells.map(guard);
-  // No script could stop what is frozen.
+  // Wait until frozen resources have been killed, because no script could stop them.
   await Promise.all(guards.filter((_, index) => cells[index]!.get("until") <= boottimeMs()));
   const swept = await sweep();
   for (const cell of cells) cell.setEnd(FIRED);
   await Promise.all(guards);
-  // In maintenance the lease has no end, and no guard stays for it.
+  // Run the guards again. In maintenance mode the lease never expires, so the first ones have
+  // exited without waiting.
   await Promise.all(cells.map(guard));
   // A container's scope stays blocked until its engine has confirmed the stop.
   const units = cells.flatMap((cell) => cell.entries("unit"));
@@ -59,17 +63,20 @@ export async function sweepGuarded<T>(
   return swept;
 }
 
-/** What an earlier run has left running whole. */
+/** Describes a group that a previous agent process left fully running, and that can be adopted. */
 export interface Inheritance {
-  /** In which it was started. */
+  /** The epoch in which the group was started. */
   readonly epoch: number;
-  /** It can be adopted until then, milliseconds of CLOCK_BOOTTIME. */
+  /** The deadline for the adoption, in milliseconds of CLOCK_BOOTTIME. */
   readonly until: number;
-  /** Of agents in a row. */
+  /** The number of consecutive agent crashes. */
   readonly deaths: number;
 }
 
-/** What a cell says of it; null: it was starting or stopping, or its time is over. */
+/**
+ * Reads from a cell whether its group can be adopted. Returns null if the group was starting or
+ * stopping, or if the deadline has passed.
+ */
 export function inheritanceOf(cell: Cell): Inheritance | null {
   const [epoch, until] = [cell.get("epoch"), Math.min(cell.get("until"), cell.get("kept"))];
   const isThere = epoch > 0 && cell.get("end") > DISMISSED && until > boottimeMs();

@@ -2,14 +2,14 @@
 import type { Cell } from "./cell.ts";
 import type { GuardProcess } from "./guard_process.ts";
 
-/** From the first start to the stop, or until the guard has fired. */
+/** One guarded period of a group, from its first start until it stops or the guard fires. */
 export interface Life {
   readonly id: string;
   readonly cell: Cell;
   process: GuardProcess | null;
-  /** The runner knows that it has fired. */
+  /** Whether the runner has been told that the guard fired. */
   told: boolean;
-  /** What the journal knows. */
+  /** The number of freezes and the frozen state, as last written to the event log. */
   freezes: number;
   frozen: boolean;
 }

@@ -5,10 +5,13 @@ import type { Life } from "./life.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { CAUSE, type Cell } from "./cell.ts";
 
-/** A note, but for node and group. */
+/** A log event without its `node` and `group` fields. */
 export type GuardNote = Pick<Note, "level" | "rule" | "text" | "known">;
 
-/** Of a guard that has fired; null: it was told to, and found nothing. */
+/**
+ * Returns the event for a guard that has fired, or null if it found nothing to kill while the agent
+ * was alive.
+ */
 export function reportOf(group: string, cell: Cell, stopping = false): GuardNote | null {
   const [cause, processes] = [cell.get("cause"), cell.get("killed")];
   if (cell.get("done") === 0 || (cause !== CAUSE.agentDied && processes === 0)) return null;

@@ -27,7 +27,7 @@ export function claimUnit(cell: Cell, resource: string, unit: UnitPlace): void {
   if (name !== null) claimCgroup(cell, resource, name);
 }
 
-/** The same for a cgroup that another program manages. It need not exist yet. */
+/** Puts a cgroup that another program manages into the guard's plan. It need not exist yet. */
 export function claimCgroup(cell: Cell, resource: string, name: string): void {
   const directory = cgroupDirectory(name);
   if (directory?.endsWith(name)) cell.add("hierarchy", directory.slice(0, -name.length));
@@ -44,8 +44,8 @@ export function standIn(cell: Cell, frozen: boolean): void {
 }
 
 /**
- * A cgroup for guards, where the agent is a service: systemd would end them with it, and not the units and
- * addresses that they guard.
+ * The cgroup to which guards move if the agent is a systemd service. Otherwise systemd would kill
+ * them with the agent, while their units and addresses stay up.
  */
 export function refugeDirectory(): string | null {
   if (!hasSystemd() || !/\.service(\/|$)/.test(cgroupNameOf("self"))) return null;

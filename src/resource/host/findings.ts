@@ -45,14 +45,15 @@ import { zoneOf } from "../../config/groups/link_local.ts";
 
 /** How long a program may take to answer, in milliseconds. */
 const PATIENCE = 10_000;
-/** Seconds that no agent gives an address. */
+/** An address with a lifetime of more than this many seconds was not added by an agent. */
 const BY_NO_AGENT = 3600;
 
 /**
- * What keeps a resource from running here, or lets it run when it should not. Changes nothing.
+ * Lists the problems that would keep a resource from running on this machine, or let it run when it
+ * should not. Changes nothing.
  *
- * @param before the resources that are started first, and may bring what it needs
- * @param node the one that this machine is
+ * @param before the resources that start earlier, and may provide its prerequisites
+ * @param node the name of this node
  */
 export async function findingsOf(
   resource: ResourceConfig,
@@ -121,7 +122,7 @@ async function furtherFindings(
   }
 }
 
-/** Those of these addresses that no interface of this machine has. */
+/** Returns those of `hosts` that are not on any interface of this machine. */
 export function missingAddresses(hosts: readonly string[]): string[] {
   const own = new Set(listAddresses().map(({ address }) => address));
   return hosts.filter((host) => !own.has(host.replace(/%.*/, "")));
@@ -161,7 +162,10 @@ async function ofVm(
   return flaws;
 }
 
-/** Where it would go, and whether the network configuration has put it up already. */
+/**
+ * Checks which interface a virtual IP address would use, and whether the operating system has
+ * already configured it.
+ */
 function ofAddress(resource: IpResource, node: string): string[] {
   const { address } = resource;
   if (interfaceOf(resource, node).loopback && resource.interface === undefined) {
@@ -190,7 +194,7 @@ async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
     );
   }
   if (UnitFileState === "generated") {
-    // Made of an init script: what starts that at boot starts the unit.
+    // The unit was generated from an init script, so that script's runlevel links start it at boot.
     findings.push(...ofRunlevels(unit.replace(/\.service$/, "")));
   } else if (UnitFileState.startsWith("enabled")) {
     findings.push(
@@ -223,7 +227,7 @@ function ofInitScript({ script }: LsbResource): string[] {
   return ofRunlevels(script.slice(script.lastIndexOf("/") + 1));
 }
 
-/** What starts an init script at boot. */
+/** Reports an init script that is started at boot. */
 function ofRunlevels(name: string): string[] {
   const link = findLink(name);
   if (link === undefined) return [];
@@ -233,7 +237,7 @@ function ofRunlevels(name: string): string[] {
   ];
 }
 
-/** The link that has an init script started in one of the multi-user runlevels. */
+/** Finds the link that starts an init script in a multi-user runlevel. */
 function findLink(name: string): string | undefined {
   for (const level of [2, 3, 4, 5]) {
     const directory = `/etc/rc${level}.d`;
@@ -242,13 +246,16 @@ function findLink(name: string): string | undefined {
         .find((entry) => /^S\d\d/.test(entry.name) && entry.name.slice(3) === name);
       if (found !== undefined) return `${directory}/${found.name}`;
     } catch {
-      // A system without runlevels.
+      // This system has no such runlevel directory.
     }
   }
   return undefined;
 }
 
-/** `isFirst`: it stands on nothing, so that all which its validate-all looks for has to be there now. */
+/**
+ * Checks an OCF resource agent. validate-all runs only if `isFirst`, because earlier resources
+ * might otherwise provide what it looks for.
+ */
 async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): Promise<string[]> {
   const path = agentPath(resource);
   if (!isProgram(path)) {

@@ -17,13 +17,16 @@ export interface NamedFile {
   readonly nodes: readonly string[];
 }
 
-/** A larger one is neither copied nor compared. */
+/** Larger files are neither copied nor compared. */
 export const MAX_BYTES = 4 << 20;
 const INTERPRETER = /^((ba|da|k|z)?sh|perl|python|ruby|php|node)[\d.]*$/;
-/** The distribution's. Agents of one's own stand between those of packages. */
+/**
+ * Matches the paths that belong to the distribution. /usr/lib/ocf is excluded because custom
+ * resource agents are installed there too.
+ */
 const OF_SYSTEM = /^\/(s?bin|lib|usr(?!\/local\/|\/lib\/ocf\/))\//;
 
-/** Each once, save what is on a volume. */
+/** Lists each file that the configuration refers to once, except those on a volume. */
 export function furtherFiles(config: Config): NamedFile[] {
   const { cluster, groups, volumes } = config;
   const all = config.nodes.map(({ name }) => name);
@@ -64,7 +67,10 @@ export function furtherFiles(config: Config): NamedFile[] {
     .map(([, same]) => ({ ...same[0]!, nodes: same.flatMap(({ nodes }) => nodes) }));
 }
 
-/** Whether a file comes with the system, or with a group. */
+/**
+ * Whether a file needs no copying between nodes, because it belongs to the operating system or is
+ * on a group's mount.
+ */
 export function comesByItself(path: string, config: Config): boolean {
   return OF_SYSTEM.test(path) || isOnVolume(path, config);
 }
@@ -92,14 +98,14 @@ function scriptsOf(resource: ResourceConfig): string[] {
     case "ocf":
       return [agentPath(resource)];
     case "heartbeat":
-      // Without a look: that directory may be on a volume that stands still.
+      // Do not access the directory, because it may be on a frozen volume.
       if (resource.directory !== undefined || isAbsolute(resource.script)) {
         return [resolve(resource.directory ?? "/", resource.script)];
       }
       try {
         return [findHeartbeatScript(resource)];
       } catch {
-        // A node that lacks it, too, says so.
+        // The script is missing on this machine. A node that needs it reports that itself.
         return [];
       }
     default:
@@ -107,7 +113,10 @@ function scriptsOf(resource: ResourceConfig): string[] {
   }
 }
 
-/** The program, or what an interpreter runs. Other arguments may be a node's own data. */
+/**
+ * Returns the program of a command, or the script that its interpreter runs. Other arguments are
+ * ignored, because they may be node-specific data.
+ */
 function scriptsIn(
   [program = "", first = "-"]: readonly string[] = [],
   directory?: string,

@@ -22,7 +22,7 @@ import {
 import type { VirtualMac } from "../virtual_mac.ts";
 import { Carriers } from "../../os/net/carrier.ts";
 
-/** Renewals within one lifetime: three may be missed. */
+/** The number of renewals per address lifetime, so that three can be missed. */
 const RENEWALS = 4;
 /** The announcements that follow a start, because frames get lost. Times are in milliseconds. */
 const BURST = { count: 6, spacing: 200 } as const;
@@ -47,7 +47,7 @@ export function nextAnnouncement(
   return Math.min(last + interval, ...LATE.filter((time) => time > last));
 }
 
-/** Keeper of one address; it holds it between `hold` and `drop`. */
+/** Keeps one address on its interface from `hold` until `drop`. */
 export class AddressKeeper {
   readonly #carriers = new Carriers();
   readonly #kept: AnnouncedAddress;
@@ -60,13 +60,13 @@ export class AddressKeeper {
   #renewedAt = 0;
   /** The time of the last attempt to add or renew the address, or null while it is not held. */
   #attemptedAt: number | null = null;
-  /** Link-layer address that the neighbours were told last. */
+  /** The MAC address that was last announced to the neighbours. */
   #toldMac = "";
 
   /**
-   * @param lifetime seconds that the address outlives its renewals, whole, 2 or more
-   * @param mayServe whether the lease holds now; no renewal without
-   * @param record keeps that the address is the cluster's
+   * @param lifetime whole seconds, at least 2, for which the address survives without a renewal
+   * @param mayServe whether the lease is valid; the address is renewed only then
+   * @param record records that the address belongs to the cluster
    */
   constructor(
     kept: AnnouncedAddress,
@@ -83,8 +83,8 @@ export class AddressKeeper {
   }
 
   /**
-   * Puts the address there and announces it. Where a pause of this process has outlasted the lease, that
-   * waits until it holds again. Throws an OsError.
+   * Adds and announces the address. If the lease expired while this process was paused, that is
+   * deferred until the lease is regained. Throws an OsError on failure.
    */
   hold(): void {
     this.#clearTimers();
@@ -98,13 +98,16 @@ export class AddressKeeper {
     this.#renewLater(this.#interval);
   }
 
-  /** Renews it for the last time, for as long as a restart in place may take. Throws an OsError. */
+  /**
+   * Renews the address one last time, for long enough to cover a restart in place. Throws an
+   * OsError on failure.
+   */
   leave(): void {
     this.#clearTimers();
     if (this.#mayServe()) putAddress(this.#kept, Math.max(this.#lifetime, RESTART_LIFETIME));
   }
 
-  /** Takes the address away; it is gone when this returns. Throws an OsError. */
+  /** Removes the address synchronously. Throws an OsError on failure. */
   drop(): void {
     this.#clearTimers();
     this.#attemptedAt = null;
@@ -151,7 +154,10 @@ export class AddressKeeper {
     this.#renewal = setTimeout(() => this.#renew(), milliseconds);
   }
 
-  /** After a pause of this process the core must be heard first: it may have lost the lease. */
+  /**
+   * Renews the address. After this process was paused, the renewal is postponed so that the core
+   * can first notice a lost lease.
+   */
   #renew(): void {
     const late = boottimeMs() - this.#renewedAt > 2 * this.#interval;
     if (late) this.#renewedAt = boottimeMs() - this.#interval;
@@ -182,8 +188,9 @@ export class AddressKeeper {
   }
 
   /**
-   * One announcement and the timer of the next one. A network that is down is no error yet. One that
-   * is due after a pause of this process would call clients away from whoever has the address now.
+   * Sends one announcement and schedules the next. A network that is down does not fail the
+   * resource. Repeats are skipped without a lease, because after a pause they would draw clients
+   * away from the new active node.
    */
   #announce(time: number): void {
     const { address, on } = this.#kept;
@@ -202,7 +209,10 @@ export class AddressKeeper {
     if (next < Infinity) this.#announcement = setTimeout(() => this.#announce(next), next - time);
   }
 
-  /** The interface as it is: a bond may take the link-layer address of each card that it switches to. */
+  /**
+   * Reads the current state of the interface. A bond may change its MAC address whenever it
+   * switches cards.
+   */
   #interfaceNow(): NetworkInterface {
     const { on } = this.#kept;
     const all = listInterfaces();

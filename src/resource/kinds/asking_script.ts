@@ -8,14 +8,17 @@ import { ManagedUnits } from "../systemd/managed_units.ts";
 import { ScriptKind } from "./script.ts";
 import { hasSystemd, showUnit } from "../systemd/systemctl.ts";
 
-/** A script that is not told to start what runs. */
+/** A script resource whose start action is skipped if the service is already running. */
 export abstract class AskingScriptKind extends ScriptKind {
   readonly #id: string;
   readonly #starts: AskFirst;
   readonly #units: ManagedUnits;
   /** The IP address that the script adds, if it is known to add one. */
   protected readonly address: string | undefined = undefined;
-  /** Whether its status is believed before a start; else the agent goes by what it has done itself. */
+  /**
+   * Whether the script's status is trusted before a start. If not, the agent relies on its own
+   * record of starts and stops.
+   */
   protected readonly asks: boolean = true;
 
   constructor(config: ResourceBase, context: ResourceContext) {
@@ -60,17 +63,20 @@ export abstract class AskingScriptKind extends ScriptKind {
     return this.#units.checkScript((limit) => super.monitor(limit), signal);
   }
 
-  /** Without a stop the next start would take it for running. */
+  /**
+   * Also reports an untrusted script that was started and never stopped. Without a stop, the next
+   * start would assume that it is running.
+   */
   override async leftover(signal: AbortSignal): Promise<Health> {
     const health = await super.leftover(signal);
     if (health.state !== "stopped" || this.asks || !this.#starts.isOpen) return health;
     return { state: "failed", reason: "the previous agent process started it and did not stop it" };
   }
 
-  /** It was found running. */
+  /** Called when a start has found the service already running. */
   protected adopted(): void {}
 
-  /** Where systemd runs, init scripts leave their work to the unit of their name. */
+  /** The unit to which an init script delegates under systemd, if any. It has the script's name. */
   #unit(): string | undefined {
     const script = this.commands()[0]?.[0] ?? "";
     const name = /^\/etc\/(?:rc\.d\/)?init\.d\/([\w.-]+?)(?:\.sh)?$/.exec(script)?.[1];

@@ -21,17 +21,20 @@ import { checkPrograms } from "../process/program_needs.ts";
 const NOT_RUNNING: readonly number[] = [3, 7];
 
 /**
- * `{ kind = "command", … }`. A start or stop that exits with 0 did what it should. Each command runs
- * in a process group of its own, which is KILLed when the command hangs; what a start leaves running
- * in the background keeps running until the stop.
+ * Implements `{ kind = "command", … }`. A start or stop has succeeded if it exits with 0. Each
+ * command runs in its own process group, which is killed if the command hangs. Background processes
+ * of the start keep running until the stop.
  */
 export class CommandKind implements ResourceKind {
   readonly #config: CommandResource;
   readonly #context: ResourceContext;
   readonly #processes: OwnProcesses;
-  /** A start may have left something to stop. */
+  /** Whether a start has been attempted, so that there may be something to stop. */
   #begun = false;
-  /** The last stop has failed: one more would only use up the time of a start. */
+  /**
+   * Whether the last stop failed. Repeating it before a start would only use up the start's
+   * timeout.
+   */
   #withstood = false;
   readonly #starts: AskFirst;
 
@@ -53,7 +56,8 @@ export class CommandKind implements ResourceKind {
       look: this.#config.status && ((limit) => this.#probe(limit)),
       clear: async (own) => {
         if (own) await this.#end(signal, false);
-        // Commands keep to no standard: status and stop may both fail since nothing runs.
+        // Ignore errors. Commands follow no standard, so status and stop may both fail merely
+        // because nothing is running.
         else if (!this.#withstood) await this.#end(signal, false).catch(() => {});
       },
       start: () => this.#start(signal),
@@ -63,7 +67,11 @@ export class CommandKind implements ResourceKind {
     this.#processes.started();
   }
 
-  /** Some statuses only look for trouble, and say yes where nothing runs: by their word it would never start. */
+  /**
+   * Checks the status before a start, but trusts "running" only if an agent started the service.
+   * Some status commands only look for errors and succeed while nothing runs, so the service would
+   * never be started.
+   */
   async #probe(signal: AbortSignal): Promise<Health> {
     const health = await this.leftover(signal);
     if (health.state !== "running" || this.#processes.epoch !== null) return health;
@@ -99,7 +107,10 @@ export class CommandKind implements ResourceKind {
     return this.#starts.stop(() => this.#end(signal, forced));
   }
 
-  /** A forced stop asks `status` first: the command that was KILLed may have done its work. */
+  /**
+   * A forced stop runs `status` first, because the stop command may have finished its work before
+   * it was killed.
+   */
   async #end(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     this.#withstood = true;
     if (!forced) await this.#stop(signal, forced);
@@ -131,7 +142,7 @@ export class CommandKind implements ResourceKind {
     return { state: NOT_RUNNING.includes(code) ? "stopped" : "failed", reason: text };
   }
 
-  /** Without a status command only the word of an earlier run can tell. */
+  /** Without a status command, this relies on the previous agent process's record of the start. */
   async leftover(signal: AbortSignal): Promise<Health> {
     if (this.#config.status === undefined) {
       if (this.#processes.epoch === null) return { state: "stopped" };
@@ -146,7 +157,10 @@ export class CommandKind implements ResourceKind {
     });
   }
 
-  /** Without a status command a daemon that was started without a script could be taken for its start. */
+  /**
+   * Returns nothing without a status command, because a daemon that is run directly could be
+   * mistaken for an unfinished start.
+   */
   commands(): readonly (readonly string[])[] {
     const { start, stop, status } = this.#config;
     return status === undefined ? [] : [start, stop];
@@ -171,14 +185,15 @@ export class CommandKind implements ResourceKind {
   async #stop(signal: AbortSignal, forced: boolean): Promise<void> {
     const environment = { BASCULE_FORCED: forced ? "1" : "0" };
     const result = await this.#run(this.#config.stop, signal, { environment }).catch((error) => {
-      // What is not there has started nothing.
+      // A missing stop command is no error if nothing was ever started.
       if (this.#begun || !wasNotRun(error)) throw error;
       return null;
     });
     if (result === null || result.code === 0) return;
     const { text } = result;
     if (this.#config.status === undefined) {
-      // As good as if they had got their KILL now: the guard may have been first.
+      // A forced stop has succeeded if all processes are gone. The guard may have killed them
+      // already.
       if (!forced || !await this.#processes.areGone()) throw new Error(text);
       return this.#context.log(
         "warning",
@@ -211,7 +226,7 @@ export class CommandKind implements ResourceKind {
   }
 }
 
-/** Its program, its directory or its user is not there. */
+/** Whether a command could not be run because its program, directory or user is missing. */
 function wasNotRun(error: unknown): boolean {
   return isAbsence(error) || error instanceof Lacking;
 }

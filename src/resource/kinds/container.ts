@@ -31,21 +31,27 @@ import { announceStarts, withdrawStarts } from "./pending_starts.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 
-/** How often it is looked at on its way up or down, in milliseconds. */
+/** The interval at which a starting or stopping container is polled, in milliseconds. */
 const ASK_INTERVAL = 250;
-/** Shares of a stop's time: until the engine KILLs the container, and until a forced stop does without the engine. */
+/**
+ * Fractions of the stop timeout: after `container`, the engine kills the container, and after
+ * `engine`, a forced stop bypasses the engine.
+ */
 const SHARES = { container: 0.8, engine: 0.5 } as const;
 
-/** `"container:NAME"`: one that each node has. The cluster starts and stops it, and never makes or removes it. */
+/**
+ * Implements `"container:NAME"`. The container must exist on each node. The cluster starts and
+ * stops it, but never creates or removes it.
+ */
 export class ContainerKind implements ResourceKind {
   readonly #config: ContainerResource;
   readonly #context: ResourceContext;
   readonly #watch: EndWatch;
-  /** Its first process, with which all others end. */
+  /** The container's init process. When it exits, all other processes of the container end too. */
   #first: ProcessIdentity | undefined;
-  /** The first process that was seen last, also after a stop. */
+  /** The most recently seen init process. It is remembered after a stop. */
   #seen: ProcessIdentity | undefined;
-  /** The last start did not get as far as to tell the engine. */
+  /** Whether the last start failed before it sent a start command to the engine. */
   #refused = false;
   #places: readonly Placed[] = [];
 
@@ -116,7 +122,7 @@ export class ContainerKind implements ResourceKind {
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     this.#watch.end();
-    // An engine that is down must not block a group of which it has started nothing.
+    // An unavailable engine must not block the stop if it never started the container.
     const isOver = this.#refused && isDown(await this.#look(signal).catch(() => null));
     if (!isOver) await (forced ? this.#kill(signal) : this.#stop(signal));
     this.#first = undefined;
@@ -127,7 +133,7 @@ export class ContainerKind implements ResourceKind {
   async monitor(signal: AbortSignal): Promise<Health> {
     const state = await this.#look(signal);
     if (state?.status === "running") {
-      // In maintenance somebody may have started it anew.
+      // An administrator may have restarted the container in maintenance mode.
       this.#enclose(state);
       this.#watch.follow(localPid(state) || (this.#first?.pid ?? 0));
     }
@@ -156,12 +162,15 @@ export class ContainerKind implements ResourceKind {
     this.#places = placesOf(state);
     this.#first = identityOf(localPid(state)) ?? this.#first;
     this.#seen = this.#first ?? this.#seen;
-    // Podman hears of an end by its conmon alone: without that one it says "running" for good.
+    // Podman learns of an exit only from conmon. If conmon has died, it reports "running" forever.
     const isOver = this.#seen?.pid === state.pid && !isRunning(this.#seen);
     return isOver && !isDown(state) ? { ...state, status: "dead" } : state;
   }
 
-  /** At boot the engine's daemon may come later than the agent. */
+  /**
+   * Returns the container's state, or rejects if the container is unusable. Engine errors count as
+   * a missing prerequisite, because the engine's daemon may start after the agent at boot.
+   */
   async #fit(signal: AbortSignal): Promise<ContainerState> {
     const state = await this.#look(signal).catch((error) => {
       throw signal.aborted ? error : new Lacking(error.message);
@@ -188,7 +197,7 @@ export class ContainerKind implements ResourceKind {
     };
   }
 
-  /** In whatever cgroup it is, the guard finds it by its first process. */
+  /** Registers the container's init process, so that the guard finds it in any cgroup. */
   #enclose(state: ContainerState): void {
     const pid = localPid(state);
     if (pid > 0) this.#context.guard?.enclosure()?.started(pid);
@@ -202,7 +211,10 @@ export class ContainerKind implements ResourceKind {
     }
   }
 
-  /** An engine that fails or hangs is no reason to let it run: another node may do so soon. */
+  /**
+   * Kills the container, directly if the engine fails or hangs, because another node may soon start
+   * it.
+   */
   async #kill(signal: AbortSignal): Promise<void> {
     const { id, stopTimeout } = this.#config;
     try {
@@ -227,7 +239,7 @@ export class ContainerKind implements ResourceKind {
     }
   }
 
-  /** Null when it is done, else what the engine said. */
+  /** Runs an engine command on the container. Returns null on success, or the engine's error. */
   async #tell(words: readonly string[], signal: AbortSignal): Promise<string | null> {
     const { id, name } = this.#config;
     const command = [findEngine(this.#config), ...words, name];
@@ -237,7 +249,7 @@ export class ContainerKind implements ResourceKind {
       title: command.join(" "),
       directory: "/",
       ...sparingHelpers(words[0] === "start" ? this.#context.guard?.enclosure() : undefined),
-      // Engines answer with the name.
+      // Engines echo the container's name, which is not worth logging.
       onLine: (line) => line === name || say(line),
     }, signal);
     return code === 0 ? null : text;

@@ -13,7 +13,7 @@ export const DOWN: readonly string[] = [
   "stopped",
   "dead",
 ];
-/** Looked for in this order. */
+/** The engines to search for, in order of preference. */
 const ENGINES = ["podman", "docker"];
 const FORMAT = "{{.ID}} {{.State.Status}} {{.State.Pid}} {{.State.ExitCode}} " +
   "restart={{.HostConfig.RestartPolicy.Name}} health={{with .State.Health}}{{.Status}}{{end}}";
@@ -28,15 +28,15 @@ export const HEALTH_DEFAULTS = {
 } as const;
 const ANSWER = /^([0-9a-f]{12,}) (\w+) (\d+) (-?\d+) restart=(\S*) health=(\w*)$/;
 
-/** What an engine knows of a container. */
+/** The state of a container as its engine reports it. */
 export interface ContainerState {
   readonly id: string;
   /** `running`, `exited`, `paused`, … */
   readonly status: string;
-  /** Of its first process, where the engine runs; 0: none. */
+  /** The pid of the container's init process on the engine's host, or 0 if there is none. */
   readonly pid: number;
   readonly exitCode: number;
-  /** When the engine starts it by itself. */
+  /** The container's restart policy. */
   readonly restart: string;
   /** `starting`, `healthy` or `unhealthy`; empty without a health check. */
   readonly health: string;
@@ -73,7 +73,10 @@ export function sparingHelpers(
   };
 }
 
-/** Null: the engine has no such container. Rejects when it does not say. */
+/**
+ * Returns the container's state, or null if it does not exist. Rejects if the engine gives no valid
+ * answer.
+ */
 export async function inspect(
   config: ContainerResource,
   signal: AbortSignal,
@@ -129,7 +132,7 @@ async function query(
   return { ...result, lines };
 }
 
-/** Why the cluster cannot run it, with the mend; null: it can. */
+/** Returns why the cluster cannot run the container, with the fix, or null if it can. */
 export function whyUnfit(config: ContainerResource, state: ContainerState | null): string | null {
   const { name } = config;
   const create = `${findEngine(config)} create --name ${name}`;
@@ -140,8 +143,9 @@ export function whyUnfit(config: ContainerResource, state: ContainerState | null
 }
 
 /**
- * Its first process on this machine; 0: none. An engine may run on another one, or in another namespace, and
- * then the number is a stranger's. A container's id is in its cgroup, or in the arguments of its parent.
+ * Returns the pid of the container's init process on this machine, or 0. If the engine runs on
+ * another machine or in another namespace, the reported pid belongs to an unrelated process. It is
+ * therefore accepted only if the container's id appears in its cgroup or in its parent's arguments.
  */
 export function localPid({ id, pid }: Pick<ContainerState, "id" | "pid">): number {
   try {

@@ -15,11 +15,11 @@ import { StartMark } from "../process/start_mark.ts";
 /** Where Heartbeat looks for a script, in this order. */
 const DIRECTORIES = ["/etc/ha.d/resource.d", "/etc/init.d"];
 
-/** How often a stop that fails is tried again, and the pause before it in milliseconds. */
+/** How many times a failed stop is retried, and the pause before each retry in milliseconds. */
 const STOP_RETRIES = 10;
 const STOP_PAUSE = 1_000;
 
-/** Heartbeat's variables that scripts use. */
+/** The environment variables of Heartbeat that its scripts rely on. */
 const ENVIRONMENT = {
   HA_DIR: "/etc/ha.d",
   HA_FUNCS: "/etc/ha.d/shellfuncs",
@@ -32,7 +32,10 @@ export class HeartbeatKind extends AskingScriptKind {
   protected override readonly address: string | undefined;
   protected readonly confirms: boolean;
   protected override readonly asks: boolean;
-  /** Its status has said no by its exit code, to this run of the agent or an earlier one. */
+  /**
+   * Whether the script's status has ever exited with a nonzero code, under this or a previous agent
+   * process.
+   */
   #knowsCodes: boolean;
   readonly #codesMark: StartMark;
 
@@ -64,7 +67,7 @@ export class HeartbeatKind extends AskingScriptKind {
 
   protected async look(signal: AbortSignal, _probe: boolean): Promise<Health> {
     const said: string[] = [];
-    // The words that count are English.
+    // Force English output, because the status is recognized by its wording.
     const { code, text } = await this.#script("status", { LC_ALL: "C" }, signal, (line, from) => {
       if (from === "stdout") said.push(line);
     });
@@ -73,8 +76,9 @@ export class HeartbeatKind extends AskingScriptKind {
   }
 
   /**
-   * Words go first, as old scripts exit with 0 whatever they find. The exit code counts for one that says nothing
-   * and has shown that it knows others, and for `systemctl status`, whose lines of the log may hold any word.
+   * Interprets a status. The output takes precedence, because old scripts always exit with 0. The
+   * exit code decides for a silent script that is known to use other codes, and for `systemctl
+   * status`, whose log excerpt may contain any word.
    */
   #meansRunning(output: string, code: number): boolean {
     if (/^\s*Active: /m.test(output)) return code === 0;
@@ -97,12 +101,15 @@ export class HeartbeatKind extends AskingScriptKind {
   }
 }
 
-/** Whether a status says that the resource runs. Heartbeat looks only at these words, not at the exit code. */
+/**
+ * Whether the output of a status reports a running resource. Heartbeat checks only these words, not
+ * the exit code.
+ */
 export function saysRunning(output: string): boolean {
   return !/[Nn][Oo][Tt] .*[Rr]unning/s.test(output) && /[Rr]unning|OK/.test(output);
 }
 
-/** Where a script of Heartbeat is on this node. Throws when it is nowhere. */
+/** Returns the path of a Heartbeat script on this node. Throws if it is not found. */
 export function findHeartbeatScript({ script, directory }: HeartbeatResource): string {
   const directories = directory === undefined ? DIRECTORIES : [directory];
   try {

@@ -25,19 +25,20 @@ import { type Earlier, mayBringAnything } from "../preflight.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
 
 /**
- * One round of probes, in milliseconds; a takeover cannot wait for the seconds of RFC 5227. A kernel
- * answers within one, whatever its agent does; only a lost frame takes a second probe.
+ * One round of duplicate address probes. A failover cannot wait for the seconds that RFC 5227
+ * specifies. A kernel replies within a millisecond regardless of its agent, so further probes only
+ * cover lost frames.
  */
 const PROBE = { count: 3, timeoutMs: 30 } as const;
-/** Pause between two rounds while somebody answers, in milliseconds. */
+/** Milliseconds between two rounds of probes while another machine has the address. */
 const PROBE_PAUSE = 50;
-/** What a probe found is good for so long, in milliseconds. */
+/** Milliseconds for which the result of a probe stays valid. */
 const PROBE_VALID = 1_000;
-/** So long after a boot a bridge, or an address by DHCP, may still come, in milliseconds. */
+/** For this many milliseconds after a boot, a bridge or a DHCP address may still appear. */
 const BOOTING = 300_000;
-/** Share of the start's time for which such a one is waited for. */
+/** The fraction of the start timeout that is spent waiting for the interface after a boot. */
 const BOOT_SHARE = 1 / 3;
-/** Pause between two looks for an interface, in milliseconds. */
+/** The interval at which a missing interface is polled, in milliseconds. */
 const INTERFACE_PAUSE = 200;
 /**
  * With a virtual MAC address, the metric keeps the node's traffic on its own interface. Switches then
@@ -58,29 +59,35 @@ export class IpKind implements ResourceKind {
   #link: VirtualMac | undefined;
   #suspended = false;
   #inherited = false;
-  /** Begun when a start became likely: who has the address. */
+  /**
+   * The probe that `warmUp` has begun. It resolves to the MAC address of any machine that has the
+   * address.
+   */
   #probe: { readonly at: number; readonly owner: Promise<string | undefined> } | null = null;
 
   readonly #sinceBoot: () => number;
 
-  /** `sinceBoot`: milliseconds. */
+  /** @param sinceBoot returns the milliseconds since the boot */
   constructor(config: IpResource, context: ResourceContext, sinceBoot = boottimeMs) {
     this.#config = config;
     this.#context = context;
     this.#sinceBoot = sinceBoot;
   }
 
-  /** While the others are asked for the group, the network is asked for the address. */
+  /** Probes for a duplicate address while the vote on the group is still in progress. */
   warmUp(): void {
     if (this.#keeper !== null) return;
     if (this.#probe !== null && performance.now() - this.#probe.at < PROBE_VALID) return;
     const owner = inTurn(() => this.#findInterface()).then((on) => this.#findHolder(on));
     this.#probe = { at: performance.now(), owner };
-    // What went wrong is told by the start, which asks again.
+    // Ignore errors here, because the start probes again and reports them.
     owner.catch(() => this.#probe = null);
   }
 
-  /** At once: its lifetime runs out while what stands before it is adopted. */
+  /**
+   * Renews the address immediately, because it would expire while the earlier resources are being
+   * adopted.
+   */
   inherit(): void {
     this.#keep(this.#findInterface());
     this.#inherited = true;
@@ -186,8 +193,9 @@ export class IpKind implements ResourceKind {
   }
 
   /**
-   * Waits a little for one that is not up yet on a machine that has just booted. After that, and elsewhere, another
-   * node is better; what is missing here is watched for.
+   * Finds the interface, and waits briefly for it if the machine has just booted. Otherwise the
+   * start fails at once, so that another node can run the group while this one polls for the
+   * interface.
    */
   async #awaitInterface(signal: AbortSignal): Promise<NetworkInterface> {
     const end = runningMs() + this.#config.startTimeout * BOOT_SHARE;
@@ -211,7 +219,9 @@ export class IpKind implements ResourceKind {
     return usableInterface(this.#config, this.#context.node);
   }
 
-  /** Waits until nobody answers for the address; rejects when the signal is aborted before. */
+  /**
+   * Waits until no other machine answers for the address. Rejects if the signal is aborted first.
+   */
   async #untilFree(on: NetworkInterface, signal: AbortSignal): Promise<void> {
     const { id, address } = this.#config;
     for (let round = 0;; round++) {
@@ -224,7 +234,7 @@ export class IpKind implements ResourceKind {
           `${id}: ${address} is in use by ${owner}; waiting for it to be released`,
         );
       }
-      // An answer that comes at once must not keep the event loop from everything else.
+      // Pause, so that immediate replies do not starve the event loop.
       await pause(PROBE_PAUSE, signal);
     }
   }
@@ -252,7 +262,10 @@ export class IpKind implements ResourceKind {
   }
 }
 
-/** The interface on which an address goes at `node`; throws with the mend when this machine has none. */
+/**
+ * Returns the interface for an address on `node`. If there is none, throws an error that includes
+ * the fix.
+ */
 export function interfaceOf(resource: IpResource, node: string): NetworkInterface {
   const { address, prefix } = resource;
   const found = namedInterface(resource, node) ??

@@ -21,13 +21,16 @@ import { checkInstalled, checkPrograms, isSystemFolder } from "../process/progra
 
 export { agentPath };
 
-/** Begins the line of standard error in which an agent says why. */
+/**
+ * The prefix of the line on standard error in which a resource agent gives the reason for a
+ * failure.
+ */
 const REASON_PREFIX = "ocf-exit-reason:";
 
 /** The reason that `check_binary` of the agents' shell library gives. */
 const MISSING_PROGRAM = /couldn't find command: (\S+) \(exit code 5 /;
 
-/** What the exit codes mean; 0, 8, 190 and 191 are kinds of running. */
+/** The meanings of the exit codes. 0, 8, 190 and 191 all mean that the resource is running. */
 const MEANING: Readonly<Record<number, string>> = {
   1: "failed",
   2: "the parameters are invalid on the node",
@@ -42,20 +45,35 @@ const MEANING: Readonly<Record<number, string>> = {
   191: "running as promoted, but degraded",
 };
 const NOT_RUNNING = 7;
-/** The classes "hard" and "fatal": no restart on this node can help. */
+/**
+ * The exit codes of the error classes "hard" and "fatal", for which a restart on this node cannot
+ * help.
+ */
 const HARD: readonly number[] = [2, 3, 4, 5, 6];
-/** Those by which validate-all refuses. Many agents fail it in other ways for what only their start makes. */
+/**
+ * The exit codes with which validate-all rejects a configuration. Many resource agents return other
+ * errors merely because the resource has not started yet.
+ */
 const INVALID: readonly number[] = [2, 4, 5, 6];
 const NO_METADATA: AgentMetadata = { parameters: [], actions: [], timeouts: {} };
 const RUNNING: readonly number[] = [0, 8, 190, 191];
 
-/** `"ocf:PROVIDER:AGENT"`: `start`, `stop` and `monitor` of an agent; it is never promoted. */
+/**
+ * Implements `"ocf:PROVIDER:AGENT"` with the actions `start`, `stop` and `monitor`. The resource is
+ * never promoted.
+ */
 export class OcfKind extends AskingScriptKind {
   readonly #config: OcfResource;
   protected override readonly address: string | undefined;
-  /** Agents have to be sure before they say that something is done. */
+  /**
+   * No confirmation is needed, because a resource agent must verify an action before it reports
+   * success.
+   */
   protected readonly confirms = false;
-  /** What the last monitor said of a resource that runs: 0, or a code that is worth a line. */
+  /**
+   * The exit code of the last successful health check, so that a degraded or promoted state is
+   * logged only once.
+   */
   #lastCode = 0;
 
   constructor(config: OcfResource, context: ResourceContext) {
@@ -64,7 +82,10 @@ export class OcfKind extends AskingScriptKind {
     this.address = addressOfAgent(config.agent, config.parameters);
   }
 
-  /** What validate-all has against it; null: nothing. No start waits for that: some refuse what runs well. */
+  /**
+   * Returns the error from validate-all, or null. Starts do not depend on it, because some resource
+   * agents reject working configurations.
+   */
   async whyInvalid(signal: AbortSignal): Promise<string | null> {
     if (!(await this.#describe(signal)).actions.includes("validate-all")) return null;
     const { code, text } = await this.#agent("validate-all", 0, signal);
@@ -119,19 +140,28 @@ export class OcfKind extends AskingScriptKind {
     return whyPromotable(this.#config, await this.#describe(signal));
   }
 
-  /** An agent without meta-data runs all the same; `check` tells of it. */
+  /**
+   * Returns empty metadata on failure, so that the resource agent still runs. `bascule check`
+   * reports the problem.
+   */
   async #describe(signal: AbortSignal): Promise<AgentMetadata> {
     return await readMetadata(this.#config, signal).catch(() => NO_METADATA);
   }
 
-  /** What the agent advises is the least that it needs: it never gets less than any other script. */
+  /**
+   * The timeout of an action. A resource agent's recommendation is a minimum, so it never lowers
+   * the default for scripts.
+   */
   #timeoutOf(action: ScriptAction | "monitor", { timeouts }: AgentMetadata): number {
     const key = `${action}Timeout` as const;
     if (!this.#config.advised?.includes(action)) return this.#config[key];
     return Math.min(this.#config[key], Math.max(timeouts[action] ?? 0, times(true)[key]));
   }
 
-  /** `text`: the meaning of the exit code, and the reason that the agent gave, else its last words. */
+  /**
+   * Runs an action. `text` has the meaning of the exit code, and the resource agent's exit reason
+   * or else its last output.
+   */
   async #agent(
     action: ScriptAction | "monitor" | "validate-all",
     interval: number,

@@ -4,9 +4,9 @@ import type { OcfResource } from "../../config/types.ts";
 import { runCommand } from "../process/child.ts";
 import { stampOfInfo } from "../../os/disk/file_stamp.ts";
 
-/** Where agents are by the practice of all distributions, if the standard's own variable does not say. */
+/** The directory that all distributions use for resource agents. OCF_ROOT overrides it. */
 const DEFAULT_ROOT = "/usr/lib/ocf";
-/** Agents that can promote, and run an ordinary service unless they are told to replicate. */
+/** Promotable resource agents that run an ordinary service unless replication is configured. */
 const SERVE_UNPROMOTED = ["pgsql", "mysql", "db2", "SAPInstance", "portblock"];
 /** The agents of Debian 12 and 13 whose purpose depends on the attributes or daemons of Pacemaker. */
 const NEED_PACEMAKER = [
@@ -22,12 +22,12 @@ function ocfRoot(): string {
   return Deno.env.get("OCF_ROOT") || DEFAULT_ROOT;
 }
 
-/** Where the agent of a resource is, if it is installed. */
+/** The path at which a resource's agent is expected. */
 export function agentPath({ provider, agent }: OcfResource): string {
   return `${ocfRoot()}/resource.d/${provider}/${agent}`;
 }
 
-/** What every action of an agent finds in its environment. */
+/** The environment variables that every action of a resource agent receives. */
 export function agentEnvironment(config: OcfResource): Record<string, string> {
   return {
     ...Object.fromEntries(
@@ -51,7 +51,7 @@ export interface AgentMetadata {
     readonly isFlag?: true;
   }[];
   readonly actions: readonly string[];
-  /** By action, in milliseconds. */
+  /** The recommended timeout of each action, in milliseconds. */
   readonly timeouts: Readonly<Record<string, number>>;
 }
 
@@ -83,7 +83,10 @@ async function askForMetadata(config: OcfResource, signal: AbortSignal): Promise
   return lines.join("\n");
 }
 
-/** Why an agent is refused that would never serve, with the mend; null: it is not. */
+/**
+ * Returns an error and its fix if the resource agent would serve only after a promotion. Otherwise
+ * returns null.
+ */
 export function whyPromotable(config: OcfResource, { actions }: AgentMetadata): string | null {
   const { provider, agent, parameters, unpromoted } = config;
   const isPlain = provider === "heartbeat" && SERVE_UNPROMOTED.includes(agent) &&
@@ -100,7 +103,10 @@ export function needsPacemaker({ provider, agent }: OcfResource): boolean {
   return NEED_PACEMAKER.some((names) => names.test(`${provider}:${agent}`));
 }
 
-/** Agents fill in the defaults of the other parameters themselves, often better than their meta-data say. */
+/**
+ * The defaults of the required parameters. Resource agents apply the other defaults themselves,
+ * often more accurately than their metadata states.
+ */
 export function requiredDefaults({ parameters }: AgentMetadata): Record<string, string> {
   return Object.fromEntries(
     parameters.flatMap((each) => each.required && each.default ? [[each.name, each.default]] : []),
@@ -117,7 +123,10 @@ const ENTITIES: Readonly<Record<string, string>> = {
 const ATTRIBUTE = /([\w:-]+)\s*=\s*(?:"([^"]*)"|'([^']*)')/g;
 const TAG = /<(parameter|content|action)\b((?:\s+[\w:-]+\s*=\s*(?:"[^"]*"|'[^']*'))*)\s*\/?>/g;
 
-/** Reads the tags that matter; descriptions hold none, as they are escaped. `depth`: of the monitor. */
+/**
+ * Extracts the parameters and actions. Descriptions cannot contain these tags, because they are
+ * escaped. `depth` is the check level whose monitor timeout is wanted.
+ */
 export function parseMetadata(xml: string, depth = 0): AgentMetadata {
   const plain = xml.replace(/<!--.*?-->|<!\[CDATA\[.*?\]\]>/gs, "");
   const parameters: { name: string; required: boolean; default?: string; isFlag?: true }[] = [];
@@ -139,7 +148,7 @@ export function parseMetadata(xml: string, depth = 0): AgentMetadata {
     } else {
       actions.add(name);
       const timeout = milliseconds(values.get("timeout") ?? "");
-      // Monitors of several depths and roles each have their own.
+      // The monitor action has a separate timeout for each depth and role.
       const isMeant = values.get("depth") === String(depth) && !values.has("role");
       if (timeout !== undefined && (isMeant || !(name in timeouts))) timeouts[name] = timeout;
     }
@@ -147,7 +156,7 @@ export function parseMetadata(xml: string, depth = 0): AgentMetadata {
   return { parameters, actions: [...actions], timeouts };
 }
 
-/** A duration as agents write it: seconds where no unit is named. */
+/** Parses a duration from the metadata. A number without a unit means seconds. */
 function milliseconds(written: string): number | undefined {
   const [, number, unit = ""] = /^\s*(\d+)\s*(ms|msec|s|sec|m|min|h|hr)?\s*$/.exec(written) ?? [];
   if (number === undefined) return undefined;

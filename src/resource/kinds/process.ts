@@ -16,25 +16,29 @@ import { PidNote } from "../process/pid_note.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
 
-/** A process without health command has started when it lives for so long, in milliseconds. */
+/**
+ * A process without a health command counts as started after running for this many milliseconds.
+ */
 const SETTLE = 100;
 /** How often the health command is tried while the process starts, in milliseconds. */
 const HEALTH_INTERVAL = 250;
 
 /**
- * `{ kind = "process", … }`. The process stays in the foreground, in a process group of its own;
- * whatever remains of the group when it ends is ended too, as is what left the group. A stop is TERM, or the
- * signal that the process wants, a forced stop is KILL, of the whole group. Once it runs, its end is told at
- * once; the runner decides about restarts. What an earlier run has left is treated as if this one had started it.
+ * Implements `{ kind = "process", … }`. The process stays in the foreground, in its own process
+ * group. When it ends, its remaining descendants are killed, even those that left the process
+ * group. A stop sends SIGTERM or the configured signal to the whole process group, and a forced
+ * stop sends SIGKILL. An unexpected exit is reported immediately, and the runner decides whether to
+ * restart. A process left by the previous agent process is treated like one that this agent
+ * started.
  */
 export class ProcessKind implements ResourceKind {
   readonly #config: ProcessResource;
   readonly #context: ResourceContext;
   readonly #note: PidNote;
-  /** Something of it may run, with or without a child. */
+  /** Whether any process of the resource may be running, even if `#child` is null. */
   #begun = false;
   #child: Child | null = null;
-  /** `exited with code 3`, once it did. */
+  /** How the process ended, such as `exited with code 3`, or null while it runs. */
   #end: string | null = null;
   #watched = false;
 
@@ -52,18 +56,19 @@ export class ProcessKind implements ResourceKind {
     this.#adopt();
     const identity = this.#child?.identity;
     const isNew = identity === undefined || !isRunning(identity);
-    // It is over, but what it left behind may hold its port.
+    // The previous process has exited, but its descendants may still hold its port.
     if (isNew && this.#begun) await this.#finish();
     try {
       if (isNew) await this.#spawn();
       if (isNew || this.#config.health !== undefined) await this.#settle(signal);
     } catch (error) {
-      // One that has served is left to the stop that follows, which asks first.
+      // A process that was already serving is not killed here. The following stop shuts it down
+      // gracefully.
       if (isNew) await this.#finish();
       throw error;
     }
     this.#watched = true;
-    // It may have ended between the last look and the line above.
+    // The process may have exited after the last check, but before `#watched` was set.
     if (this.#end !== null) this.#context.died?.(this.#end);
   }
 
@@ -124,7 +129,7 @@ export class ProcessKind implements ResourceKind {
     void this.#watch(child);
   }
 
-  /** Waits for the end of the child, and tells it if nobody asked for it. */
+  /** Waits for the child to exit, and reports the exit if it was unexpected. */
   async #watch(child: Child): Promise<void> {
     this.#child = child;
     this.#end = null;
@@ -139,7 +144,9 @@ export class ProcessKind implements ResourceKind {
     this.#context.died?.(this.#end);
   }
 
-  /** Waits until the process serves, as far as one can tell. */
+  /**
+   * Waits until the health command passes or, without one, until the process has survived briefly.
+   */
   async #settle(signal: AbortSignal): Promise<void> {
     if (this.#config.health === undefined) {
       await pause(SETTLE, signal);
@@ -155,7 +162,7 @@ export class ProcessKind implements ResourceKind {
     }
   }
 
-  /** Null when it is healthy, else why not. */
+  /** Runs the health command. Returns null on success, or the reason for the failure. */
   async #askHealth(signal: AbortSignal): Promise<string | null> {
     const { id, health, directory, user, environment } = this.#config;
     if (health === undefined) return null;
@@ -178,7 +185,10 @@ export class ProcessKind implements ResourceKind {
     return this.#child?.leftNothing !== true || this.#config.health !== undefined;
   }
 
-  /** Pids of those that run on after this signal: of the group, or of what made a session of its own. */
+  /**
+   * Sends the stop signal, and returns the pids that survive it, including descendants in their own
+   * sessions.
+   */
   async #ask(stopSignal: number, signal: AbortSignal): Promise<readonly number[]> {
     const child = this.#child;
     child?.signal(stopSignal);
@@ -188,7 +198,7 @@ export class ProcessKind implements ResourceKind {
     return await askMarked(this.#config.id, instance, stopSignal, signal);
   }
 
-  /** Ends whatever is left of the group, and what made a session of its own. */
+  /** Kills the rest of the process group, and the descendants that started their own sessions. */
   async #finish(): Promise<void> {
     const child = this.#child;
     await child?.kill();

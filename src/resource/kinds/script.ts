@@ -13,27 +13,32 @@ import { outletsOf } from "../process/output/outlet.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
-/** How often a script is asked whether what it began is done, in milliseconds. */
+/** The interval at which the status is polled after a start or stop, in milliseconds. */
 const ASK_INTERVAL = 250;
-/** Share of the start's time after which a service that does not show is given up, with the reason. */
+/**
+ * The fraction of the start timeout after which a service that is still not running fails with the
+ * reason from its status.
+ */
 const START_PATIENCE = 0.9;
 
-/** What a script is asked to do. */
 export type ScriptAction = "start" | "stop";
 
-/** What came of it. */
+/** The result of a script's start or stop action. */
 export interface Outcome {
-  /** Why the script did not do it; null: it says that it did. */
+  /** The reason for the failure, or null if the script reported success. */
   readonly why: string | null;
-  /** It did not even try: something is not installed, not configured, not allowed. */
+  /**
+   * Whether the script refused to try, for example because something is not installed, configured
+   * or permitted.
+   */
   readonly refused: boolean;
-  /** The script is not there. */
+  /** The error, if the script itself is missing. */
   readonly absence?: Error;
 }
 
 /**
- * Exit codes by which LSB and OCF scripts refuse: arguments, unknown action, privileges, not installed, not
- * configured.
+ * The exit codes with which LSB and OCF scripts refuse an action: invalid arguments, unknown
+ * action, insufficient privileges, not installed and not configured.
  */
 const REFUSALS: readonly number[] = [2, 3, 4, 5, 6];
 
@@ -43,14 +48,15 @@ export function outcomeOf(code: number, text: string): Outcome {
 }
 
 /**
- * A resource that a script starts and stops. Many scripts say that they did what they did not do, or
- * fail when nothing is left to do. So, where their `status` can be asked, it has the last word.
+ * A resource that a script starts and stops. Many scripts report success wrongly, or fail when
+ * there is nothing to do. If their `status` is usable, it therefore overrides the exit code of the
+ * action.
  */
 export abstract class ScriptKind implements ResourceKind {
   readonly #id: string;
   readonly #startTimeout: number;
   readonly #stopTimeout: number;
-  /** A start may have left something to stop. */
+  /** Whether a start has been attempted, so that there may be something to stop. */
   #begun = false;
   protected readonly context: ResourceContext;
 
@@ -61,19 +67,25 @@ export abstract class ScriptKind implements ResourceKind {
     this.context = context;
   }
 
-  /** Whether `status` is to confirm what start and stop say. */
+  /** Whether the results of start and stop are verified with `status`. */
   protected abstract readonly confirms: boolean;
 
   /** The command line of an action. Throws when there is no script. */
   protected abstract command(action: string): readonly string[];
 
-  /** Runs an action. */
+  /** Runs the script's start or stop action. */
   protected abstract act(action: ScriptAction, signal: AbortSignal): Promise<Outcome>;
 
-  /** Asks for the status. `probe`: it need not run, and nobody has to hear of it. */
+  /**
+   * Runs the status action. `probe` means that this is a one-off check, in which a stopped resource
+   * is not a failure.
+   */
   protected abstract look(signal: AbortSignal, probe: boolean): Promise<Health>;
 
-  /** Whether a status that does not say "stopped" means that all the same, after a stop that failed. */
+  /**
+   * After a failed stop, decides whether the service has ended although its status is not
+   * "stopped".
+   */
   protected isOver(_health: Health): Promise<boolean> {
     return Promise.resolve(false);
   }
@@ -93,7 +105,10 @@ export abstract class ScriptKind implements ResourceKind {
     await checkPresence({ command: this.command("start") }, this.context.mounts);
   }
 
-  /** A forced stop asks for the status first: the script that was KILLed may have done its work. */
+  /**
+   * A forced stop checks the status first, because the stop script may have finished its work
+   * before it was killed.
+   */
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     if (!forced) await this.#stop(signal);
     else {
@@ -101,7 +116,7 @@ export abstract class ScriptKind implements ResourceKind {
       const killed = await stopOrKill(config, this.context, signal, async (each) => {
         if (!await this.#isStopped(each).catch(() => false)) await this.#stop(each);
       });
-      // It may have more to clear away than processes.
+      // Run the script again, because it may have more to clean up than processes.
       if (killed && !await this.#isStopped(signal)) await this.#stop(signal);
     }
     await endLeftovers(this.#id, this.context, signal, forced);
@@ -113,7 +128,7 @@ export abstract class ScriptKind implements ResourceKind {
     return this.look(signal, false);
   }
 
-  /** What has no script here has left nothing. */
+  /** Reports `stopped` if the script is not installed on this node. */
   async leftover(signal: AbortSignal): Promise<Health> {
     try {
       return await this.look(signal, true);
@@ -132,8 +147,8 @@ export abstract class ScriptKind implements ResourceKind {
   }
 
   /**
-   * Runs the script in `/`, as init does. What it says goes to the log: of a status, which comes every few
-   * seconds, for those who look closely.
+   * Runs the script in `/`, as init does, and logs its output. The output of a status is logged at
+   * debug level, because it recurs every few seconds.
    */
   protected run(
     action: string,
@@ -161,7 +176,8 @@ export abstract class ScriptKind implements ResourceKind {
 
   async #stop(signal: AbortSignal): Promise<void> {
     const { why, refused } = await this.#try("stop", signal);
-    // Some exit with such a code when they have tried and failed.
+    // Check the status too, because some scripts use a refusal code after they have tried and
+    // failed.
     if (refused && !this.#begun && (await this.leftover(signal)).state !== "running") return;
     if (why !== null) {
       const health = await this.look(signal, true);
@@ -177,7 +193,9 @@ export abstract class ScriptKind implements ResourceKind {
     }
   }
 
-  /** Many start a daemon that comes up later. */
+  /**
+   * Polls the status until it reports running, because many scripts exit before their daemon is up.
+   */
   async #untilRunning(signal: AbortSignal, limit: number): Promise<void> {
     for (;;) {
       const { state, reason } = await this.look(signal, true);
@@ -189,7 +207,7 @@ export abstract class ScriptKind implements ResourceKind {
     }
   }
 
-  /** A script that is not there refuses, too. */
+  /** Runs an action, and treats a missing script as a refusal. */
   async #try(action: ScriptAction, signal: AbortSignal): Promise<Outcome> {
     try {
       return await this.act(action, signal);

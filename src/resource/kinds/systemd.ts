@@ -19,13 +19,16 @@ import {
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 
-/** Types of services that systemd does not wait for. */
+/** The service types for which systemd does not wait until the service is ready. */
 const UNAWAITED: readonly string[] = ["simple", "exec", "idle"];
-/** They have started when they live for so long, in milliseconds. */
+/** A service of those types counts as started after running for this many milliseconds. */
 const SETTLE = 100;
-/** How often a unit is looked at, or KILLed, until it is down, in milliseconds. */
+/** The interval at which a stopping unit is polled or sent SIGKILL, in milliseconds. */
 const DOWN_INTERVAL = 200;
-/** For so long systemd may restart a unit again and again, however long one start may take, in milliseconds. */
+/**
+ * The maximum time for which systemd may keep restarting a unit, even with a longer start timeout,
+ * in milliseconds.
+ */
 const RESTART_PATIENCE = 30_000;
 
 const UP: readonly string[] = ["active", "reloading", "refreshing"];
@@ -35,7 +38,10 @@ export class SystemdKind implements ResourceKind {
   readonly usesSystemd = true;
   readonly #config: SystemdResource;
   readonly #context: ResourceContext;
-  /** Since when monitors have found it on its way up, or restarted by systemd, and when last; null: not. */
+  /**
+   * When health checks first and last found the unit activating or restarted by systemd. Null while
+   * it is stable.
+   */
   #unsteady: { readonly since: number; readonly last: number } | null = null;
   #restarts = "0";
   readonly #watch: EndWatch;
@@ -59,7 +65,7 @@ export class SystemdKind implements ResourceKind {
     const { log } = this.#context;
     let state = await showUnit(unit, signal);
     await this.#units.claim(state, signal);
-    // A job that waits may be a stop.
+    // Start even an active unit if it has a pending job, because that job may be a stop.
     if (UP.includes(state.ActiveState) && !(Number(state.Job) > 0)) {
       log("info", `${id} is already running and is not started again`);
     } else state = await this.#start(signal);
@@ -72,9 +78,10 @@ export class SystemdKind implements ResourceKind {
   async #start(signal: AbortSignal): Promise<UnitState> {
     const { unit } = this.#config;
     const { guard } = this.#context;
-    // After a few failures systemd would refuse. It fails where the unit is not loaded yet.
+    // Reset the start limit, which makes systemd refuse after a few failures. This fails harmlessly
+    // if the unit is not loaded yet.
     await systemctl(["reset-failed", "--", unit], signal);
-    // Those questions took their time.
+    // The lease may have expired during the systemctl calls above.
     await guard?.admit(signal);
     const text = await this.#job("start", signal);
     let state = await showUnit(unit, signal);
@@ -112,7 +119,7 @@ export class SystemdKind implements ResourceKind {
   async leftover(signal: AbortSignal): Promise<Health> {
     if (!hasSystemd()) return { state: "stopped" };
     const state = await showUnit(this.#config.unit, signal);
-    // One that is down may have a job: the boot is about to start it.
+    // An inactive unit with a pending job counts as running, because the boot is about to start it.
     return { state: isDown(state) && !(Number(state.Job) > 0) ? "stopped" : "running" };
   }
 
@@ -146,7 +153,7 @@ export class SystemdKind implements ResourceKind {
     return { state: state.ActiveState === "inactive" ? "stopped" : "failed", reason };
   }
 
-  /** Has systemd do it, and waits. Null when it is done, else what systemctl said. */
+  /** Runs a systemd job and waits for it. Returns null on success, or the error from systemctl. */
   async #job(action: "start" | "stop", signal: AbortSignal): Promise<string | null> {
     const { id, unit } = this.#config;
     try {
@@ -160,10 +167,13 @@ export class SystemdKind implements ResourceKind {
     }
   }
 
-  /** What it runs after its end, such as ExecStopPost, may hang as well. */
+  /**
+   * Sends SIGKILL repeatedly, because commands that run afterwards, such as ExecStopPost, may hang
+   * too.
+   */
   async #kill(signal: AbortSignal): Promise<StopResult> {
     const { unit } = this.#config;
-    // Otherwise Restart= would bring it back.
+    // Queue a stop first. Otherwise Restart= would start the killed unit again.
     await systemctl(["stop", "--no-block", "--", unit], signal);
     await this.#units.stopForShutdown(unit, signal, false);
     for (;;) {

@@ -6,7 +6,7 @@ import type { AttachmentResource, VolumeResource } from "../../config/types.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeControl } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
 
-/** `"volume:NAME"`. */
+/** Implements `"volume:NAME"` and attachments to shared volumes. */
 export class VolumeKind implements ResourceKind {
   readonly #control: VolumeControl;
 
@@ -46,7 +46,7 @@ export class VolumeKind implements ResourceKind {
   }
 }
 
-/** The promise, or a rejection as soon as the signal is aborted, whatever the promise does. */
+/** Settles like `promise`, but rejects as soon as the signal is aborted. */
 export function orAborted<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(new Error(`aborted: ${signal.reason}`));

@@ -1,25 +1,39 @@
 /** The programs that create, check, repair and grow each type of file system. */
 
-/** What `volume format` makes. */
+/** The file systems that `volume format` can create. */
 export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs", "ocfs2"] as const;
 
-/** Commands for one kind of file system; all but `grow` take the device as their last word. */
+/**
+ * The commands for one type of file system. All except `grow` take the device as their last
+ * argument.
+ */
 export interface FileSystemTools {
-  /** Debian's, which has the programs. */
+  /** The Debian package that provides the programs. */
   readonly package: string;
-  /** Whatever the device holds, and for sectors of 4096 bytes: the next server may have those. */
+  /**
+   * Creates the file system over any existing content. It assumes 4096-byte sectors, which a future
+   * server may have.
+   */
   readonly make: readonly string[];
-  /** Replays the journal, checks only what is marked as damaged, and mends what needs no person. */
+  /**
+   * Replays the journal, checks the file system only if it is marked as damaged, and makes the
+   * repairs that are safe without an administrator.
+   */
   readonly preen?: readonly string[];
-  /** Checks everything. Without `preen` it changes nothing, and needs a journal that was replayed. */
+  /**
+   * Runs a full check. For types without `preen`, it is read-only and needs the journal to have
+   * been replayed.
+   */
   readonly check: readonly string[];
-  /** For a person at a terminal. */
+  /** The interactive repair command for an administrator. */
   readonly repair: readonly string[];
   /** The option of `repair` that answers all its questions with yes. */
   readonly yes?: string;
-  /** The highest exit code of those three that leaves a sound file system. */
+  /**
+   * The highest exit code of `preen`, `check` and `repair` that means the file system is intact.
+   */
   readonly sound: number;
-  /** To the size of its device, while it is mounted. */
+  /** Grows the mounted file system to the size of its device. */
   grow(device: string, path: string): readonly string[];
 }
 
@@ -46,7 +60,7 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     package: "btrfs-progs",
     make: ["mkfs.btrfs", "-q", "-f"],
     check: ["btrfs", "check", "--readonly"],
-    // Its makers warn against --repair without their advice.
+    // The btrfs developers warn against using --repair without their advice.
     repair: ["btrfs", "check"],
     sound: 0,
     grow: (_device, path) => ["btrfs", "filesystem", "resize", "max", path],
@@ -69,18 +83,18 @@ export function toolsOf(type: string | undefined): FileSystemTools | undefined {
   return known && TOOLS[known];
 }
 
-/** The highest exit code with which a program that a person names leaves a sound file system. */
+/** The highest exit code of a user-specified checker that means the file system is intact. */
 export function soundCodeOf(program: string): number {
-  // These say by 1 and 2 that they have corrected errors: fsck(8).
+  // These programs exit with 1 or 2 after correcting errors; see fsck(8).
   return /(^|\/)(e2fsck|fsck(\.ext[234]|\.ocfs2)?)$/.test(program) ? TOOLS.ext4.sound : 0;
 }
 
-/** Prints the type of what a device holds, or nothing. */
+/** The command that prints the type of a device's file system, or nothing if there is none. */
 export function probeCommand(device: string): string[] {
   return ["blkid", "-p", "-s", "TYPE", "-o", "value", device];
 }
 
-/** A line of `e2fsck -C` in words; null: it is any other line. */
+/** Converts a progress line of `e2fsck -C` to readable text. Returns null for any other line. */
 export function checkProgress(line: string): string | null {
   const [, pass, done, all] = /^([1-5]) (\d+) (\d+) \S/.exec(line) ?? [];
   if (pass === undefined) return null;

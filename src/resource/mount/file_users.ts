@@ -14,12 +14,12 @@ export interface FileUser extends ProcessIdentity {
   readonly program: string;
 }
 
-/** How many users an error names. */
+/** The maximum number of processes that an error message lists. */
 const NAMED = 5;
-/** What of /proc has no links to files that processes use. */
+/** The find(1) tests for the parts of /proc that contain no links to open files. */
 const OTHERS = ["[!0-9]*", "*/task", "*/net", "*/attr", "*/ns", "*/fdinfo"]
   .flatMap((path) => ["-o", "-path", `/proc/${path}`]).slice(1);
-/** Prints the device of the file that a link leads to, and the link. */
+/** For each link, prints the device number of its target and the name of the link. */
 const STAT = ["stat", "-L", "-c", "%d %n"];
 const PRINT_DEVICE = ["-exec", ...STAT, "{}", "+"];
 /** After a blocked search, so many processes are checked at a time, each by so many links at most. */
@@ -28,18 +28,22 @@ const RECHECK = { processes: 16, links: 1000 } as const;
 /** A file, or a directory with all that is below it. */
 export interface Place {
   readonly path: string;
-  /** The mount namespace that has it there, as /proc names it; absent: any. */
+  /**
+   * The mount namespace in which the path applies, as /proc names it. If absent, any namespace
+   * matches.
+   */
   readonly namespace?: string;
-  /** A process there; absent: this one. */
+  /** A process in that namespace. The default is the current process. */
   readonly pid?: number;
 }
 
 /**
- * Processes that have one of these places open, mapped, or as their current or root directory. Found by
- * their paths first, for no other file system is to be asked: it may hang. This process is left out. If they cannot be
- * looked for, nobody is found, and `complain` hears why.
+ * Finds the other processes that have one of these places open or mapped, or use it as their
+ * current or root directory. Files are matched by path first, to avoid accessing unrelated file
+ * systems, which may hang. If the search fails, `complain` receives the reason.
  *
- * @param others MAJOR:MINOR of other file systems: where a mount covers them, their files have the same paths
+ * @param others MAJOR:MINOR of file systems to exclude. Their files can have the same paths if a
+ * mount covers them.
  */
 export async function usersOf(
   places: readonly Place[],
@@ -62,7 +66,8 @@ export async function usersOf(
     if (link === undefined) return;
     const file = target.replace(/ \(deleted\)$/, "");
     const found = sockets.get(target) ?? places.filter(({ path }) => isWithin(file, path));
-    // Elsewhere other files have the same names: in a container, "/" is no more than its root.
+    // The same path means a different file in another namespace. In a container, for example, "/"
+    // is the container's root.
     const isMeant = ({ namespace }: Place) =>
       namespace === undefined || namespace === namespaceOf(pid);
     if (found.some(isMeant)) links.set(link, Number(pid));
@@ -103,10 +108,11 @@ async function recheck(
 }
 
 /**
- * Processes with files on a block device, whatever their paths: those of a detached file system say nothing. Asks
- * every file system that anybody uses, so it is for when {@linkcode usersOf} has found nobody.
+ * Finds the processes that have files open on a block device, regardless of their paths, which are
+ * meaningless after a lazy unmount. This accesses every file system in use, so call it only if
+ * {@linkcode usersOf} has found nothing.
  *
- * @param shown the device that its files show, where that is one of its own make, as with btrfs
+ * @param shown the device number that the files report, if it is a virtual one, as with btrfs
  */
 export async function holdersOf(
   device: string,
@@ -122,7 +128,10 @@ export async function holdersOf(
   return othersAmong(pids);
 }
 
-/** Lets find(1) do `what` with the links of all processes. Returns whether it got to the end. */
+/**
+ * Runs find(1) with the expression `what` on the links of all processes. Returns whether it
+ * finished.
+ */
 async function search(
   where: string,
   what: readonly string[],
@@ -142,7 +151,7 @@ async function search(
   }
 }
 
-/** Without this process, and those that it was started by: their end may be its own. */
+/** Excludes this process and its ancestors, because killing them could kill the agent. */
 function othersAmong(found: Iterable<number>): FileUser[] {
   const pids = new Set(found);
   for (let pid = Deno.pid; pid > 1; pid = parentOf(pid)) pids.delete(pid);
@@ -154,8 +163,8 @@ function othersAmong(found: Iterable<number>): FileUser[] {
 
 /** Tests of find(1) for links to this path, or to what is below it. */
 function linksTo(path: string): string[] {
-  // All links lead to below a container's "/": its processes show by their root directories. Elsewhere an open
-  // file may have been removed since.
+  // Every path is below a container's "/", so its processes are matched by their root directory
+  // alone. For other paths, deleted files must match too.
   if (path === "/") return linkNamed(path);
   return [
     ...linkNamed(path),
@@ -170,14 +179,14 @@ function linkNamed(name: string): string[] {
   return ["-o", "-lname", quote(name)];
 }
 
-/** For a pattern of the shell. */
+/** Escapes the special characters of a shell pattern. */
 function quote(text: string): string {
   return text.replace(/[\\*?[]/g, "\\$&");
 }
 
 /**
- * Sockets that wait for others at these places, as links name them: they keep a file system busy, though their
- * owners have no file of it open.
+ * Finds the listening and datagram Unix sockets at these places, keyed by their link text in /proc.
+ * They keep a file system busy although their owners have no file open on it.
  */
 async function socketsIn(
   places: readonly Place[],
@@ -188,7 +197,7 @@ async function socketsIn(
   for (const place of places) {
     const table = await Deno.readTextFile(`/proc/${place.pid ?? "self"}/net/unix`).catch(() => "");
     for (const line of table.split("\n")) {
-      // 0000000000000000: 00000002 00000000 00010000 0001 01 652004 /srv/socket
+      // An example line: `0000000000000000: 00000002 00000000 00010000 0001 01 652004 /srv/socket`
       const [, flags, type, inode, name] =
         /^\S+ \S+ \S+ (\S+) (\S+) \S+ +(\d+) (\/.*)$/.exec(line) ?? [];
       const waits = flags === "00010000" || type === "0002";
@@ -201,7 +210,10 @@ async function socketsIn(
   return found;
 }
 
-/** Undefined: the kernel does not tell, and names have to do. */
+/**
+ * Returns undefined if the kernel does not report the devices, in which case sockets are matched by
+ * path only.
+ */
 function knownSocketDevices(): Map<number, string> | undefined {
   try {
     return socketDevices();
@@ -219,7 +231,7 @@ function namespaceOf(pid: string): string | undefined {
   }
 }
 
-/** `pid 123 (bash), pid 124 (tail)`. */
+/** Formats a list such as `pid 123 (bash), pid 124 (tail)`. */
 export function nameUsers(users: readonly FileUser[]): string {
   const names = users.slice(0, NAMED).map(({ pid, program }) => `pid ${pid} (${program})`);
   if (users.length > NAMED) names.push(`${users.length - NAMED} more`);

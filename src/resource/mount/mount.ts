@@ -31,31 +31,47 @@ import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightMount } from "./mount_preflight.ts";
 
-/** Who looks at files in passing, as monitoring does, is waited for so long, in milliseconds. */
+/**
+ * Milliseconds for which a busy mount is retried, to outlast brief accesses such as those of
+ * monitoring tools.
+ */
 const BUSY_PATIENCE = 2_000;
-/** How long the users of a file system may take to end after TERM, and after KILL; milliseconds. */
+/**
+ * Milliseconds for the processes that use a file system to exit after SIGTERM, and again after
+ * SIGKILL.
+ */
 const END_PATIENCE = 3_000;
 /** Pause between two attempts to unmount, in milliseconds. */
 const RETRY = 100;
-/** Without the lease the volume is frozen: nothing more can be written to it. Milliseconds. */
+/**
+ * The time limit in milliseconds for unmounting without a lease, when the volume is frozen and
+ * accepts no writes.
+ */
 const FROZEN_PATIENCE = 2_000;
 
 /**
- * `"mount:/PATH"`. Mounts and unmounts by mount(8) and umount(8); whether it is mounted is read in the
- * kernel's table, so that a frozen volume holds up only children. A forced stop ends whoever uses the file
- * system, and unmounts; only if that does not help is it detached, and then the stop was not clean.
+ * Implements `"mount:/PATH"` with mount(8) and umount(8). The state is read from the kernel's mount
+ * table, so that a frozen volume blocks only child processes. A forced stop kills the processes
+ * that use the file system, and unmounts it. If that fails, it unmounts lazily, and the stop is not
+ * clean.
  */
 export class MountKind implements ResourceKind {
   readonly #config: MountResource;
   readonly #context: ResourceContext;
-  /** An umount(8) that has not ended: what was written is on its way to the disk. */
+  /** An umount(8) that is still writing cached data to the disk. */
   #unmounting: Child | null = null;
-  /** It was mounted, or is being mounted: whatever the kernel has of the device is to go. */
+  /**
+   * Whether this resource has mounted the device or begun to. If so, a stop must end every use of
+   * the device by the kernel.
+   */
   #taken = false;
-  /** The device that its files showed when it was mounted. */
+  /** The virtual device number that the files of a mounted btrfs report. */
   #shown: number | undefined;
   #health: MountHealth;
-  /** Is there a file system on the device that is being mounted or written back, or was detached? */
+  /**
+   * Whether the kernel holds the device, even for a file system that is still being mounted or
+   * written back, or was unmounted lazily.
+   */
   readonly #isHeld = question(async () => {
     const device = this.#source;
     return device !== null && await blockDeviceNumber(device) !== null && await isClaimed(device);
@@ -86,7 +102,8 @@ export class MountKind implements ResourceKind {
         );
       await whenNotHeld(runtimeDir, volume, signal, tell);
     }
-    // A restart in place leaves the volume as it is, whatever has become of its device.
+    // The device may have been disconnected, and restarting this resource does not restart the
+    // volume.
     await this.#volumeDevice?.attach();
     const isOurs = await this.#device();
     const table = await mountTable();
@@ -120,7 +137,7 @@ export class MountKind implements ResourceKind {
     this.#health = new MountHealth(this.#config, mount);
     this.#shown = undefined;
     if (mount?.type !== "btrfs") return;
-    // Nothing waits for a file system that may be frozen.
+    // Do not await this, because the file system may be frozen.
     Deno.stat(mount.path).then(({ dev }) => this.#shown = dev, () => {});
   }
 
@@ -147,8 +164,9 @@ export class MountKind implements ResourceKind {
   }
 
   /**
-   * By whomever it was mounted. A volume is found wherever: the path may have been another one. Any other device
-   * on another path is the machine's own, as its name may mean another disk on each node.
+   * Finds a leftover mount, regardless of who made it. A volume counts on any path, because the
+   * configured path may have changed. Any other device on a different path is the machine's own,
+   * since its name may refer to a different disk on each node.
    */
   async leftover(): Promise<Health> {
     const { path, volume } = this.#config;
@@ -172,19 +190,22 @@ export class MountKind implements ResourceKind {
     return await this.#health.check(there);
   }
 
-  /** Undefined: it is not the mount of a volume. */
+  /** The volume's device, or undefined if this resource does not mount a volume. */
   get #volumeDevice(): VolumeDevice | undefined {
     const { volume } = this.#config;
     return volume === undefined ? undefined : this.#context.volumes(volume).device?.() ?? undefined;
   }
 
-  /** The block device; null: its volume has none now, and the one that it had may be another's. */
+  /**
+   * The path of the block device. Null if the volume has none now, since its former device may have
+   * a new owner.
+   */
   get #source(): string | null {
     const device = this.#volumeDevice;
     return device === undefined ? this.#config.device : device.path;
   }
 
-  /** Tells mounts of the device from others. */
+  /** Returns a predicate that matches the mounts of this resource's device. */
   async #device(): Promise<(mount: Mount) => boolean> {
     const device = this.#source;
     if (device === null) return () => false;
@@ -193,10 +214,14 @@ export class MountKind implements ResourceKind {
     return (mount) => mount.source === device || deviceOf(mount) === number;
   }
 
-  /** Tells mounts that keep the file system in use from others. */
+  /**
+   * Returns a predicate that matches the mounts that keep the file system in use, including
+   * overlays.
+   */
   async #belongs(): Promise<(mount: Mount) => boolean> {
     const isOurs = await this.#device();
-    // Else what the directory holds is on another file system.
+    // If the device is not held, any overlay layers in the directory belong to a different file
+    // system.
     const isHeld = await this.#isHeld();
     return (mount) => isOurs(mount) || isHeld && isKeptIn(this.#config.path, mount);
   }
@@ -219,7 +244,8 @@ export class MountKind implements ResourceKind {
         const paths = others.map((other) => other.path).join(", ");
         return `dependent mounts exist on ${paths}. Unmount them first`;
       }
-      // Until it is mounted nowhere, it may have something to write.
+      // Unmount the copies in other namespaces too, because the file system may write until its
+      // last mount is gone.
       const foreign = mount === undefined && this.#taken
         ? (await this.#foreign()).at(-1)
         : undefined;
@@ -249,13 +275,13 @@ export class MountKind implements ResourceKind {
     this.#unmounting = null;
     await child.outputEnded();
     if (ended.code !== 0) return child.lastLine.replace(/\.$/, "") || `umount ${ended.text}`;
-    // That may have been an earlier mount, which took its time.
+    // Check again, because this umount may have been a slow one for an earlier mount.
     return await this.#tryUnmount(signal, all);
   }
 
   /**
-   * The mount, then what keeps it from being unmounted: mounts below it, and further ones of the same file
-   * system. Empty if it is not mounted.
+   * Returns the mount, followed by those that keep it busy: mounts below it and other mounts of the
+   * same file system. Empty if it is not mounted.
    */
   async #mounts(): Promise<Mount[]> {
     const { path } = this.#config;
@@ -272,21 +298,26 @@ export class MountKind implements ResourceKind {
     return await foreignMounts(await this.#belongs());
   }
 
-  /** While the lease holds the device stays: what nobody has synced yet can still be written. */
+  /**
+   * Performs a forced stop. The device stays connected while the lease is valid, so that unsynced
+   * data can still be written.
+   */
   async #force(signal: AbortSignal): Promise<StopResult> {
     const device = this.#volumeDevice;
     const isFrozen = this.#context.leaseHolds?.() === false;
     const fails = isFrozen && Boolean(device?.path);
     if (fails) await this.#timed("disconnecting its device", device!.fail());
     const limit = new AbortController();
-    // Any other device may stand on a frozen volume, and cannot be failed from here.
+    // Limit the wait for other devices. They may be stacked on a frozen volume, and this resource
+    // cannot fail their requests.
     const cancel = isFrozen && device === undefined
       ? afterRunning(FROZEN_PATIENCE, () => limit.abort("it is frozen"))
       : undefined;
     const patience = AbortSignal.any([signal, limit.signal]);
     try {
       for (const how of [null, "SIGTERM", "SIGKILL"] as const) {
-        // Of a detached file system there is only the wait for its users.
+        // After a lazy unmount, there is nothing to unmount, so go straight to signalling the
+        // users.
         if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
         const ends = how !== null && await this.#timed("searching for processes", this.#end(how));
         const unmount = this.#unmount(patience, ends ? END_PATIENCE : 0, how !== null);
@@ -299,7 +330,10 @@ export class MountKind implements ResourceKind {
     return await this.#timed("umount --lazy", this.#detach());
   }
 
-  /** Writes back what cannot be unmounted, as the copy in a rootless container, before its device goes. */
+  /**
+   * Syncs a file system that cannot be unmounted, such as a copy in a rootless container, before
+   * its device is disconnected.
+   */
   async #sync(signal: AbortSignal): Promise<string | null> {
     const isOurs = await this.#device();
     const [here, there] = [
@@ -313,7 +347,7 @@ export class MountKind implements ResourceKind {
       .then(({ code, text }) => code === 0 ? null : text, (error) => error.message);
   }
 
-  /** Tells how long a step of the forced stop took, and why not if that is its result. */
+  /** Logs the duration of a step of the forced stop. A string result is logged as its error. */
   async #timed<T>(step: string, work: Promise<T>): Promise<T> {
     const began = runningMs();
     const result = await work;
@@ -323,16 +357,19 @@ export class MountKind implements ResourceKind {
     return result;
   }
 
-  /** Tells the users of the file system to end, and detaches others on it. Returns whether it has users. */
+  /**
+   * Signals the processes that use the file system, and lazily unmounts other file systems below
+   * it. Returns whether there were any such processes.
+   */
   async #end(how: keyof typeof SIGNAL): Promise<boolean> {
     const { id } = this.#config;
     const belongs = await this.#belongs();
     const [, ...others] = await this.#mounts();
-    // First of all: nobody could tell where the files of a detached mount are.
+    // Find the users first, because paths are meaningless after a lazy unmount.
     const users = await this.#findUsers();
     if (users.length > 0) {
       this.#context.log("warning", `${id} is busy: sending ${how} to ${nameUsers(users)}`);
-      // The first process may listen for a service that is started on demand.
+      // Spare pid 1, which may hold the socket of a socket-activated service.
       for (const user of users) if (user.pid !== 1) killProcess(user, how);
     }
     for (const other of others.toReversed()) {
@@ -341,7 +378,7 @@ export class MountKind implements ResourceKind {
     return users.length > 0;
   }
 
-  /** Takes it out of sight; the kernel unmounts it when its last user is gone. */
+  /** Unmounts lazily. The kernel completes the unmount when the last user is gone. */
   async #detach(): Promise<StopResult> {
     const { id, path } = this.#config;
     for (const mount of (await this.#mounts()).toReversed()) await this.#detachPath(mount.path);
@@ -357,7 +394,8 @@ export class MountKind implements ResourceKind {
       environment: childEnvironment(this.#context, id),
       onLine: (line) => this.#context.log("debug", `${id}: ${line}`),
     });
-    // Without users it is written back at once, which may take for ever.
+    // If there are no users, even a lazy unmount writes the data back immediately, and may block
+    // forever.
     await waitAtMost(END_PATIENCE, child.exited);
   }
 
@@ -382,7 +420,7 @@ export class MountKind implements ResourceKind {
     const users = await usersOfMounts(path, await this.#mounts(), await this.#belongs(), complain);
     const device = this.#source;
     if (users.length > 0 || device === null) return users;
-    // Once the file system is gone, the number that it showed may be another's.
+    // Once the file system is gone, its virtual device number may be reused by another.
     return await holdersOf(device, complain, await this.#isHeld() ? this.#shown : undefined);
   }
 }

@@ -9,27 +9,36 @@ import type { Mount } from "./mount_table.ts";
 import { question } from "../process/question.ts";
 import type { Health } from "../kind.ts";
 
-/** How the kernel marks a file system on which it gave up. */
+/** The mount options with which the kernel marks a file system that it has shut down. */
 const BROKEN: readonly string[] = ["emergency_ro", "shutdown"];
-/** Needs the journal. A sync does not: Linux 6.1 reports success for one on an aborted journal. */
+/**
+ * A test write that needs the journal. A sync is not enough, because Linux 6.1 reports success even
+ * if the journal is aborted.
+ */
 const WRITE = 'made=$(mktemp -d "$1/.bascule-XXXXXX") && rmdir "$made"';
 
-/** Watches one mount, without I/O for as long as nothing is amiss. */
+/** Checks the health of one mount. It performs no disk I/O unless there is a sign of trouble. */
 export class MountHealth {
   readonly #config: MountResource;
   readonly #wasReadOnly: boolean;
-  /** The errors that ext4 had counted when it was last seen to work, and at the last look. */
+  /** The ext4 error count at the last successful test write, and at the last check. */
   #sound = "0";
   #counted = "0";
   #aborted = false;
-  /** The last look ended without an answer from the file system. */
+  /** Whether the last check timed out without an answer from the file system. */
   #isSilent = false;
-  /** XFS that has shut itself down looks sound in the table. To ask for the mount point touches no disk. */
+  /**
+   * An XFS that has shut down looks healthy in the mount table, but a stat of its mount point
+   * fails. That needs no disk access.
+   */
   readonly #givesErrors = question<boolean | null>(
     () => Deno.stat(this.#config.path).then(() => false, hasIoError),
     null,
   );
-  /** In a child: a thread of the agent that waits for the agent's own device would keep it from ever dying. */
+  /**
+   * Writes from a child process, because an agent whose thread is blocked on its own device could
+   * never exit.
+   */
   readonly #tryWrite = question(async () => {
     const counted = this.#counted;
     const command = ["sh", "-c", WRITE, "sh", this.#config.path];
@@ -41,7 +50,10 @@ export class MountHealth {
     return true;
   }, false);
 
-  /** `made`: as it was mounted. Some devices, but no volume, can only be read. */
+  /**
+   * @param made the mount as it was created. A device other than a volume may be read-only from the
+   * start.
+   */
   constructor(config: MountResource, made?: Mount) {
     this.#config = config;
     const options = config.volume === undefined && made ? made.options : config.options?.split(",");
@@ -56,7 +68,7 @@ export class MountHealth {
     return { state: "running", ...(this.#isSilent && { caveat }) };
   }
 
-  /** What is wrong with it, or null. */
+  /** Returns the file system's fault, or null if none is found. */
   async fault(mount: Mount): Promise<string | null> {
     const { path } = this.#config;
     const readOnly = mount.options.includes("ro") && !this.#wasReadOnly;
@@ -68,7 +80,8 @@ export class MountHealth {
     if (givesErrors) {
       return `${path} returns I/O errors, probably after a disk error. For the cause, run "dmesg"`;
     }
-    // With errors=continue ext4 works on after most errors: only a write tells.
+    // With errors=continue, ext4 keeps working after most errors, so only a test write is
+    // conclusive.
     this.#counted = await ext4Errors(mount);
     if (this.#counted === this.#sound || mount.options.includes("ro")) return null;
     if (!await this.#tryWrite()) this.#isSilent = true;

@@ -5,12 +5,12 @@
  */
 import { pause } from "../../os/process/timers.ts";
 
-/** Pause between two looks at the lock, milliseconds. */
+/** The interval at which the lock is polled, in milliseconds. */
 const LOOK = 100;
 
-/** A command's hold on the mount of a volume. */
+/** The lock with which a command keeps a volume from being mounted. */
 export interface MountHold extends Disposable {
-  /** Whether a start has come as far as the mount, and waits. */
+  /** Whether the group's start has reached the mount and is waiting for this lock. */
   isHeeded(): boolean;
 }
 
@@ -18,7 +18,9 @@ function fileOf(runtime: string, volume: string): string {
   return `${runtime}/${volume}.hold`;
 }
 
-/** Keeps a volume from being mounted on this node; null: another command does. */
+/**
+ * Keeps a volume from being mounted on this node. Returns null if another command holds the lock.
+ */
 export function holdMount(runtime: string, volume: string): MountHold | null {
   const file = Deno.openSync(fileOf(runtime, volume), { create: true, write: true, mode: 0o600 });
   if (!file.tryLockSync(true)) {

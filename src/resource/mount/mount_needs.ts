@@ -5,7 +5,7 @@ import type { ResourceContext } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
 import { Lacking } from "../process/lacking.ts";
 
-/** Rejects with the mend if nothing can be mounted on this path. */
+/** Rejects if the path cannot be used as a mount point. The error includes the fix. */
 export async function checkMountPoint(path: string): Promise<void> {
   try {
     const real = await Deno.realPath(path);
@@ -42,10 +42,11 @@ export async function checkMountNeeds(
   node: string,
 ): Promise<void> {
   await checkMountPoint(path);
-  // A volume's device comes only with the start.
+  // A volume's device exists only once the group has started.
   if (volume !== undefined) return;
   await checkBlockDevice(device, node);
-  // The kernel would go on with what it remembers of the file system, whatever was written since.
+  // Mounting a device that is still claimed would reuse the kernel's stale cache, ignoring anything
+  // written since.
   if (!await isClaimed(device)) return;
   throw new Lacking(
     `${device} is still in use on ${node}, for example by a file system that was unmounted ` +

@@ -3,14 +3,14 @@
  * system, so an unresponsive disk cannot block it.
  */
 
-/** One mount, a bind mount included. */
+/** An entry of the mount table, which may be a bind mount. */
 export interface Mount {
-  /** MAJOR:MINOR of the device; of its own make for a file system like btrfs. */
+  /** MAJOR:MINOR of the device. File systems such as btrfs report a virtual device. */
   readonly device: string;
   /** The place in the file system that is mounted. It is `/` except for bind mounts and subvolumes. */
   readonly root: string;
   readonly path: string;
-  /** Of the file system. */
+  /** The file system type. */
   readonly type: string;
   /** The device as it was named to mount(8). */
   readonly source: string;
@@ -18,16 +18,19 @@ export interface Mount {
   readonly options: readonly string[];
 }
 
-/** All mounts that a process sees, by default this one; of those on one path the last one counts. */
+/**
+ * Returns the mounts that a process sees, by default this process. Of several mounts on one path,
+ * the last is the visible one.
+ */
 export async function mountTable(pid: number | "self" = "self"): Promise<Mount[]> {
   return parseMountTable(await Deno.readTextFile(`/proc/${pid}/mountinfo`));
 }
 
 /** A mount in a mount namespace that is not this process's. */
 export interface ForeignMount extends Mount {
-  /** A process that sees it. */
+  /** A process in that namespace. */
   readonly pid: number;
-  /** As /proc names it. */
+  /** The name of the namespace in /proc. */
   readonly namespace: string;
 }
 
@@ -37,8 +40,9 @@ export async function ownNamespace(): Promise<string> {
 }
 
 /**
- * Mounts that are `meant` in all other mount namespaces, and what is mounted below them, after them. An
- * unmount here does not reach those that are private, as in most containers: there the file system lives on.
+ * Returns the mounts that match `meant` in all other mount namespaces, each followed by the mounts
+ * below it. An unmount in this namespace does not propagate to private mounts, as in most
+ * containers, so they keep the file system alive.
  */
 export async function foreignMounts(meant: (mount: Mount) => boolean): Promise<ForeignMount[]> {
   const known = new Set([await ownNamespace()]);
@@ -49,19 +53,19 @@ export async function foreignMounts(meant: (mount: Mount) => boolean): Promise<F
     try {
       const namespace = await Deno.readLink(`/proc/${pid}/ns/mnt`);
       if (known.has(namespace)) continue;
-      // Of a process with another root, the table shows only what is below that.
+      // Skip chrooted processes, whose tables list only the mounts below their root.
       if (await Deno.readLink(`/proc/${pid}/root`) !== "/") continue;
       const table = await mountTable(pid);
       known.add(namespace);
       found.push(...withBelow(table, meant).map((mount) => ({ ...mount, pid, namespace })));
     } catch {
-      // It has ended.
+      // The process has exited.
     }
   }
   return found;
 }
 
-/** The mounts of a table that are `meant`, and what was mounted below them since, in their order. */
+/** Returns the mounts that match `meant` and the later mounts below them, in table order. */
 export function withBelow(table: readonly Mount[], meant: (mount: Mount) => boolean): Mount[] {
   const paths: string[] = [];
   return table.filter((mount) => {
@@ -72,10 +76,11 @@ export function withBelow(table: readonly Mount[], meant: (mount: Mount) => bool
 }
 
 /**
- * Where the machine has mounted a device for itself, given the paths of all its mounts: what is on `path` is a
- * part of that, and a stop would end the machine's own processes. Undefined: nowhere.
+ * Given all mount points of a device, returns the one at which the machine uses the device for
+ * itself, or undefined. In that case, `path` shows a part of the machine's file system, and a stop
+ * would kill unrelated processes.
  *
- * @param isGroups whatever is mounted of it is known to be a group's
+ * @param isGroups whether all mounts of the device are known to belong to a group
  */
 export function homeElsewhere(
   paths: readonly string[],
@@ -86,7 +91,7 @@ export function homeElsewhere(
   return !isGroups && paths.indexOf(path) > 0 ? paths[0] : undefined;
 }
 
-/** Is this an overlay, as the root of a container is, whose files are kept in this directory? */
+/** Whether a mount is an overlay, such as a container's root, with a layer inside `directory`. */
 export function isKeptIn(directory: string, { type, options }: Mount): boolean {
   return type === "overlay" && options.some((option) => {
     const [key = "", layers = ""] = option.split("=");
@@ -95,10 +100,10 @@ export function isKeptIn(directory: string, { type, options }: Mount): boolean {
   });
 }
 
-/** Reads the text of a `mountinfo`. */
+/** Parses the content of a `mountinfo` file. */
 export function parseMountTable(text: string): Mount[] {
   return text.split("\n").flatMap((line) => {
-    // 36 35 98:0 /mnt1 /mnt2 rw,noatime master:1 - ext3 /dev/root rw,errors=continue
+    // For example: 36 35 98:0 /mnt1 /mnt2 rw,noatime master:1 - ext3 /dev/root rw,errors=continue
     const [mount = "", system = ""] = line.split(" - ");
     const [, , device, root = "", path, own] = mount.split(" ");
     const [type, source, common] = system.split(" ");
@@ -114,12 +119,15 @@ export function parseMountTable(text: string): Mount[] {
   });
 }
 
-/** The kernel writes a space as `\040`, and so on, by bytes that are all ASCII. */
+/**
+ * Decodes the kernel's octal escapes, such as `\040` for a space. Only ASCII characters are
+ * escaped.
+ */
 function unescape(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(parseInt(octal, 8)));
 }
 
-/** Is this path the directory, or below it? */
+/** Whether `path` is `directory` or lies below it. */
 export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === "/" ? directory : `${directory}/`);
 }
@@ -135,7 +143,7 @@ export async function blockDeviceNumber(path: string): Promise<string | null> {
   return info?.isBlockDevice ? deviceNumber(info) : null;
 }
 
-/** MAJOR:MINOR of a device's number, as stat(2) gives it. */
+/** Formats a device number from stat(2) as MAJOR:MINOR. */
 export function majorAndMinor(number: number): string {
   const major = Math.floor(number / 256) % 4096;
   const minor = (number % 256) + (Math.floor(number / 2 ** 20) % 4096) * 256;
@@ -143,8 +151,9 @@ export function majorAndMinor(number: number): string {
 }
 
 /**
- * MAJOR:MINOR of the block device that was mounted. A file system that may have several, such as btrfs, has a
- * number of its own in the table, and names one of them, perhaps not as the configuration does.
+ * Returns MAJOR:MINOR of the mounted block device. A multi-device file system such as btrfs has a
+ * virtual number in the table, so its source is looked up. That source may be spelled differently
+ * from the configuration.
  */
 export function deviceOf({ device, source }: Mount): string {
   if (!device.startsWith("0:") || !source.startsWith("/dev/")) return device;

@@ -11,7 +11,10 @@ import {
   withBelow,
 } from "./mount_table.ts";
 
-/** Users of the mounts that are `meant`: those `here`, the first of them on `path`, and their copies elsewhere. */
+/**
+ * Finds the processes that use the mounts matching `meant`, in this and all other namespaces.
+ * `here` lists the local mounts, the first of which is on `path`.
+ */
 export async function usersOfMounts(
   path: string,
   here: readonly Mount[],
@@ -27,7 +30,10 @@ export async function usersOfMounts(
   return await usersOf(places, complain, await devicesBeside(path, meant));
 }
 
-/** MAJOR:MINOR of the file systems that are neither `meant` nor mounted below one that is, on `path`. */
+/**
+ * MAJOR:MINOR of the unrelated file systems: those that neither match `meant` nor are mounted below
+ * a match.
+ */
 async function devicesBeside(
   path: string,
   meant: (mount: Mount) => boolean,
@@ -35,7 +41,8 @@ async function devicesBeside(
   const table = await mountTable();
   const devices = new Set(table.map(({ device }) => device));
   for (const { device } of withBelow(table, meant)) devices.delete(device);
-  // Files of a btrfs show other numbers than the table.
+  // Add the device of the parent directory too, because btrfs files report a different number than
+  // the mount table.
   const covered = await Deno.stat(dirname(path)).catch(() => undefined);
   return covered === undefined ? devices : devices.add(majorAndMinor(covered.dev));
 }

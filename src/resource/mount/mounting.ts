@@ -8,22 +8,24 @@ import { outletsOf } from "../process/output/outlet.ts";
 import { isAbsence } from "../process/program.ts";
 import { patienceWith, whileWorking } from "./while_working.ts";
 
-/** How often a check or a replay that takes long is told of, milliseconds. */
+/**
+ * The interval between progress messages during a long check or journal replay, in milliseconds.
+ */
 const PROGRESS = 10_000;
-/** A mount whose disk has done nothing for so long will not go on, milliseconds. */
+/** A mount is abandoned if its disk has made no progress for this many milliseconds. */
 const STALL_PATIENCE = 120_000;
-/** The exit code of an fsck(8) that could not do its work, and has found nothing. */
+/** The exit code of fsck(8) for an operational error, which does not mean that damage was found. */
 const NOT_CHECKED = 8;
 
-/** One attempt to mount. Its methods reject with what is wrong, and the mend. */
+/** One attempt to mount a device. Its methods reject with the problem and its fix. */
 export class Mounting {
-  /** A mount(8) was killed: the kernel goes on with its work. */
+  /** Whether mount(8) was killed, in which case the kernel may still complete the mount. */
   wasCutShort = false;
   readonly #config: MountResource;
   readonly #context: ResourceContext;
   readonly #signal: AbortSignal;
   readonly #output: (line: string) => void;
-  /** How far the running check is, if it says so. */
+  /** The progress of the running check, if it reports any. */
   #progress: string | null = null;
 
   constructor(config: MountResource, context: ResourceContext, signal: AbortSignal) {
@@ -33,7 +35,7 @@ export class Mounting {
     this.#output = operationOutput(context, config.id);
   }
 
-  /** Checks the file system as `fsck` says. */
+  /** Checks the file system according to the `fsck` setting. */
   async check(): Promise<void> {
     const { fsck, options = "", path, id } = this.#config;
     if (fsck === "never" || fsck === undefined && options.split(",").includes("ro")) return;
@@ -54,7 +56,7 @@ export class Mounting {
       return;
     }
     if (tools.preen === undefined) {
-      // Only the kernel replays these journals.
+      // Mount and unmount first, because only the kernel can replay the journal of these types.
       await this.mount();
       const { code, text } = await this.#run(["umount", path], this.#signal);
       if (code !== 0) throw new Error(text);
@@ -62,7 +64,7 @@ export class Mounting {
     await this.#checkWith(tools.check, tools);
   }
 
-  /** Mounts it. */
+  /** Runs mount(8). */
   async mount(): Promise<void> {
     const { path, device, type, options } = this.#config;
     const command = [
@@ -80,7 +82,7 @@ export class Mounting {
     });
     this.wasCutShort = false;
     if (code === 0) return;
-    // Its last line may be no more than a hint.
+    // Look for the actual error, because the last line of output may be only a hint.
     const why = said.find((line) => line.startsWith("mount: "))?.replace(/\.$/, "") ?? text;
     throw new Error(await this.#explain(why));
   }
@@ -105,7 +107,7 @@ export class Mounting {
     );
   }
 
-  /** A check that cannot be made is no reason to stay down, unless it was asked for. */
+  /** Handles a check that could not be run. This is only a warning, unless `fsck` is "always". */
   #unchecked(why: string): void {
     const { id, fsck } = this.#config;
     if (fsck === "always") throw new Error(`${why}. Fix that, or remove fsck = "always"`);
@@ -120,7 +122,7 @@ export class Mounting {
     return found[0];
   }
 
-  /** What is on a device that could not be mounted, and what to do. */
+  /** Extends a mount error with what the device contains, and with advice. */
   async #explain(why: string): Promise<string> {
     const { device, type, volume, ocfs2 } = this.#config;
     let seen: string | undefined;
@@ -157,7 +159,7 @@ export class Mounting {
     return `run "${repair.join(" ")} ${device}" on ${this.#context.node}`;
   }
 
-  /** Runs what does nothing but wait for the disk. */
+  /** Runs an I/O-bound command, and aborts it if the disk stops making progress. */
   #runOnDisk(command: readonly string[], onLine: (line: string) => void): Promise<CommandResult> {
     const run = (signal: AbortSignal) => this.#run(command, signal, onLine);
     const isFrozen = () => this.#context.leaseHolds?.() === false;
@@ -183,7 +185,8 @@ export class Mounting {
     }, PROGRESS);
     try {
       const environment = { ...childEnvironment(this.#context, id), LC_ALL: "C" };
-      // The daemon of a FUSE mount outlives this run.
+      // The daemon of a FUSE mount may outlive this agent process, so it needs a persistent output
+      // pipe.
       const outlets = outletsOf(this.#context, id);
       return await runCommand({ command, environment, onLine, outlets }, signal);
     } finally {

@@ -5,12 +5,15 @@ import type { ResourceContext } from "../kind.ts";
 import { deviceNumber } from "./mount_table.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
-/** A disk that has done nothing for so long will not go on, milliseconds. */
+/** A disk counts as stalled after this many milliseconds without progress. */
 const STALL_PATIENCE = 30_000;
-/** Looks in that time. */
+/** The number of times that progress is sampled within the stall timeout. */
 const LOOKS = 10;
 
-/** For how long the disk of a mount may do nothing: a volume rests while it waits for a silent replica. */
+/**
+ * The stall timeout for a mount's disk. A volume may need longer, because it pauses while waiting
+ * for an unresponsive replica.
+ */
 export function patienceWith(
   { volume, ocfs2 }: Pick<MountResource, "volume" | "ocfs2">,
   context: Pick<ResourceContext, "volumes">,
@@ -21,8 +24,8 @@ export function patienceWith(
 }
 
 /**
- * Does something under a signal that is aborted, too, when this block device has done nothing for as long as
- * `patience`, in milliseconds. The time in which it `isExcused` does not count.
+ * Runs `action` with a signal that is also aborted if the block device makes no progress for
+ * `patience` milliseconds. The timer restarts whenever `isExcused` is true.
  */
 export async function whileWorking<T>(
   device: string,
@@ -49,7 +52,7 @@ export async function whileWorking<T>(
   }
 }
 
-/** Undefined where the kernel does not say. */
+/** The counters of sectors read and written, or undefined if the kernel does not provide them. */
 function sectorsMoved(statistics: string): string | undefined {
   try {
     const [, , read, , , , written] = Deno.readTextFileSync(statistics).trim().split(/\s+/);

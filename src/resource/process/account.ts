@@ -5,7 +5,7 @@ import { Lacking } from "./lacking.ts";
 import { locateProgram } from "./program.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
-/** What a child needs of an account. */
+/** The details of a user account that are needed to start a child process. */
 export interface Account {
   readonly uid: number;
   readonly gid: number;
@@ -13,8 +13,8 @@ export interface Account {
 }
 
 /**
- * The account of a user name or number, from /etc/passwd, else from `getent`, which also knows
- * directory services. Rejects when there is none.
+ * Looks up a user name or id in /etc/passwd, and then with `getent`, which also queries directory
+ * services. Rejects if the user does not exist.
  */
 export async function findAccount(user: string): Promise<Account> {
   const local = parsePasswd(await Deno.readTextFile("/etc/passwd"), user);
@@ -25,8 +25,8 @@ export async function findAccount(user: string): Promise<Account> {
 }
 
 /**
- * What goes before a command so that it runs as this user with all its groups, as after a login: Deno can only
- * drop them. Empty where it has none beside its own, or the agent could not give them.
+ * Returns the command prefix that runs a program as this user with its supplementary groups, which
+ * Deno cannot set. It is empty if the user has none, or if the agent is not root.
  */
 export async function withGroups(user: string, { uid, gid }: Account): Promise<string[]> {
   if (Deno.uid() !== 0) return [];
@@ -40,7 +40,9 @@ export async function withGroups(user: string, { uid, gid }: Account): Promise<s
   return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`, "--"];
 }
 
-/** The number of a group's name, looked up as an account is. Rejects when there is none. */
+/**
+ * Looks up a group's id in /etc/group, and then with `getent`. Rejects if the group does not exist.
+ */
 export async function findGroup(group: string): Promise<number> {
   const numberIn = (text: string) =>
     text.split("\n").map((line) => line.split(":")).find(([name]) => name === group)?.[2];
@@ -50,7 +52,10 @@ export async function findGroup(group: string): Promise<number> {
   throw new Lacking(`group ${group} does not exist. Create the group or change the group setting`);
 }
 
-/** Whether an account may enter a directory, by the modes of all directories on the way. */
+/**
+ * Whether an account may enter a directory, judged by the modes of that directory and its
+ * ancestors.
+ */
 export function mayEnter(directory: string, { uid, gid }: Account): boolean {
   if (uid === 0) return true;
   const parts = directory.split("/").filter((part) => part !== "");
@@ -61,7 +66,7 @@ export function mayEnter(directory: string, { uid, gid }: Account): boolean {
   });
 }
 
-/** The account in text in the format of passwd(5); undefined when it is not there. */
+/** Finds a user in text in the format of passwd(5), or returns undefined. */
 export function parsePasswd(text: string, user: string): Account | undefined {
   for (const line of text.split("\n")) {
     const [name, , uid, gid, , home] = line.split(":");

@@ -10,23 +10,27 @@ import type { Health, ResourceContext } from "../kind.ts";
 import { endMarked } from "./marked.ts";
 import { StartMark } from "./start_mark.ts";
 
-/** How a service is asked, ended and started. */
+/** The operations with which a service is checked, cleaned up and started. */
 export interface Steps {
-  /** Undefined: it has no status that can be trusted. */
+  /** Checks the service's status. Undefined if it has no trustworthy status. */
   readonly look: ((signal: AbortSignal) => Promise<Health>) | undefined;
-  /** Ends what may be left. `own`: of a start by this agent, in this run or an earlier one. */
+  /**
+   * Stops any remains of the service. `own` means that this or a previous agent process started it.
+   */
   clear(own: boolean): Promise<unknown>;
-  /** Starts it. */
   start(): Promise<void>;
 }
 
-/** The starts of one service, through all runs of the agent since the boot. */
+/** Tracks the starts and stops of one service across all agent processes since the boot. */
 export class AskFirst {
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
   readonly #begun: StartMark;
   readonly #done: StartMark;
-  /** Of the last start that no stop has followed. `cut`: its agent ended in the middle of it, or of that stop. */
+  /**
+   * The progress of the last start that no stop has followed. `cut` means that an agent died during
+   * that start or the following stop.
+   */
   #last: "none" | "cut" | "begun" | "done";
 
   constructor(config: ResourceBase, context: ResourceContext) {
@@ -42,16 +46,20 @@ export class AskFirst {
     return this.#last !== "none";
   }
 
-  /** Adopts what runs; ends what neither runs nor is stopped; starts the rest. Gives whether it has adopted. */
+  /**
+   * Adopts the service if it is running, and otherwise starts it. A service in a failed or unknown
+   * state is stopped first. Returns whether it was adopted.
+   */
   async start(steps: Steps, signal: AbortSignal): Promise<boolean> {
     const { id } = this.#config;
     const { log, instance } = this.#context;
     const { state, dead, reason } = await this.#ask(steps, signal);
     const own = this.isOpen;
-    // 1 is also how test and pgrep say no.
+    // Do not trust "dead" for a service that no agent started, because test and pgrep also exit
+    // with 1 for "no".
     if (state === "failed" && (own || dead !== true)) {
       log("info", `${id} may be running and is stopped before it is started: ${reason}`);
-      // Its script may still be at work.
+      // The script of the interrupted start or stop may still be running.
       if (this.#last === "cut" && instance !== undefined) await endMarked(id, instance);
       await steps.clear(own);
     }
@@ -64,7 +72,7 @@ export class AskFirst {
     return state === "running";
   }
 
-  /** Carries a stop out. */
+  /** Runs `stop`, and records that the service is stopped if it succeeds. */
   async stop<T>(stop: () => Promise<T>): Promise<T> {
     if (this.#last === "done") this.#note("begun");
     const result = await stop();

@@ -36,23 +36,32 @@ const OUTPUT_PATIENCE = 200;
  */
 const NO_LOGIN_SESSION = { XDG_SESSION_CLASS: "none" } as const;
 
-/** What to run. */
+/** Describes how to run a child process. */
 export interface ChildOptions {
   /** Program and arguments. */
   readonly command: readonly string[];
-  /** How errors name it. Default: only the program, since its arguments may be passwords. */
+  /**
+   * The command's name in error messages. The default is the program alone, because its arguments
+   * may contain passwords.
+   */
   readonly title?: string;
-  /** Set on top of the agent's own environment. */
+  /** Variables that are added to the agent's own environment. */
   readonly environment: Readonly<Record<string, string>>;
-  /** Default: the agent's own, or `/` where the account of the child may not enter that. */
+  /**
+   * The working directory. The default is the agent's, or `/` if the child's user may not enter
+   * that.
+   */
   readonly directory?: string;
-  /** Name or number; default: the agent's own. */
+  /** A user name or id. The default is the agent's user. */
   readonly user?: string;
-  /** What it reads from its standard input; default: nothing. */
+  /** The text for the child's standard input, which is empty by default. */
   readonly input?: string;
-  /** Default: it runs whether or not there is a lease. */
+  /** Places the child under the guard. Without it, the child runs regardless of the lease. */
   readonly enclosure?: Enclosure | undefined;
-  /** For what may outlive this run of the agent. All that it says then counts as `stderr`. */
+  /**
+   * Sends the output to a named pipe, for a child that may outlive this agent process. All output
+   * then counts as `stderr`.
+   */
   readonly outlets?: OutletPlace | undefined;
   /** For output that is data: the length at which a line is cut. The default suits the log. */
   readonly longestLine?: number;
@@ -61,25 +70,25 @@ export interface ChildOptions {
   readonly onLine: (line: string, from: Output) => void;
 }
 
-/** Where a child said something. */
+/** The stream to which a child wrote a line. */
 export type Output = "stdout" | "stderr";
 
-/** What a child says. */
+/** A source of a child's output. */
 type Voice = Pick<Outlet, "lastLine" | "drained">;
 
-/** Those that this run has started, until they end: only the runtime may wait for them. */
+/** The running children of this agent process, by pid. Only the runtime may reap them. */
 const started = new Map<number, Child>();
 
-/** A running or ended child. */
+/** A child process, running or exited, together with its process group. */
 export class Child {
-  /** Resolves when the child itself ended, to words such as `exited with code 3`. */
+  /** Resolves when the child itself has exited, with a text such as `exited with code 3`. */
   readonly exited: Promise<CommandResult>;
   /** Pid, which is also the id of its process group. */
   readonly pid: number;
-  /** Undefined: it had ended before anybody looked. */
+  /** Undefined if the child exited before its identity could be read. */
   readonly identity: ProcessIdentity | undefined;
   readonly #voices: readonly Voice[];
-  /** Nobody is left in the group: from then on the number may be another's. */
+  /** Whether the process group is empty. From then on, its id may be reused. */
   #gone = false;
   #leftNothing = false;
 
@@ -94,7 +103,7 @@ export class Child {
     });
   }
 
-  /** Starts a child. Rejects when it cannot be run, with the mend. */
+  /** Starts a child. If it cannot be run, rejects with an error that includes the fix. */
   static async spawn(options: ChildOptions): Promise<Child> {
     const { input, onLine, outlets, enclosure } = options;
     const { outlet, inlet } = (outlets && makeOutlet(outlets)) ?? {};
@@ -112,14 +121,17 @@ export class Child {
     return child;
   }
 
-  /** One that an earlier run has started. Null: it is gone, and the number of its group may be another's. */
+  /**
+   * Adopts a child of a previous agent process. Returns null if it is gone, since its process group
+   * id may have been reused.
+   */
   static adopt(identity: ProcessIdentity, outlets: readonly Outlet[]): Child | null {
     if (!isThere(identity)) return null;
     return started.get(identity.pid) ??
       new Child(identity.pid, endOf(identity).then(resultOf), outlets);
   }
 
-  /** The last line that it said. */
+  /** The last line of the child's output. */
   get lastLine(): string {
     return this.#voices.find(({ lastLine }) => lastLine !== "")?.lastLine ?? "";
   }
@@ -129,10 +141,10 @@ export class Child {
     return this.#leftNothing;
   }
 
-  /** Living members of its process group: itself and what it started. */
+  /** The pids of the live members of the child's process group. */
   members(): number[] {
     if (this.#gone) return [];
-    // The kernel gives the number to nobody else while the group has a member.
+    // The kernel does not reuse the id while the process group has members.
     const leader = identityOf(this.pid);
     const isOurs = leader === undefined || leader.startTime === this.identity?.startTime;
     const members = isOurs ? groupMembers(this.pid) : [];
@@ -145,7 +157,7 @@ export class Child {
     return this.identity !== undefined && isRunning(this.identity);
   }
 
-  /** Sends a signal to the whole group. */
+  /** Sends a signal to the whole process group. */
   signal(signal: Signal): void {
     if (this.#hasLeader || this.members().length > 0) killGroup(this.pid, signal);
   }
@@ -155,8 +167,8 @@ export class Child {
     let told: Promise<unknown> | null = this.exited;
     while (!this.#gone) {
       if (signal.aborted) return false;
-      // The end of the child itself is told; what it started has to be looked for. To look while
-      // somebody is left takes milliseconds: not before there is hope.
+      // The child's own exit is notified, but its descendants must be polled. Listing them takes
+      // milliseconds, so it is skipped while the leader is running.
       const look = new AbortController();
       const waits = [pause(LOOK_INTERVAL, AbortSignal.any([signal, look.signal]))];
       if (told !== null) waits.push(told.then(() => void (told = null)));
@@ -167,7 +179,9 @@ export class Child {
     return true;
   }
 
-  /** KILLs the whole group and waits until it is gone. Rejects when something withstands. */
+  /**
+   * Sends SIGKILL to the process group, and waits until it is empty. Rejects if a process survives.
+   */
   async kill(): Promise<void> {
     if (this.members().length > 0) await endGroup(this.pid);
     this.#gone = true;
@@ -180,13 +194,16 @@ export class Child {
     await Promise.all(this.#voices.map((voice) => voice.drained()));
   }
 
-  /** Waits a little for the last lines; what it left running may hold the pipes for ever. */
+  /**
+   * Waits briefly for the remaining output. The wait is limited because descendants may keep the
+   * pipes open indefinitely.
+   */
   async outputEnded(): Promise<void> {
     await waitAtMost(OUTPUT_PATIENCE, this.drained());
   }
 }
 
-/** `output`: the descriptor that it writes to; default: two pipes. */
+/** Spawns the process. It writes to the descriptor `output`, or by default to two pipes. */
 async function launch(options: ChildOptions, output?: number): Promise<Deno.ChildProcess> {
   const [program = "", ...args] = options.command;
   const account = options.user === undefined ? undefined : await findAccount(options.user);
@@ -261,7 +278,10 @@ async function exitOf(process: Deno.ChildProcess): Promise<CommandResult> {
   };
 }
 
-/** The runtime throws for one that has just ended, and whose status it has not told yet. */
+/**
+ * Lets a child outlive the agent. The runtime throws if the child has just exited and its status is
+ * still pending, which is ignored.
+ */
 export function letOutlive(process: Deno.ChildProcess): void {
   try {
     process.unref();
@@ -289,13 +309,14 @@ function listenTo(process: Deno.ChildProcess, { onLine, longestLine }: ChildOpti
 /** How a command ended. */
 export interface CommandResult {
   readonly code: number;
-  /** `exited with code 3`, with the last line that it said. */
+  /** A text such as `exited with code 3`, followed by the last line of output. */
   readonly text: string;
 }
 
 /**
- * Runs a command to its end; what it leaves running, such as a daemon, lives on. When the signal is
- * aborted it is KILLed with its whole process group, and the rejection says after how long.
+ * Runs a command until it exits. Its background processes, such as daemons, keep running. If the
+ * signal is aborted, the whole process group is killed, and the error states how long the command
+ * ran.
  */
 export async function runCommand(
   options: ChildOptions,
@@ -325,20 +346,20 @@ export async function runCommand(
     const said = child.lastLine === "" ? "" : `: ${child.lastLine}`;
     return { code: ended.code, text: `${name} ${ended.text}${said}` };
   } finally {
-    // What comes from now on is not the command's word, but that of a daemon.
+    // Any further output comes from a daemon that the command has left running.
     onLine = options.outlets?.onLine ?? onLine;
     signal.removeEventListener("abort", abort);
   }
 }
 
-/** A child need not read what it is given. */
+/** Writes a child's standard input. It is not an error if the child does not read it. */
 async function feed(stdin: WritableStream<Uint8Array>, input: string): Promise<void> {
   const writer = stdin.getWriter();
   try {
     await writer.write(new TextEncoder().encode(input));
     await writer.close();
   } catch {
-    // It has ended, or closed its end.
+    // The child has exited or closed its input.
   }
 }
 

@@ -5,17 +5,23 @@ import { identityOf, isRunning } from "../../os/process/process.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
 
-/** How often the process is looked for, in milliseconds: one small read, where a monitor starts a program. */
+/**
+ * The interval at which the main process is polled, in milliseconds. A poll is one small read,
+ * whereas a health check starts a program.
+ */
 const INTERVAL = 200;
-/** So often in a row a monitor is asked out of turn while it says "running" and names no process that lives. */
+/**
+ * The maximum number of consecutive extra health checks that report "running" but name no live
+ * process.
+ */
 const DOUBTS = 10;
 
-/** Asks the monitor of a resource as soon as its main process has ended, and tells what that finds. */
+/** Runs a health check as soon as a resource's main process exits, and reports a failure. */
 export class EndWatch {
   readonly #kind: ResourceKind;
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
-  /** From a start to the next stop. */
+  /** Exists from a start until the next stop, which aborts it. */
   #life: AbortController | null = null;
   #timer: ReturnType<typeof setInterval> | undefined;
   #doubts = 0;
@@ -26,7 +32,9 @@ export class EndWatch {
     this.#context = context;
   }
 
-  /** It has started. 0: it has no main process. */
+  /**
+   * Starts watching the main processes of a started resource. A pid of 0 means that it has none.
+   */
   begin(...pids: number[]): void {
     this.end();
     if (this.#config.monitorInterval === 0) return;
@@ -35,7 +43,10 @@ export class EndWatch {
     this.follow(...pids);
   }
 
-  /** A monitor has found it running with these processes, of whose end the parent may not have heard yet. */
+  /**
+   * Watches the main processes that a health check has reported. They may have exited without their
+   * parent having noticed yet.
+   */
   follow(...pids: number[]): void {
     clearInterval(this.#timer);
     const life = this.#life?.signal;
@@ -48,14 +59,14 @@ export class EndWatch {
     Deno.unrefTimer(this.#timer);
   }
 
-  /** It is about to be stopped. */
+  /** Stops watching, because the resource is about to be stopped. */
   end(): void {
     clearInterval(this.#timer);
     this.#life?.abort("it is being stopped");
     this.#life = null;
   }
 
-  /** A question that fails is left to the next monitor in turn. */
+  /** Runs an extra health check. If it throws or times out, the next regular check decides. */
   async #ask(life: AbortSignal): Promise<void> {
     clearInterval(this.#timer);
     const monitor = (limit: AbortSignal) => this.#kind.monitor(AbortSignal.any([life, limit]));

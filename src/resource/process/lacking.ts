@@ -7,23 +7,29 @@ import { withTimeout } from "../../os/process/timers.ts";
 import type { ResourceKind } from "../kind.ts";
 import { isAbsence } from "./program.ts";
 
-/** A start fails for want of something: an interface, a device, an answer of the name service. */
+/**
+ * The error of a start that is missing a prerequisite, such as an interface, a device or an answer
+ * from the name service.
+ */
 export class Lacking extends Error {
   override readonly name = "Lacking";
 }
 
-/** Pause between two looks, in milliseconds: for the first of them, then for as long as it takes. */
+/**
+ * The polling intervals in milliseconds: `first` for the initial number of polls, and `later`
+ * indefinitely after that.
+ */
 const PAUSES = { first: 1_000, looks: 60, later: 10_000 } as const;
-/** How long one look may take, in milliseconds. */
+/** The timeout of one check, in milliseconds. */
 const PATIENCE = 5_000;
 
-/** The resources of a group whose last start lacked something. */
+/** Tracks the resources of a group whose last start failed because of a missing prerequisite. */
 export class Lacks {
   readonly #lacking = new Set<ResourceKind>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #watch = 0;
 
-  /** How a start ended; null: well. */
+  /** Records the result of a start. `error` is null on success. */
   started(resource: ResourceKind, error: unknown): void {
     const lacks = error instanceof Lacking || isAbsence(error);
     if (lacks && resource.ready !== undefined) this.#lacking.add(resource);
@@ -31,10 +37,11 @@ export class Lacks {
   }
 
   /**
-   * The group has failed. False: for other reasons. Else tells once when nothing is lacking any more, unless the
-   * group is started, or the agent ends, before.
+   * Called when the group has failed. Returns false if no prerequisite was missing. Otherwise it
+   * polls, and calls `tell` once when all prerequisites are present, unless `forget` is called
+   * first.
    *
-   * @param mayLook whether the group has stopped, as its resources can be asked then
+   * @param mayLook whether the group has stopped, so that its resources can be checked
    */
   watch(mayLook: () => boolean, tell: () => void): boolean {
     if (this.#lacking.size === 0) return false;
@@ -51,12 +58,12 @@ export class Lacks {
     return true;
   }
 
-  /** The group has these resources now. A replaced one would check an outdated configuration. */
+  /** Forgets all but these resources. A replaced one would check an outdated configuration. */
   retain(resources: readonly ResourceKind[]): void {
     for (const each of this.#lacking) if (!resources.includes(each)) this.#lacking.delete(each);
   }
 
-  /** The group is started again, or its agent ends. */
+  /** Stops polling, because the group is starting again or the agent is exiting. */
   forget(): void {
     this.#lacking.clear();
     this.#stopWatch();

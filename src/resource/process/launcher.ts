@@ -2,7 +2,10 @@
 
 /** The last bytes of an executable that begins with the launcher. */
 const MAGIC = "bascule-file-01\0";
-/** In a child, too, this is the very file that the agent runs, whatever has been installed since. */
+/**
+ * Even in a forked child, this path refers to the agent's running executable, regardless of any
+ * upgrade since.
+ */
 const SELF = "/proc/self/exe";
 
 let found: string | null | undefined;

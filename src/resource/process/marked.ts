@@ -19,14 +19,17 @@ type Find = () => ProcessIdentity[] | Promise<ProcessIdentity[]>;
 
 /** The time for a daemon that is already exiting, before it is sent SIGTERM. In milliseconds. */
 const EXIT_GRACE = 1_000;
-/** Share of a forced stop's time that a script gets before what it started is KILLed. */
+/**
+ * The fraction of the timeout that a forced stop gives to the script before it kills the service's
+ * processes.
+ */
 const SCRIPT_SHARE = 0.5;
 /** The number of surveys in one search is limited, because a reaper may be keeping only a zombie. */
 const MOST_SURVEYS = 3;
 
 /**
- * Tells an agent from all others by its state directory, also from one in a container, whose directory has the
- * same path. `root`: where the path starts from.
+ * Returns an id for an agent, based on its state directory. It includes the inode, because an agent
+ * in a container may use the same path. The path is resolved below `root`.
  */
 export function instanceOf(state: string, root = ""): string {
   try {
@@ -92,7 +95,10 @@ export async function serviceProcesses(
   }
 }
 
-/** KILLs them all with their descendants, and gives the pids that there were. Rejects when one withstands. */
+/**
+ * Kills the marked processes of a resource and their descendants, and returns their pids. Rejects
+ * if one survives.
+ */
 export function endMarked(
   id: string,
   instance: string,
@@ -103,7 +109,8 @@ export function endMarked(
 async function killFound(find: Find): Promise<number[]> {
   const found = new Map<number, ProcessIdentity>();
   const left = async () => {
-    // Their children have another environment where `su -` started them, and another parent once theirs is dead.
+    // Remember all processes found so far. A child started by `su -` has no mark, and cannot be
+    // found once its parent is dead.
     for (const one of await find()) found.set(one.pid, one);
     return [...found.values()].filter(isRunning);
   };
@@ -113,7 +120,10 @@ async function killFound(find: Find): Promise<number[]> {
   return [...found.keys()];
 }
 
-/** Sends them a signal that asks them to end, and gives the pids of those that still run when the signal is aborted. */
+/**
+ * Sends `stopSignal` to a resource's processes and waits for them to exit. Returns the pids that
+ * are still running when `signal` is aborted.
+ */
 export async function askMarked(
   id: string,
   instance: string,
@@ -140,7 +150,7 @@ export async function endLeftovers(
   await endFound(id, () => serviceProcesses(id, instance, "start"), context, signal, forced);
 }
 
-/** The same for the processes that `find` returns. */
+/** Like {@linkcode endLeftovers}, for the processes that `find` returns. */
 export async function endFound(
   id: string,
   find: Find,
@@ -179,9 +189,9 @@ async function survivorsOf(
 }
 
 /**
- * Forced stop of a service that a script started: the script is tried, and where it does not do it, what it started
- * is KILLed, as another node may run the service soon. Gives whether it came to that; rejects when there was
- * nobody to KILL.
+ * Performs the forced stop of a scripted service. If the script fails or hangs, the service's
+ * processes are killed, because another node may soon start it. Returns whether they were killed.
+ * Rejects if the script failed and no process was found.
  */
 export async function stopOrKill(
   { id, stopTimeout }: { readonly id: string; readonly stopTimeout: number },

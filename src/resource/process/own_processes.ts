@@ -6,18 +6,23 @@ import { type Origin, serviceProcesses } from "./marked.ts";
 import { StartMark } from "./start_mark.ts";
 
 /**
- * The processes that a start has left. A status that exits with 1 or 2 means "dead" by LSB, but many scripts
- * exit so when they could not find out; and what systemd or a container engine runs for a script has no mark of
- * the agent. A service that is taken for dead and is not gets a second copy elsewhere. So that word counts only
- * where processes of the service were seen, and all of them have ended. The next run of the agent knows them, too.
+ * Tracks the processes that a start has left running, also across agent restarts.
+ *
+ * In LSB, a status of 1 or 2 means "dead", but many scripts also use these codes when they cannot
+ * tell. Processes that systemd or a container engine starts for a script carry no mark of the
+ * agent. If a running service were considered dead, another node would start a second copy. "Dead"
+ * is therefore trusted only if processes of the service were seen and all of them have exited.
  */
 export class OwnProcesses {
   readonly #id: string;
   readonly #instance: string | undefined;
-  /** A look at all processes takes milliseconds, which no start waits for. */
+  /** The processes seen so far. Scanning takes milliseconds, so starts do not wait for it. */
   #seen: Promise<readonly ProcessIdentity[]>;
   #isSettled = true;
-  /** Under a guard, a status or stop command that runs during a look can be told from the service. */
+  /**
+   * Under a guard, a status or stop command that runs during a scan can be distinguished from the
+   * service.
+   */
   readonly #origin: Origin;
   readonly #mark: StartMark;
   #epoch: number | null;
@@ -32,38 +37,44 @@ export class OwnProcesses {
     this.#seen = Promise.resolve(left?.seen ?? []);
   }
 
-  /** Of the start, by this run or an earlier one, that no stop has followed; null: there is none. */
+  /**
+   * The epoch in which this or a previous agent process started the service, or null if it has been
+   * stopped since.
+   */
   get epoch(): number | null {
     return this.#epoch;
   }
 
-  /** A start begins. */
+  /** Records that a start is beginning. */
   starting(epoch = 0): void {
     this.#epoch = epoch;
     this.#mark.write({ epoch, seen: [] });
   }
 
-  /** Nothing is left to stop. */
+  /** Records that the service has stopped completely. */
   stopped(): void {
     this.#epoch = null;
     this.#mark.write(null);
   }
 
-  /** A start has ended. */
+  /** Scans for the service's processes after a start has finished. */
   started(): void {
     this.#isSettled = false;
     this.#seen = this.#seen.then((earlier) => earlier.filter(isRunning));
     this.#look();
   }
 
-  /** The service was found running: what its first processes have started since belongs to it, too. */
+  /**
+   * Scans once more at the first successful status, to include the processes that the service has
+   * started since.
+   */
   runs(): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#look();
   }
 
-  /** Whether there were some, and none is left. */
+  /** Whether processes of the service were seen, and all of them have exited. */
   async areGone(): Promise<boolean> {
     const seen = await this.#seen;
     return seen.length > 0 && !seen.some(isRunning) && (await this.#find("any")).length === 0;

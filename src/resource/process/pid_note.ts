@@ -5,8 +5,9 @@ import type { ResourceContext } from "../kind.ts";
 import { fileNameOf } from "./output/file_name.ts";
 
 /**
- * A file in the runtime directory, from before the start until all has ended. That it is there is a word of its
- * own, which holds also where the agent died before it knew the pid, or there was no room for it.
+ * A pid file in the runtime directory, which exists from before the start until all processes have
+ * exited. Even an empty file shows that something may be running, in case the agent died before it
+ * knew the pid or the disk was full.
  */
 export class PidNote {
   readonly #path: string | undefined;
@@ -15,7 +16,7 @@ export class PidNote {
     this.#path = runtimeDir && `${runtimeDir}/pid.${fileNameOf(`${group}:${id}`)}`;
   }
 
-  /** Null: nothing is left. `unknown`: something may be. */
+  /** Returns the recorded process, "unknown" if one may be running, or null if none is. */
   read(): ProcessIdentity | "unknown" | null {
     if (this.#path === undefined) return null;
     try {
@@ -26,7 +27,7 @@ export class PidNote {
     }
   }
 
-  /** Notes what {@linkcode read} is to give. */
+  /** Stores the value that {@linkcode read} will return. */
   write(left: ProcessIdentity | "unknown" | null): void {
     if (this.#path === undefined) return;
     try {
@@ -34,7 +35,8 @@ export class PidNote {
       const text = left === "unknown" ? "" : JSON.stringify(left);
       Deno.writeTextFileSync(this.#path, text, { mode: 0o600 });
     } catch {
-      // No reason to leave a service down: its processes are still the guard's.
+      // A failed write must not keep the service from starting. The guard still covers its
+      // processes.
     }
   }
 }

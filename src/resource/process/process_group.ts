@@ -4,17 +4,22 @@ import { groupMembers, killGroup } from "../../os/process/process.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { pause } from "../../os/process/timers.ts";
 
-/** How often a dying group is looked at, in milliseconds. */
+/** The interval at which exiting processes are polled, in milliseconds. */
 export const LOOK_INTERVAL = 20;
-/** How long KILL may take to show, in milliseconds; longer means uninterruptible I/O. */
+/**
+ * Milliseconds for SIGKILL to take effect. A process that takes longer is in uninterruptible I/O.
+ */
 export const KILL_PATIENCE = 4_000;
 
-/** KILLs a process group and waits until it is gone. Rejects when something withstands. */
+/** Sends SIGKILL to a process group, and waits until it is empty. Rejects if a process survives. */
 export function endGroup(group: number): Promise<void> {
   return endAll(() => groupMembers(group), () => killGroup(group, "SIGKILL"), (pid) => pid);
 }
 
-/** Kills whom `left` finds until that is nobody. Rejects when somebody withstands, naming the pids. */
+/**
+ * Kills the processes that `left` returns until there are none. Rejects with the pids of any
+ * survivors.
+ */
 export async function endAll<T>(
   left: () => readonly T[] | Promise<readonly T[]>,
   kill: (members: readonly T[]) => void,

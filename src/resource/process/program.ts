@@ -1,6 +1,6 @@
 /** Finds a program in the same way as execvp(3). */
 
-/** There is no such program. */
+/** The error for a program or working directory that does not exist. */
 export class Missing extends Error {
   override readonly name = "Missing";
 }
@@ -12,15 +12,15 @@ export function isAbsence(error: unknown): boolean {
     cause instanceof Deno.errors.PermissionDenied;
 }
 
-/** What is run: a program with its arguments, and where it is started. */
+/** A command line and its working directory. */
 interface Runnable {
   readonly command: readonly string[];
   readonly directory?: string | undefined;
 }
 
 /**
- * Rejects as long as a program, or the directory that it is started in, is not there. What stands under one
- * of `mounts` comes with the group: only a start can tell.
+ * Rejects if a program or its working directory is missing. Paths below `mounts` are not checked,
+ * because they appear only when the group starts.
  */
 export async function checkPresence(
   { command: [program = ""], directory }: Runnable,
@@ -50,7 +50,7 @@ export function findProgram(program: string, path: string, directory = "."): str
   return next.value;
 }
 
-/** Finds a program while everything else goes on, also where a file system hangs. */
+/** Like {@linkcode findProgram}, but does not block the thread if a file system hangs. */
 export async function locateProgram(
   program: string,
   path: string,
@@ -62,7 +62,7 @@ export async function locateProgram(
   return next.value;
 }
 
-/** Yields files to look at, and takes what they are. */
+/** Yields each candidate path, and receives the result of its stat from the caller. */
 function* searchProgram(
   program: string,
   path: string,

@@ -5,8 +5,8 @@ import { pause } from "../../os/process/timers.ts";
 const PATIENCE = 1_000;
 
 /**
- * Asks, and takes `late` for the answer to what takes too long. While one question is open no other is sent after
- * it: each holds up a thread.
+ * Returns a function that runs `ask`, and resolves to `late` if that times out. Calls share a
+ * pending query instead of starting another, because each blocked query occupies a thread.
  */
 export function question<T>(ask: () => Promise<T>, late: T, limit = PATIENCE): () => Promise<T> {
   let open: Promise<T> | null = null;

@@ -12,12 +12,15 @@ import { findProgram, locateProgram } from "./program.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
 /**
- * After how many milliseconds it is looked whether a program leads its group already: first, and at most,
- * as they double. The agent may run in real time: on a slow machine with one processor the program would
- * never get there between looks that stay as short as the first.
+ * The initial and the maximum interval, in milliseconds, for polling whether a program leads its
+ * process group. The interval doubles, because an agent with real-time priority could otherwise
+ * starve the program on a slow single processor.
  */
 const LEAD_INTERVALS = { first: 1, most: 64 } as const;
-/** How long that may take, in milliseconds: long where many want the processor. */
+/**
+ * Milliseconds for a program to become the leader of its process group, which is slow on a busy
+ * machine.
+ */
 const LEAD_PATIENCE = 30_000;
 
 /** Path of setsid(1); null: this system has none. */
@@ -30,10 +33,11 @@ export const SETSID = (() => {
 })();
 
 /**
- * Starts a program, and resolves when it leads its group. Rejects when there is no such program, as setsid(1)
- * itself could only say by an exit code.
+ * Starts a program, and resolves when it leads its process group. Rejects if the program does not
+ * exist, which setsid(1) could report only as an exit code.
  *
- * @param leader the command that makes the session and becomes the program, given the file of that
+ * @param leader given the program's file, returns the command that creates the session and executes
+ * it
  * @param isLauncher whether that command is the launcher
  */
 export async function startSession(

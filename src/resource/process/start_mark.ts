@@ -7,14 +7,14 @@ import { bootId } from "../../os/clock.ts";
 import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
 
-/** What is known of a start. */
+/** The stored details of a start. */
 export interface Started {
   readonly epoch: number;
-  /** Processes that it was seen to leave. */
+  /** The processes that the start was seen to leave running. */
   readonly seen: readonly ProcessIdentity[];
 }
 
-/** A file in the runtime directory. */
+/** The file in the runtime directory that marks a resource as started. */
 export class StartMark {
   readonly #path: string | undefined;
 
@@ -22,7 +22,7 @@ export class StartMark {
     this.#path = runtimeDir && `${runtimeDir}/started.${encodeURIComponent(id)}`;
   }
 
-  /** Null: it is stopped. */
+  /** Returns the recorded start, or null if the resource is stopped. */
   read(): Started | null {
     if (this.#path === undefined) return null;
     try {
@@ -33,14 +33,15 @@ export class StartMark {
     }
   }
 
-  /** Null: it is stopped. */
+  /** Records a start. Null records that the resource is stopped. */
   write(started: Started | null): void {
     if (this.#path === undefined) return;
     try {
       if (started === null) return Deno.removeSync(this.#path);
       replaceVolatileFile(this.#path, JSON.stringify({ boot: bootId(), ...started }));
     } catch {
-      // No reason to leave a service down: its processes are still the guard's.
+      // A failed write must not keep the service from starting. The guard still covers its
+      // processes.
     }
   }
 }

@@ -6,25 +6,37 @@ import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 
-/** What the agent is told. The epoch is that of the start or stop that is answered. */
+/**
+ * The callbacks from a group's runner to the agent. `epoch` identifies the start or stop that has
+ * finished.
+ */
 export interface GroupCallbacks {
-  /** Everything runs. */
+  /** All resources are running. */
   started(epoch: number): void;
-  /** Something did not start; what did start is still up, and a stop is expected. */
+  /**
+   * A resource failed to start. The earlier resources are still running, and the caller must stop
+   * the group.
+   */
   startFailed(epoch: number, reason: string): void;
-  /** All is stopped. `clean`: in order, and nothing can be lost by the way it ended. */
+  /** The stop has finished. `clean` means that it was orderly and without any risk of data loss. */
   stopped(epoch: number, clean: boolean): void;
-  /** A resource failed beyond its restarts. */
+  /** A resource has failed and has used up its restarts. */
   failed(reason: string): void;
-  /** What a start lacked is there now, or the resources are others: the failure that came of it says nothing any more. */
+  /**
+   * An earlier failure no longer applies, because the missing prerequisite has appeared or the
+   * resources have been replaced.
+   */
   mended(): void;
-  /** After each step: the epoch in which these resources all run, and none starts or stops; else 0. */
+  /**
+   * Called after each step. `epoch` is the current epoch if all resources are up and none is
+   * starting or stopping, and otherwise 0.
+   */
   steady?(epoch: number, resources: GroupConfig["resources"]): void;
-  /** For the log and the journal. */
+  /** Writes an event to the process log and the event log. */
   note(note: Note): void;
 }
 
-/** What a group is given; the rest of a resource's context is the runner's own. */
+/** The part of a resource's context that the agent supplies. The runner adds the rest. */
 export type GroupContext =
   & Omit<
     ResourceContext,
@@ -32,14 +44,14 @@ export type GroupContext =
   >
   & {
     readonly guard?: GroupGuard | undefined;
-    /** Milliseconds after which a stop goes on by force; absent: the resource's `stop_timeout`. */
+    /** Milliseconds after which a stop is forced. The default is the resource's `stop_timeout`. */
     readonly stopTime?: (resource: ResourceConfig) => number;
   };
 
 /** How a group is started. */
 export interface StartOptions {
-  /** An earlier run has left everything running. */
+  /** Whether to adopt the resources, which the previous agent process left running. */
   readonly adopts?: boolean;
-  /** Names of the only volumes that are started; undefined: everything is. */
+  /** If set, only the volumes with these names are started. */
   readonly part?: readonly string[] | undefined;
 }

@@ -25,7 +25,7 @@ import { StopRetry } from "./stop_retry.ts";
 import { providesVolume } from "../../config/ties/shared.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
-/** States in which a resource was started, and nothing is under way. */
+/** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];
 
 interface Running {
@@ -33,17 +33,19 @@ interface Running {
   readonly controller: AbortController;
 }
 
-/** Drives one group. Every call returns at once; callbacks may come before it does. */
+/** Runs the resources of one group. No call blocks, and callbacks may be invoked synchronously. */
 export class GroupRunner {
   #config: GroupConfig;
   readonly #context: GroupContext;
   readonly #callbacks: GroupCallbacks;
   readonly #create: typeof createResource;
   #resources: readonly ResourceKind[];
-  /** What stands in their place once those that change have stopped. */
+  /**
+   * The new configuration and resources, which take effect once the changed resources have stopped.
+   */
   #next: { readonly config: GroupConfig; readonly resources: readonly ResourceKind[] } | null =
     null;
-  /** What an earlier run left is being taken under this one's watch. */
+  /** Whether the resources of the previous agent process are being adopted. */
   #adopts = false;
   readonly #runner: Runner;
   readonly #running = new Map<number, Running>();
@@ -54,19 +56,22 @@ export class GroupRunner {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #startEpoch = 0;
   #stopEpoch = 0;
-  /** Resolves when the sweep ends, to whether nothing is left; null: none is under way. */
+  /**
+   * The cleanup of leftovers that is in progress, or null. It resolves to whether all of them were
+   * stopped.
+   */
   #sweeping: Promise<boolean> | null = null;
-  /** The cluster is in maintenance. */
+  /** Whether the cluster is in maintenance mode. */
   #held = false;
   /** Other nodes are searching for stray copies of the group. */
   #deferred = false;
-  /** It was started, and not stopped since. */
+  /** Whether the group has been started and not stopped since. */
   #wanted = false;
-  /** The stop under way is this runner's own: nobody waits for its end. */
+  /** Whether the current stop is an internal retry, whose completion is not reported. */
   #retrying = false;
   readonly #retry = new StopRetry();
 
-  /** @param create makes the resources; tests put in their own */
+  /** @param create creates the resources; tests pass fakes */
   constructor(
     config: GroupConfig,
     context: GroupContext,
@@ -100,7 +105,10 @@ export class GroupRunner {
     this.#feed(startOf(this.#config, options.part));
   }
 
-  /** Other resources: those that differ, and all behind them, are stopped; where the group runs, the new ones start. */
+  /**
+   * Applies a new configuration. The first changed resource and all later ones are stopped. If the
+   * group is running, their replacements are then started.
+   */
   follow(config: GroupConfig): void {
     const changed = firstChanged(this.#config.resources, config.resources);
     if (changed === null && this.#next === null) return;
@@ -111,31 +119,32 @@ export class GroupRunner {
     this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
   }
 
-  /** Stops the resources from this one on, and starts them again. No failure is counted. */
+  /** Restarts the resource at index `from` and all later ones, without counting a failure. */
   restartFrom(from: number): void {
     this.#next = { config: this.#config, resources: this.#resources };
     const resources = forRunner(this.#config, this.#resources, this.#context);
     this.#feed({ type: "replace", from, resources });
   }
 
-  /** The last thing before a restart in place. */
+  /** Leaves the resources to the next agent process, just before a restart in place. */
   leave(): void {
     this.#resources.forEach((_, index) => this.#pass("leave", index));
     this.#context.guard?.leave();
   }
 
-  /** A start is likely. Changes nothing. */
+  /** Lets the resources prepare for a likely start. Changes nothing. */
   warmUp(): void {
     for (const resource of this.#resources) resource.warmUp?.();
   }
 
   /**
-   * Stops what runs without the group having been started here. To be called before any start; one that
-   * comes meanwhile waits, and has all its time then.
+   * Stops the resources that are running although the group has not been started on this node. Call
+   * this before any start. A start during the sweep waits, and its timeout begins afterwards.
    *
-   * @param instance the state directory of the agent
-   * @param devices resolves when no file system waits any more for a device that nobody serves
-   * @param begins resolves to whether anything is to be stopped; until then nothing is, and nothing starts
+   * @param instance identifies the agent by its state directory
+   * @param devices resolves when no file system is blocked on an unserved device any more
+   * @param begins resolves to whether the sweep should run. Until then, nothing is stopped or
+   * started.
    */
   async sweep(
     instance: string,
@@ -161,14 +170,17 @@ export class GroupRunner {
     return allSwept(await sweeps);
   }
 
-  /** Stops them in reverse, whatever they are doing; always answered by `stopped`. */
+  /**
+   * Stops the resources in reverse order, whatever their state. It is always answered by `stopped`.
+   */
   stop(options: { readonly forced: boolean; readonly epoch: number }): void {
     this.#context.guard?.stopping(options.forced);
     this.#stopEpoch = options.epoch;
     this.#wanted = false;
     this.#retrying = false;
     this.#retry.reset();
-    // What is left waits for devices that nobody has connected yet.
+    // During an adoption, the leftover resources may be blocked on devices that have not been
+    // reconnected yet.
     const isCutOff = this.#adopts &&
       this.resources().some(({ kind, state }) => providesVolume(kind) && state !== "running");
     this.#adopts = false;
@@ -177,8 +189,8 @@ export class GroupRunner {
   }
 
   /**
-   * Stops again what withstood the last stop: another node may run the group by now. It also comes by itself,
-   * ever more seldom.
+   * Tries again to stop the resources that survived the last stop, because another node may be
+   * running the group by now. This also runs automatically, at growing intervals.
    */
   retryStop(): void {
     this.#retry.cancel();
@@ -188,17 +200,17 @@ export class GroupRunner {
     this.#feed({ type: "stop", forced: true });
   }
 
-  /** The lease is lost: addresses are gone when this returns. */
+  /** Called when the lease is lost. Virtual IP addresses are removed before this returns. */
   suspend(): void {
     this.#feed({ type: "suspend" });
   }
 
-  /** The lease is back. */
+  /** Undoes `suspend` when the lease has been regained. */
   resume(): void {
     this.#feed({ type: "resume" });
   }
 
-  /** Maintenance begins or ends. */
+  /** Turns maintenance mode on or off. */
   hold(on: boolean): void {
     this.#held = on;
     this.#context.guard?.hold(on);
@@ -220,19 +232,22 @@ export class GroupRunner {
     }));
   }
 
-  /** Whether what is left waits for volumes that are not served yet. */
+  /** Whether resources that are being adopted are still waiting for their volumes. */
   get adopts(): boolean {
     return this.#adopts &&
       this.resources().some(({ kind, state }) => providesVolume(kind) && state === "starting");
   }
 
-  /** Nothing of the group runs, starts or stops here, as far as this run knows. */
+  /**
+   * Whether no resource of the group is running, starting or stopping, as far as this agent process
+   * knows.
+   */
   get isIdle(): boolean {
     return !this.#wanted && this.#sweeping === null &&
       this.#runner.states().every((state) => state === "stopped");
   }
 
-  /** Ends timers and operations under way; resources stay as they are. */
+  /** Cancels the timers and the operations in progress, without stopping any resource. */
   close(): void {
     this.#closed = true;
     this.#lacks.forget();
@@ -248,7 +263,8 @@ export class GroupRunner {
       this.#resources.forEach((_, index) => this.#pass("suspend", index));
     }
     if (this.#closed) return;
-    // Before the deaths that come of it, which are no failures.
+    // Report that the guard has fired before the resulting exits arrive, so that they do not count
+    // as failures.
     if (event.type !== "stop" && event.type !== "suspend" && this.#context.guard?.takeFired()) {
       const resources = this.#config.resources.flatMap((one, at) => runsPrograms(one) ? [at] : []);
       this.#queue.push({ type: "lost", resources });
@@ -330,7 +346,7 @@ export class GroupRunner {
     this.#feed({ type: "finished", operation, ...result });
   }
 
-  /** Why the group failed; what may mend itself is watched. */
+  /** Starts polling for any missing prerequisite, and returns the failure message for the group. */
   #awaitMend(reason: string): string {
     const isAwaited = this.#lacks.watch(() => this.isIdle, () => this.#callbacks.mended());
     return isAwaited
@@ -338,7 +354,10 @@ export class GroupRunner {
       : reason;
   }
 
-  /** Others may start the group then: nothing of it may run here any more. */
+  /**
+   * Reports the stop once any sweep has finished too, because another node may then start the
+   * group.
+   */
   #tellStopped(epoch: number, clean: boolean): void {
     const { stopped } = this.#callbacks;
     this.#context.guard?.stopped(clean);

@@ -8,22 +8,22 @@ import type { Lacks } from "../process/lacking.ts";
 import { watchStalls } from "../systemd/stalls.ts";
 import type { Action, Finished } from "./runner_types.ts";
 
-/** A resource, and how its group stands. */
+/** A resource, together with the state of its group that an operation needs. */
 export interface Performer {
   readonly resource: ResourceKind;
   readonly config: ResourceBase;
-  /** Undefined: it runs no programs, or there is none. */
+  /** Undefined if the resource runs no programs or the group has no guard. */
   readonly guard: GroupGuard | undefined;
   readonly lacks: Lacks;
-  /** A start may take under its watch what runs, and no more. */
+  /** Whether a start may only adopt a running resource, and must fail if it is not running. */
   readonly onlyAdopts: boolean;
-  /** Called when a start may have failed for being frozen. */
+  /** Called when a start may have failed because the group was frozen. */
   readonly excuse: () => void;
   /** Postpones the deadline of the operation. */
   readonly extend: (milliseconds: number) => void;
 }
 
-/** What an operation came to, in the runner's words. Never rejects. */
+/** Performs an operation, and returns its result as the runner expects it. Never rejects. */
 export async function perform(
   { resource, config, guard, lacks, onlyAdopts, excuse, extend }: Performer,
   action: Action,

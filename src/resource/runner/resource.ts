@@ -36,7 +36,7 @@ import { VolumeKind } from "../kinds/volume.ts";
 import { RouteKind } from "../kinds/route.ts";
 import type { Preflight } from "../preflight.ts";
 
-/** The resource that a configuration describes. Nothing happens before its first operation. */
+/** Creates the implementation of a configured resource, without starting it. */
 export function createResource(
   config: ResourceConfig,
   context: ResourceContext,
@@ -73,7 +73,7 @@ export function createResource(
   }
 }
 
-/** What the runner has to know of a group's resources. */
+/** Describes a group's resources for the pure runner. */
 export function forRunner(
   { resources }: GroupConfig,
   kinds: readonly ResourceKind[],

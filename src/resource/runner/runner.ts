@@ -36,23 +36,26 @@ import { providesVolume } from "../../config/ties/shared.ts";
 export class Runner {
   readonly #slots: Slot[];
   #goal: "up" | "down" = "down";
-  /** `started` was reported in this service. */
+  /** Whether `started` has been reported since the group was last told to start. */
   #started = false;
-  /** `startFailed` or `failed` was reported: nothing more happens before a stop. */
+  /** Whether `startFailed` or `failed` has been reported. The runner then waits for a stop. */
   #halted = false;
   #forced = false;
   #clean = true;
   #stopping = false;
   #suspended = false;
-  /** Nothing is started or restarted; monitors go on. */
+  /** While this is set, no resource is started or restarted, but health checks continue. */
   #held = false;
-  /** A start that came while stopping. */
+  /** A start request that arrived during a stop, and is handled after it. */
   #again: Start | null = null;
-  /** What the start is for; null: all. */
+  /** The indices of the resources to start, or null for all. */
   #only: readonly number[] | null = null;
-  /** From this resource on, all have to stop before any starts. */
+  /** The resources from this index onwards must all stop before any resource starts. */
   #rewind = Infinity;
-  /** That waits for the lease, without which a mount or a volume would not stop. */
+  /**
+   * Whether resources were killed for lack of a lease. Their restart waits for the lease, because
+   * mounts and volumes cannot stop without it.
+   */
   #lost = false;
   #retryAt = 0;
   #replacement: Replacement | null = null;
@@ -63,7 +66,7 @@ export class Runner {
     this.#do = new Orders(this.#slots);
   }
 
-  /** Handles an event; gives what is to be done, in order. */
+  /** Handles an event, and returns the effects in the order in which they must be carried out. */
   step(now: number, event: RunnerEvent): RunnerEffect[] {
     this.#handle(now, event);
     this.#checkDeadlines(now);
@@ -141,7 +144,7 @@ export class Runner {
     this.#halted = false;
     this.#suspended = false;
     this.#retryAt = 0;
-    // What withstood its stop is no matter of volumes that are started without it.
+    // A start of only some volumes ignores other resources that survived their stop.
     const left = this.#slots.findIndex((slot, index) =>
       slot.state !== "stopped" && slot.state !== "left" && this.#isWanted(index)
     );
@@ -174,7 +177,7 @@ export class Runner {
 
   #handleSuspend(): void {
     this.#slots.forEach((slot, resource) => {
-      // What failed, or hangs in its stop, may still be there.
+      // A resource that has failed, or whose stop hangs, may still be reachable.
       const there = slot.state !== "stopped" || slot.operation?.action === "start";
       if (there && slot.config.suspends) this.#do.add({ type: "suspend", resource });
     });
@@ -187,7 +190,8 @@ export class Runner {
     if (!this.#suspended) return;
     this.#suspended = false;
     this.#slots.forEach((slot, resource) => {
-      // In maintenance what failed is left as it was, and an address was there.
+      // In maintenance mode, a failed resource must be left as it was, so its address is restored
+      // too.
       const there = slot.state === "running" || slot.operation?.action === "start" ||
         (this.#held && slot.state === "failed");
       if (there && slot.config.suspends) this.#do.add({ type: "resume", resource });
@@ -201,7 +205,7 @@ export class Runner {
     if (!on && !this.#suspended) this.#handlePending(now);
   }
 
-  /** Acts upon what failed while nothing could be done about it. */
+  /** Handles the failures that were deferred during a suspension or maintenance mode. */
   #handlePending(now: number): void {
     this.#slots.forEach((slot, resource) => {
       const reason = slot.pending;
@@ -235,7 +239,7 @@ export class Runner {
       slot.operation?.id === id || slot.monitor?.id === id
     );
     const slot = this.#slots[resource];
-    // Whoever was no longer waited for comes late: what it says was decided already.
+    // Ignore the late result of an abandoned operation, whose outcome has already been decided.
     if (slot === undefined) return;
     if (slot.monitor?.id === id) {
       const why = slot.monitor.aborted ?? failure;
@@ -248,7 +252,7 @@ export class Runner {
     }
     const operation = slot.operation!;
     slot.operation = null;
-    // What was waited for in vain is what to mend.
+    // After a timeout, include the operation's own error, because it names what needs fixing.
     const why = [...new Set([operation.aborted ?? "", failure ?? ""])].filter(Boolean).join(": ");
     switch (operation.action) {
       case "start":
@@ -329,7 +333,10 @@ export class Runner {
     if (this.#goal === "up") this.#halt(reason);
   }
 
-  /** A resource that should run does not: restart it in place, or give the group up. */
+  /**
+   * Handles a failed resource by restarting it in place or, if no restart is left, failing the
+   * group.
+   */
   #fail(now: number, resource: number, reason: string, hard = false): void {
     const slot = this.#slots[resource]!;
     if (this.#goal === "down" || this.#halted) return;
@@ -377,12 +384,13 @@ export class Runner {
     });
   }
 
-  /** The next operation towards the goal, unless one is in progress. */
+  /** Begins the next operation towards the goal, unless one is in progress. */
   #advance(now: number): void {
     if (this.#slots.some((slot) => slot.operation !== null)) return;
     if (this.#goal === "up" && (this.#halted || (this.#lost && this.#suspended))) return;
     const down = this.#goal === "down" ? 0 : this.#held ? Infinity : this.#rewind;
-    // First of all, and in maintenance too: what is to stop may wait for a volume below it.
+    // Adopt leftover resources first, even in maintenance mode. A resource that must stop may be
+    // blocked until its volume is served.
     const left = this.#slots.findIndex(({ state }) => state === "left");
     if (left >= 0 && !this.#stopping) {
       if (this.#goal === "up" && !this.#suspended) this.#do.run(now, left, "start");
@@ -419,7 +427,10 @@ export class Runner {
     });
   }
 
-  /** What withstood its stop stays, as only its own configuration says how to stop it. */
+  /**
+   * Swaps in the new resources once the old ones have stopped. One that survived its stop is kept,
+   * because only its old configuration can stop it.
+   */
   #replace(): void {
     if (this.#replacement === null || (this.#only !== null && this.#goal === "up")) return;
     const { from, resources } = this.#replacement;

@@ -12,7 +12,6 @@ import type { Rule } from "../../journal/rules.ts";
 /** The milliseconds for which a large guest may free its memory, however short its `stop_timeout` is. */
 const GUEST_EXIT_TIME = 120_000;
 
-/** Gathers the effects of a step. */
 export class Orders {
   readonly #slots: readonly Slot[];
   readonly #effects: RunnerEffect[] = [];
@@ -22,12 +21,11 @@ export class Orders {
     this.#slots = slots;
   }
 
-  /** All since the last call, in order. */
+  /** Returns and clears the collected effects, in order. */
   take(): RunnerEffect[] {
     return this.#effects.splice(0);
   }
 
-  /** One more. */
   add(effect: RunnerEffect): void {
     this.#effects.push(effect);
   }
@@ -57,7 +55,7 @@ export class Orders {
     }
   }
 
-  /** Tells an operation to end. */
+  /** Aborts an operation, and gives it a grace period to finish. */
   abort(now: number, operation: Operation, reason: string): void {
     if (operation.aborted !== null) return;
     operation.aborted = reason;
@@ -65,21 +63,21 @@ export class Orders {
     this.#effects.push({ type: "abort", operation: operation.id, reason });
   }
 
-  /** Ends a monitor whose answer no longer matters. */
+  /** Aborts a health check whose result is no longer needed. */
   dropMonitor(slot: Slot, reason: string): void {
     if (slot.monitor === null) return;
     this.#effects.push({ type: "abort", operation: slot.monitor.id, reason });
     slot.monitor = null;
   }
 
-  /** Says how long an operation took. */
+  /** Logs that an operation has finished, and how long it took. */
   noteEnd(now: number, resource: number, { began }: Operation, rule: Rule, what: string): void {
     const seconds = ((now - began) / 1000).toFixed(1);
     const { id } = this.#slots[resource]!.config;
     this.note("info", rule, resource, `${id} ${what} in ${seconds} s`);
   }
 
-  /** Says something about a resource. */
+  /** Logs an event about a resource. */
   note(level: "info" | "warning" | "error", rule: Rule, resource: number, text: string): void {
     this.#effects.push({ type: "note", level, rule, resource, text });
   }

@@ -4,7 +4,7 @@ import type { GroupConfig, ResourceBase, ResourceConfig } from "../../config/typ
 import type { Rule } from "../../journal/rules.ts";
 import type { Caveat } from "../caveat.ts";
 
-/** An operation that was told to end gets this long, in milliseconds, before nobody waits any more. */
+/** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */
 export const ABORT_GRACE = 5_000;
 /** Pause before the second restart in place, in milliseconds; doubles with each further one. */
 export const BACKOFF_FIRST = 1_000;
@@ -16,10 +16,10 @@ export function backoff(nth: number): number {
   return nth === 1 ? 0 : Math.min(BACKOFF_FIRST * 2 ** (nth - 2), BACKOFF_MOST);
 }
 
-/** What the machine has to know of a resource. */
+/** The properties of a resource that the state machine needs. */
 export interface RunnerResource extends ResourceBase {
   readonly kind: ResourceConfig["kind"];
-  /** It has to go at once when the lease is lost. */
+  /** Whether the resource must be withdrawn immediately when the lease is lost. */
   readonly suspends: boolean;
 }
 
@@ -31,55 +31,61 @@ export type ResourceState =
   | "suspended"
   | "stopping"
   | "failed"
-  /** It withstood the forced stop: something of it may still run. */
+  /** The resource survived a forced stop, and may still be running. */
   | "unclean";
 
-/** One resource, for `status`. */
+/** The entry of one resource in the status document. */
 export interface ResourceStatus extends Caveat {
   readonly id: string;
   readonly kind: ResourceConfig["kind"];
   readonly state: ResourceState;
   /** Restarts in place after a failure, since the agent started. Absent if there were none. */
   readonly restarts?: number;
-  /** Those of the last 24 hours that no cleanup has cleared. */
+  /** The restarts of the last 24 hours that no cleanup has cleared. */
   readonly recentRestarts?: number;
 }
 
-/** What can happen. */
+/** The input events of the runner. */
 export type RunnerEvent =
   /** `only`: indices of the resources that are to be started; absent: all. */
   | { readonly type: "start"; readonly only?: readonly number[] }
   | { readonly type: "stop"; readonly forced: boolean }
-  /** An earlier run has left all running: a start takes each under its watch, a stop stops it. */
+  /**
+   * The previous agent process left all resources running. A following start adopts them, and a
+   * stop stops them.
+   */
   | { readonly type: "adopt" }
-  /** Those from this index on are stopped, and then others stand in their place; `replaced` says when. */
+  /** Stops the resources from index `from` onwards and replaces them; answered by `replaced`. */
   | ({ readonly type: "replace" } & Replacement)
   | { readonly type: "suspend" }
   | { readonly type: "resume" }
-  /** Maintenance begins or ends: what fails meanwhile is shown and left as it is. */
+  /** Turns maintenance mode on or off. While it is on, failures are reported but not acted on. */
   | { readonly type: "hold"; readonly on: boolean }
   /**
-   * An operation ended. `failure` says why it did not do what it should; `unclean`: it stopped, but
-   * something may be lost by it, so that the group must not be released as cleanly stopped.
+   * An operation has finished. `failure` is its error, if any. `unclean` means that the resource
+   * stopped but may have lost data, so the group must not be released as cleanly stopped.
    */
   | {
     readonly type: "finished";
     readonly operation: number;
     readonly failure?: string;
     readonly unclean?: boolean;
-    /** No restart in place can help. */
+    /** A restart in place cannot fix this failure. */
     readonly hard?: boolean;
     readonly caveat?: Caveat;
   }
   /** A running resource ended by itself, or could not be resumed. */
   | { readonly type: "died"; readonly resource: number; readonly reason: string }
-  /** For want of a lease these have ended, or did not start. They start anew, and no failure is counted. */
+  /**
+   * These resources were killed or failed to start because the lease expired. They are restarted
+   * without counting a failure.
+   */
   | { readonly type: "lost"; readonly resources: readonly number[] }
   /** The start or stop has waited for something other than its resource, and gets this time back. */
   | { readonly type: "stalled"; readonly operation: number; readonly milliseconds: number }
   | { readonly type: "tick" };
 
-/** All resources as they are to be, and the index of the first one that does not run on. */
+/** The complete new list of resources, and the index of the first one that must be restarted. */
 export interface Replacement {
   readonly from: number;
   readonly resources: readonly RunnerResource[];
@@ -88,10 +94,10 @@ export interface Replacement {
 /** How an operation ended. */
 export type Finished = Omit<Extract<RunnerEvent, { type: "finished" }>, "type" | "operation">;
 
-/** A group is to be up. */
+/** The event that starts a group. */
 export type Start = Extract<RunnerEvent, { type: "start" }>;
 
-/** The start of a group; `part`: only of these volumes. */
+/** Returns the start event for a group. If `part` is given, only those volumes are started. */
 export function startOf(config: GroupConfig, part?: readonly string[]): RunnerEvent {
   if (part === undefined) return { type: "start" };
   const only = config.resources.flatMap((resource, index) =>
@@ -100,20 +106,22 @@ export function startOf(config: GroupConfig, part?: readonly string[]): RunnerEv
   return { type: "start", only };
 }
 
-/** What is to be done at one resource. */
+/** The kinds of operation on a resource. */
 export type Action = "start" | "stop" | "forcedStop" | "monitor";
 
-/** What a resource is doing, or is asked. */
+/** A start, stop or health check that is in progress. */
 export interface Operation {
   readonly id: number;
   readonly action: Action;
   readonly began: number;
   deadline: number;
-  /** Why it was told to end; a result after that does not count as success of a start. */
+  /**
+   * The reason why the operation was aborted, or null. An aborted start never counts as successful.
+   */
   aborted: string | null;
 }
 
-/** One resource of the group, as the machine follows it. */
+/** The state that the runner keeps for one resource. */
 export interface Slot {
   readonly config: RunnerResource;
   state: "stopped" | "left" | "running" | "failed" | "unclean";
@@ -131,17 +139,20 @@ export interface Slot {
   upSince: number | null;
   /** Its first failure since all resources of the group last ran. */
   cause: string | null;
-  /** From the latest health checks since its start. */
+  /** The problems that the latest health checks have reported. */
   caveat: Caveat | undefined;
-  /** Went down while the group was suspended. */
+  /** The reason for a failure whose handling is deferred by a suspension or maintenance mode. */
   pending: string | null;
-  /** Withstood the forced stop: not tried again before the next start or stop of the group. */
+  /**
+   * Whether the resource survived a forced stop. It is not retried until the group's next start or
+   * stop.
+   */
   givenUp: boolean;
   /** It was down when a restarted agent tried to adopt it, and has not been started since. */
   awaitsAdoption: boolean;
 }
 
-/** A resource that was never started. */
+/** Returns the initial state of a resource. */
 export function slotOf(config: RunnerResource): Slot {
   return {
     config,
@@ -166,7 +177,7 @@ export function isRising(slot: Slot): boolean {
   return slot.state === "running" && slot.awaited > 0;
 }
 
-/** What `status` shows of it. */
+/** The state of a resource as `bascule status` shows it. */
 export function stateOf(slot: Slot, isFrozen: boolean): ResourceState {
   if (slot.operation !== null) {
     return slot.operation.action === "start" ? "starting" : "stopping";
@@ -176,21 +187,21 @@ export function stateOf(slot: Slot, isFrozen: boolean): ResourceState {
   return suspended ? "suspended" : slot.state;
 }
 
-/** The state, together with what is known against the resource. */
+/** The state of a resource, together with its known problems. */
 export function statusOf(slot: Slot, isFrozen: boolean): Omit<ResourceStatus, "id" | "kind"> {
   const state = stateOf(slot, isFrozen);
   const { cause, caveat } = slot;
   return { state, ...(state === "running" && caveat), ...(cause !== null && { failure: cause }) };
 }
 
-/** What is to be done, in order. */
+/** The effects of the runner, which must be carried out in order. */
 export type RunnerEffect =
   | {
     readonly type: "run";
     readonly operation: number;
     readonly resource: number;
     readonly action: Action;
-    /** An earlier run has started it. */
+    /** The resource was started by a previous agent process. */
     readonly left?: true;
   }
   /** End this operation now; it still has to report that it finished. */

@@ -6,16 +6,16 @@ import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { replaceVolatileFile } from "../../os/disk/durable_file.ts";
 
-/** A group's resources in the configuration that runs. */
+/** A group's resources in the running configuration. */
 export interface Configured {
   readonly resources: readonly ResourceConfig[];
   readonly textHash: string | undefined;
 }
 
-/** JSON has no word for it. */
+/** Stands for Infinity, which JSON cannot represent. */
 const ENDLESS = { endless: true };
 
-/** A file in the runtime directory. */
+/** The file in the runtime directory that lists a group's running resources. */
 export class RunningResources {
   readonly #path: string;
   #written: Configured | null = null;
@@ -24,7 +24,11 @@ export class RunningResources {
     this.#path = `${runtimeDir}/resources.${group}`;
   }
 
-  /** Null: nothing tells. The same file means the same ones, whatever keys a newer program adds to them. */
+  /**
+   * Returns the recorded resources, or null if there is no record. If the configuration text is
+   * unchanged, the current resources are returned, since a newer version may add keys when parsing
+   * it.
+   */
   read(now: Configured): readonly ResourceConfig[] | null {
     try {
       const text = Deno.readTextFileSync(this.#path);
@@ -35,7 +39,7 @@ export class RunningResources {
     }
   }
 
-  /** Gives whether the next run will find them. */
+  /** Records the resources for the next agent process, and returns whether that succeeded. */
   write(resources: readonly ResourceConfig[], now: Configured): boolean {
     if (resources === this.#written?.resources && now.textHash === this.#written.textHash) {
       return true;

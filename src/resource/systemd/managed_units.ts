@@ -125,7 +125,7 @@ export class ManagedUnits {
     }
   }
 
-  /** The same for an init script, which reports a failure if it cannot connect to systemd. */
+  /** Like `check`, for an init script, which reports a failure if it cannot connect to systemd. */
   checkScript(
     status: (signal: AbortSignal) => Promise<Health>,
     signal: AbortSignal,

@@ -3,7 +3,7 @@
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
 
-/** How long a question that is no operation of its own may take, in milliseconds. */
+/** The timeout of an auxiliary query, in milliseconds. */
 const ASIDE_PATIENCE = 3_000;
 /** A list of units is one line, and must not be cut. */
 const LONGEST_LINE = 2 ** 22;
@@ -13,9 +13,9 @@ const DISCONNECTED =
 /** The pause before a command is repeated, in milliseconds. */
 const RECONNECT_INTERVAL = 100;
 
-/** What systemd knows of a unit: values of the properties of the same names. */
+/** The state of a unit. Each field holds the systemd property of the same name. */
 export interface UnitState {
-  /** Its own name, where the one that was asked for is an alias. */
+  /** The unit's real name, even if it was queried by an alias. */
   readonly Id: string;
   readonly LoadState: string;
   readonly ActiveState: string;
@@ -33,15 +33,15 @@ export interface UnitState {
   readonly ExecStart: string;
   readonly RemainAfterExit: string;
   readonly InvocationID: string;
-  /** How often systemd has restarted it by itself since it was started. */
+  /** The number of automatic restarts since the unit was started. */
   readonly NRestarts: string;
-  /** Number of the job that waits or runs; empty or 0: none. */
+  /** The id of the unit's queued or running job. It is empty or 0 if there is none. */
   readonly Job: string;
-  /** Units that stop with it, separated by blanks: their own files say PartOf=. */
+  /** The units that name this one in PartOf= and therefore stop with it, separated by spaces. */
   readonly ConsistsOf: string;
-  /** The same for BindsTo=. */
+  /** The units that name this one in BindsTo=. */
   readonly BoundBy: string;
-  /** The same for Requires=. */
+  /** The units that name this one in Requires=. */
   readonly RequiredBy: string;
   readonly PropagatesStopTo: string;
   readonly Wants: string;
@@ -54,7 +54,7 @@ export interface UnitState {
   readonly After: string;
   readonly DropInPaths: string;
   readonly Slice: string;
-  /** Empty while nothing of it runs. */
+  /** Empty while the unit has no processes. */
   readonly ControlGroup: string;
 }
 
@@ -124,7 +124,7 @@ export async function systemctl(
   }
 }
 
-/** How a unit is. A unit that does not exist has the LoadState `not-found`. */
+/** Returns the state of a unit. A unit that does not exist has the LoadState `not-found`. */
 export async function showUnit(unit: string, signal: AbortSignal): Promise<UnitState> {
   const found: Record<string, string> = {};
   const names = Object.keys(NOTHING).join(",");
@@ -208,7 +208,7 @@ export async function lastWords({ InvocationID }: UnitState): Promise<string> {
   return words;
 }
 
-/** Takes back what systemd was asked to do with a unit and has not done yet. */
+/** Cancels the pending job of a unit, if it has one. */
 export function cancelJob(unit: string): Promise<void> {
   return aside(async (signal) => {
     const { Job } = await showUnit(unit, signal);
@@ -216,12 +216,12 @@ export function cancelJob(unit: string): Promise<void> {
   });
 }
 
-/** That it fails changes nothing: whoever asked goes on without it. */
+/** Runs an auxiliary action with a short timeout, and ignores its failure. */
 async function aside(action: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
   await withTimeout(ASIDE_PATIENCE, action).catch(() => {});
 }
 
-/** Whether systemd runs this machine, as sd_booted(3) finds it out. */
+/** Whether this machine was booted with systemd, using the test of sd_booted(3). */
 export function hasSystemd(): boolean {
   try {
     Deno.statSync("/run/systemd/system");

@@ -9,7 +9,10 @@ export function topName(): string {
   return cgroupNameOf(1).replace(/\/init\.scope$/, "");
 }
 
-/** The name of the cgroup that a unit has, or will have by systemd.slice(5); null: it runs nothing. */
+/**
+ * The name of a unit's current or future cgroup (see systemd.slice(5)), or null for a unit type
+ * without processes.
+ */
 export function unitCgroupName({ Id, Slice, ControlGroup }: UnitPlace): string | null {
   const top = topName();
   if (ControlGroup !== "") {

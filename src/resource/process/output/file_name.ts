@@ -2,17 +2,20 @@
 
 import { createHash } from "node:crypto";
 
-/** Leaves room for what is put around it within the 255 bytes of a name. */
+/** This length leaves room for prefixes and suffixes within the 255 bytes of a file name. */
 const LONGEST = 160;
 
-/** An id as part of a file's name: no other id has the same, and there is no `/` or `+` in it. */
+/** Encodes an id for use in a file name. The result is unique and contains no `/` or `+`. */
 export function fileNameOf(id: string): string {
   const name = encodeURIComponent(id).replaceAll("%3A", ":");
   if (name.length <= LONGEST) return name;
   return name.slice(0, LONGEST) + createHash("sha256").update(id).digest("hex").slice(0, 16);
 }
 
-/** The id that {@linkcode fileNameOf} has made a name of; undefined: it was cut short, or is no such name. */
+/**
+ * Reverses {@linkcode fileNameOf}. Returns undefined if the name was truncated or is not an encoded
+ * id.
+ */
 export function idOf(name: string): string | undefined {
   try {
     const id = decodeURIComponent(name);

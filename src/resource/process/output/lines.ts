@@ -3,10 +3,16 @@ import { pause } from "../../../os/process/timers.ts";
 
 /** Longest line of output that is passed on, in UTF-16 units; the rest of it is dropped. */
 const LINE_MAX = 2_000;
-/** So many lines are passed on in one go: whoever floods its output must not keep heartbeats waiting. */
+/**
+ * The number of lines that are processed before yielding, so that a flood of output does not delay
+ * heartbeats.
+ */
 export const LINES_AT_ONCE = 100;
 
-/** Colours, moves of the cursor, titles: a terminal that shows the line later would obey them. */
+/**
+ * Escape sequences for colours, cursor movements and titles, which a terminal would execute when
+ * showing the log.
+ */
 // deno-lint-ignore no-control-regex
 const ESCAPES = /\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[ -/]*[0-~])/g;
 // deno-lint-ignore no-control-regex
@@ -17,7 +23,7 @@ function plain(line: string, longest: number): string {
   return line.replace(ESCAPES, "").replace(CONTROLS, " ").trimEnd().slice(0, longest);
 }
 
-/** Cuts bytes into lines; empty ones are left out. */
+/** Splits a byte stream into lines, and omits empty ones. */
 export class Lines {
   readonly #decoder = new TextDecoder();
   readonly #longest: number;
@@ -34,7 +40,7 @@ export class Lines {
     return lines.map((line) => plain(line, this.#longest)).filter((line) => line !== "");
   }
 
-  /** The line that has no end yet, if there is one. */
+  /** Returns and clears the unterminated last line, if there is one. */
   takeRest(): string[] {
     return this.add(Uint8Array.of(0x0a));
   }
@@ -53,7 +59,7 @@ export async function forEachLine(
       if (++passed % LINES_AT_ONCE === 0) await pause(0);
       onLine(line);
     }
-    // A flood need not have a single line in it.
+    // Yield after a large chunk too, because a flood of output may contain no newline.
     if (bytes.length > LINE_MAX) await pause(0);
   }
   for (const line of lines.takeRest()) onLine(line);

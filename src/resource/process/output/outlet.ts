@@ -13,23 +13,25 @@ import { fileNameOf } from "./file_name.ts";
 import { Lines, LINES_AT_ONCE } from "./lines.ts";
 
 /**
- * A silent outlet is looked at ever more seldom, down to once in so many milliseconds. To wait for it would
- * take one of the few threads that files need, too.
+ * The maximum interval at which an idle pipe is polled, in milliseconds. A blocking read would
+ * occupy one of the few threads for file I/O.
  */
 const LONGEST_REST = 200;
 
-/** Where the outlets of a resource are. */
+/** The location of a resource's output pipes. */
 export interface OutletPlace {
   readonly directory: string;
-  /** Of their names. */
+  /** The prefix of the pipes' file names. */
   readonly prefix: string;
-  /** Takes what is printed when no start listens any more. */
+  /** Receives the output that arrives after the start has finished. */
   readonly onLine: (line: string) => void;
 }
 
 type Context = Pick<ResourceContext, "runtimeDir" | "group" | "output">;
 
-/** The place of a resource; undefined: there is no runtime directory. */
+/**
+ * Returns the location of a resource's output pipes, or undefined if there is no runtime directory.
+ */
 export function outletsOf(context: Context, id: string): OutletPlace | undefined {
   if (context.runtimeDir === undefined) return undefined;
   return {
@@ -39,11 +41,17 @@ export function outletsOf(context: Context, id: string): OutletPlace | undefined
   };
 }
 
-/** By path: two readers would each get half. */
+/**
+ * The open pipes by path. Each must have only one reader, because two would each get a part of the
+ * output.
+ */
 const beingRead = new Map<string, Outlet>();
 const buffer = new Uint8Array(16 * 1024);
 
-/** Reads on what earlier runs have started for a resource, and gives all its outlets. May be said again. */
+/**
+ * Resumes reading the pipes that previous agent processes created for a resource, and returns all
+ * its pipes. This is idempotent.
+ */
 export function readOn(context: Context, id: string): Outlet[] {
   const place = outletsOf(context, id);
   if (place === undefined) return [];
@@ -53,16 +61,21 @@ export function readOn(context: Context, id: string): Outlet[] {
       .map(({ name }) => `${place.directory}/${name}`)
       .map((path) => beingRead.get(path) ?? new Outlet(path, place.onLine));
   } catch {
-    return []; // Nothing of the group was ever started.
+    return []; // The group has never been started.
   }
 }
 
-/** This run ends: what is printed from now on waits for the next. */
+/**
+ * Stops reading when this agent process ends. Further output stays in the pipes for the next one.
+ */
 export function leaveOutlets(): void {
   for (const outlet of beingRead.values()) outlet.close();
 }
 
-/** A new outlet, and the end to hand to a child and then close. Null: none can be made. */
+/**
+ * Creates an output pipe, or returns null on failure. The caller passes `inlet` to a child and then
+ * closes it.
+ */
 export function makeOutlet(place: OutletPlace): { outlet: Outlet; inlet: Fifo } | null {
   const path = `${place.directory}/${place.prefix}${crypto.randomUUID().slice(-12)}`;
   let inlet: Fifo | undefined;
@@ -80,11 +93,11 @@ export function makeOutlet(place: OutletPlace): { outlet: Outlet; inlet: Fifo } 
   }
 }
 
-/** Is read until its last writer has gone, and then removed. */
+/** A named pipe for output. It is read until its last writer closes it, and is then removed. */
 export class Outlet {
-  /** Takes each line. */
+  /** Receives each line of output. */
   onLine: (line: string) => void;
-  /** The last one that was passed on. */
+  /** The most recent line of output. */
   lastLine = "";
   readonly #path: string;
   readonly #fifo: Fifo;
@@ -105,7 +118,7 @@ export class Outlet {
     this.#lookLater();
   }
 
-  /** Resolves when all that was written has been passed on, also a line without its end. */
+  /** Resolves when all output so far has been delivered, including an unterminated last line. */
   drained(): Promise<void> {
     if (beingRead.get(this.#path) !== this) return Promise.resolve();
     const { promise } = this.#drained ??= Promise.withResolvers();
@@ -113,7 +126,7 @@ export class Outlet {
     return promise;
   }
 
-  /** Passes on what it has read, and reads no more. */
+  /** Delivers the output that has already been read, and stops reading. */
   close(): void {
     if (beingRead.get(this.#path) !== this) return;
     beingRead.delete(this.#path);
@@ -146,7 +159,7 @@ export class Outlet {
     try {
       Deno.removeSync(this.#path);
     } catch {
-      // Somebody has cleared the runtime directory.
+      // The runtime directory has been cleared.
     }
   }
 
