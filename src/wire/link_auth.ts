@@ -144,12 +144,12 @@ export function createChallenge(
   nonce: Uint8Array,
 ): LinkChallenge {
   if (nonce.length !== NONCE_BYTES) {
-    throw new Error(`a nonce has ${NONCE_BYTES} bytes, not ${nonce.length}`);
+    throw new Error(`a nonce must have ${NONCE_BYTES} bytes, not ${nonce.length}`);
   }
   for (const text of [names.node, ...names.volumes]) {
     const size = encode(text).length;
     if (size < 1 || size > NAME_MAX) {
-      throw new Error(`a name on the link has 1 to ${NAME_MAX} bytes, this has ${size}`);
+      throw new Error(`a name must have 1 to ${NAME_MAX} bytes, not ${size}`);
     }
   }
   return role === "initiator"
@@ -164,7 +164,7 @@ abstract class Side implements LinkChallenge {
   #over = false;
 
   consume(bytes: Uint8Array): LinkStep {
-    if (this.#over) throw new Error("this challenge is over: bytes after it are not its own");
+    if (this.#over) throw new Error("the handshake is over and accepts no further bytes");
     let send = NOTHING;
     try {
       this.#buffer = concat(this.#buffer, bytes);
@@ -212,7 +212,7 @@ class Initiator extends Side {
     const volume = names.volumes[0];
     if (key === undefined) throw new Error(`the active key ${keys.active} is not among the keys`);
     if (names.volumes.length !== 1 || volume === undefined) {
-      throw new Error(`an initiator asks for one volume, not ${names.volumes.length}`);
+      throw new Error(`an initiator must request one volume, not ${names.volumes.length}`);
     }
     this.#key = key;
     this.#names = names;

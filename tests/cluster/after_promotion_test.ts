@@ -7,7 +7,7 @@ import { DEADTIME } from "./configs.ts";
 import { leaveAlone, members, settled, startAndPromote } from "./promoted_world.ts";
 import type { World } from "./world.ts";
 
-for (const [how, cutOff] of [["with a quorum", "a"], ["without one", "b"]] as const) {
+for (const [how, cutOff] of [["with a quorum", "a"], ["without a quorum", "b"]] as const) {
   Deno.test(`a sole owner freezes its I/O when it learns of a forced promotion ${how}`, () => {
     let onlyHeartbeats = false;
     const world = settled(
@@ -29,7 +29,7 @@ for (const [how, cutOff] of [["with a quorum", "a"], ["without one", "b"]] as co
     assert.ok(isFrozen());
     world.cut("a", ["b"]);
     world.run(3 * DEADTIME);
-    assert.ok(isFrozen() && !world.serving().includes("a"), "silence takes nothing back");
+    assert.ok(isFrozen() && !world.serving().includes("a"), "a stays frozen without b");
   });
 }
 
@@ -98,7 +98,11 @@ Deno.test("a sole owner freezes immediately when the witness reports a grant to 
   hearOnlyWitness(world);
   world.run(DEADTIME / 2);
   assert.deepEqual(world.serving(), ["b"]);
-  world.until("a ends", () => world.node("a").plane!.state.role === "Secondary", 6 * DEADTIME);
+  world.until(
+    "a has stopped",
+    () => world.node("a").plane!.state.role === "Secondary",
+    6 * DEADTIME,
+  );
 });
 
 for (const how of ["is gone", "has released the group"]) {
@@ -116,7 +120,11 @@ for (const how of ["is gone", "has released the group"]) {
       lease(epoch, until);
     };
     hearOnlyWitness(world);
-    world.until("a ends", () => world.node("a").plane!.state.role === "Secondary", 6 * DEADTIME);
+    world.until(
+      "a has stopped",
+      () => world.node("a").plane!.state.role === "Secondary",
+      6 * DEADTIME,
+    );
     assert.deepEqual(leases, [WITHDRAWN]);
   });
 }

@@ -66,7 +66,7 @@ Deno.test("a forced stop runs directly after a queued start, without waiting for
   const { done, queue, take } = slowDisk();
   const record = { version: 1, epoch: 1, owner: null, volumes: {} } as unknown as GroupRecord;
   take(vote(), { type: "start", group: "web", record }, vote(2), SUSPEND);
-  assert.deepEqual(done.splice(0), ["suspend"], "what is up from an earlier epoch");
+  assert.deepEqual(done.splice(0), ["suspend"], "addresses of an earlier epoch are removed");
   take(stop(true));
   assert.deepEqual(done, []);
   queue.durable();

@@ -57,7 +57,7 @@ Deno.test("fencing: an owner fences its dead peer without delay, and resumes aft
   assert.equal(
     world.view("a").groups[0]?.epoch,
     1,
-    "nothing was taken: it was its own all the time",
+    "the owner keeps its epoch",
   );
 });
 
@@ -66,7 +66,7 @@ Deno.test("fencing: solo ends when the fenced node has returned and copied the r
   world.crash("a");
   world.until("b serves", () => world.owner() === "b", 6 * DEADTIME);
   world.start("a");
-  world.until("the loan is over", () => solo(world, "b") === undefined, 4 * DEADTIME);
+  world.until("solo has ended", () => solo(world, "b") === undefined, 4 * DEADTIME);
   world.until("a is in sync", () => members(world, "b").length === 2, 6 * DEADTIME);
   world.until("a is joint", () => joint(world, "a"), 2 * DEADTIME);
   assert.equal(world.owner(), "b");
@@ -128,7 +128,7 @@ Deno.test("fencing: a fenced node that boots during the partition neither fences
   assert.equal(world.owner(), "a");
   assert.equal(world.view("b").quorum.have, false);
   world.heal();
-  world.until("the loan is over", () => solo(world, "a") === undefined, 4 * DEADTIME);
+  world.until("solo has ended", () => solo(world, "a") === undefined, 4 * DEADTIME);
   world.until("b is in sync", () => members(world, "a").length === 2, 6 * DEADTIME);
 });
 
@@ -183,7 +183,7 @@ Deno.test("fencing: a planned shutdown makes the peer solo without any fencing",
     assert.equal(noted(world, stayer, "lease-lost"), 0);
     assert.equal(solo(world, stayer), stayer);
     world.start(leaver);
-    world.until("the loan is over", () => solo(world, stayer) === undefined, 4 * DEADTIME);
+    world.until("solo has ended", () => solo(world, stayer) === undefined, 4 * DEADTIME);
     world.until("both are joint", () => joint(world, leaver) && joint(world, stayer), 2 * DEADTIME);
   }
 });

@@ -214,7 +214,7 @@ Deno.test("a clone of a running node does not displace it, and the duplicate is 
   assert.match(said[0]!.text, /Two machines are running as node a/);
   world.crash("a");
   speak(2 * DEADTIME);
-  assert.equal(world.view("b").nodes[0]?.incarnation, 7, "the one that is left may be it");
+  assert.equal(world.view("b").nodes[0]?.incarnation, 7, "the remaining machine is accepted");
 });
 
 Deno.test("a clone of a running node logs why its peers reject it", () => {

@@ -206,7 +206,7 @@ Deno.test("a GROW that is based on an outdated record version is not proposed", 
   owner.begin();
   owner.ask("shrink", 1, "replica-unknown");
   owner.pass(KEEPALIVE);
-  assert.equal(owner.newest().version, 2, "a confirmation, so that the volume hears of it");
+  assert.equal(owner.newest().version, 2, "a new version settles the request");
   owner.ask("grow", 1);
   owner.pass(2 * DEADTIME);
   assert.deepEqual(members(owner), ["replica-a"]);

@@ -88,7 +88,7 @@ function restoredWitness({ isTold = true } = {}) {
 Deno.test("a restored voter counts again under its new ID, even if its release reports no progress", () => {
   // Breaks when a node that returns with an older release is never trusted again.
   const { world, downgrade } = restoredWitness();
-  world.until("w has forgotten", () => !world.node("w").restored, 3 * DEADTIME);
+  world.until("w has reset its state", () => !world.node("w").restored, 3 * DEADTIME);
   downgrade();
   world.start("w");
   world.run(8 * DEADTIME);

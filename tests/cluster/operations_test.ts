@@ -310,7 +310,7 @@ Deno.test("a move collects the promises for the release while the group is still
   sent.length = 0;
   world.until("a has released", () => rules(world, "a").includes("released"), DEADTIME);
   assert.ok(sent.includes("ACCEPT"));
-  assert.ok(!sent.includes("PREPARE"), "a round more of which the client waits for each fsync");
+  assert.ok(!sent.includes("PREPARE"), "an extra PREPARE lengthens the downtime");
 });
 
 Deno.test("the later of two conflicting moves wins", () => {

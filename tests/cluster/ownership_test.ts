@@ -65,7 +65,7 @@ Deno.test("only members of the in-sync set are eligible, by id and generation", 
   assert.equal(says(b({ generation: "another" })), "wait no-candidate -");
   assert.equal(says(b({ disk: "Inconsistent" })), "wait no-candidate -");
   assert.equal(says(b({ disk: "Diskless" })), "wait no-candidate -");
-  assert.equal(says(b({ disk: "Outdated" })), "take take b", "the record decides, not the word");
+  assert.equal(says(b({ disk: "Outdated" })), "take take b", "the record overrides the disk state");
 });
 
 Deno.test("a replica restored from an old copy leaves the group to the member with newer data", () => {
@@ -79,10 +79,10 @@ Deno.test("a replica restored from an old copy leaves the group to the member wi
       self: { node: "a", incarnation: 1 },
     });
   assert.equal(of({ mark: 4 }, { mark: 4 }), "take take a");
-  assert.equal(of({ mark: 4 }, { mark: 5 }), "take take a", "one may have been on its way");
+  assert.equal(of({ mark: 4 }, { mark: 5 }), "take take a", "one mark may have been in transit");
   assert.equal(of({ mark: 4 }, { mark: 6 }), "wait other-takes b");
-  assert.equal(of({}, { mark: 6 }), "take take a", "an older program wrote none");
-  assert.equal(of({ mark: 6, unclean: true }, { mark: 4 }), "take take a", "b lacks more");
+  assert.equal(of({}, { mark: 6 }), "take take a", "an older release writes no mark");
+  assert.equal(of({ mark: 6, unclean: true }, { mark: 4 }), "take take a", "b is an old copy");
   assert.equal(of({ mark: 4 }, { mark: 6, unclean: true }), "wait other-takes b");
 });
 
@@ -102,13 +102,17 @@ Deno.test("if two nodes report the same replica ID, only the original can take o
   const dead = { alive: false, replicas: twin };
   assert.equal(of(dead, { replicas: twin }, { node: "a", incarnation: 1 }), "wait no-candidate -");
   assert.equal(of(dead, { replicas: twin }, null), "wait no-candidate -");
-  assert.equal(of(dead, { replicas: bound }, null), "take take b", "its disk says so");
+  assert.equal(of(dead, { replicas: bound }, null), "take take b", "the disk is bound to b");
   assert.equal(
     of({ alive: false, replicas: bound }, { replicas: bound }, null),
     "wait no-candidate -",
   );
   const left = { data: health("a", { disk: "Diskless" }) };
-  assert.equal(of({ replicas: left }, { replicas: twin }, null), "take take b", "a has found out");
+  assert.equal(
+    of({ replicas: left }, { replicas: twin }, null),
+    "take take b",
+    "a no longer uses its copy",
+  );
 });
 
 Deno.test("an unclean replica takes over only if it is sole, all members are unclean, or after_power_loss allows it", () => {
@@ -150,7 +154,11 @@ Deno.test("the preferred candidate takes a released group immediately, and the o
   const free = { record: record({ owner: null }), nodes: [facts("a"), facts("b"), facts("w")] };
   const a = { node: "a", incarnation: 1 };
   assert.equal(says({ ...free, self: a }), "take take a");
-  assert.equal(says({ ...free, freeFor: 99_999 }), "wait after-you a", "it was not able before");
+  assert.equal(
+    says({ ...free, freeFor: 99_999 }),
+    "wait after-you a",
+    "only the time spent waiting for a counts",
+  );
   assert.equal(says({ ...free, waitedFor: 399 }), "wait after-you a");
   assert.equal(says({ ...free, waitedFor: 400 }), "take take b");
   assert.equal(says({ ...free, self: { node: "w", incarnation: 1 } }), "wait other-takes a");
@@ -195,7 +203,7 @@ Deno.test("the owner releases the group for standby mode, a move, or failback to
   assert.equal(
     says(other, { failback: "now" }),
     "none failback-config -",
-    "two files that prefer each other would hand it to and fro for ever",
+    "conflicting preferences would move the group back and forth forever",
   );
   const stale = facts("a", { replicas: { data: health("a", { generation: "old" }) } });
   assert.equal(
@@ -231,7 +239,7 @@ Deno.test("the first take waits for every replica and never chooses between diff
   assert.equal(says(first({}, zero)), "take first-take a");
   assert.equal(says(first({}, {})), "take first-take a", "the same generation: the same data");
   const joined = first({ disk: "Outdated" }, {});
-  assert.equal(says(joined), "wait other-takes b", "a member has what came after the other joined");
+  assert.equal(says(joined), "wait other-takes b", "the UpToDate replica has later writes");
   assert.equal(says(first({ disk: "Outdated" }, { disk: "Outdated" })), "take first-take a");
   assert.equal(says(first({}, { generation: "other" })), "wait first-take-conflict -");
   assert.equal(says(first(zero, { disk: "Inconsistent" })), "wait first-take-conflict -");

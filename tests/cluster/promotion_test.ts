@@ -108,8 +108,8 @@ Deno.test("promotion: without a quorum, a new era begins and returning nodes joi
       world.until(`${name} knows`, () => record(world, name)?.lineage === lineage, 6 * DEADTIME);
       assert.equal(world.view(name).records.cluster?.era, era);
     }
-    world.until("b serves on", () => world.owner() === "b", DEADTIME);
-    assert.equal(record(world, "b")!.epoch, epoch, "nothing was taken");
+    world.until("b still serves", () => world.owner() === "b", DEADTIME);
+    assert.equal(record(world, "b")!.epoch, epoch, "the epoch is unchanged");
   }
 });
 
@@ -273,13 +273,17 @@ Deno.test("promotion: after a crash at any step, it either has no effect or is c
     assert.deepEqual(world.serving(), begun ? ["b"] : []);
     for (const name of ["a", "w"]) world.start(name);
     if (begun) world.discard("a");
-    world.until("one serves both", () => members(world, "b").length === 2, 25 * DEADTIME);
+    world.until("both replicas are in sync", () => members(world, "b").length === 2, 25 * DEADTIME);
     world.run(5 * DEADTIME);
     assert.equal(world.owner(), begun ? "b" : "a");
     assert.equal(record(world, "b")!.lineage !== undefined, begun);
     ends.add(world.owner()!);
   }
-  assert.deepEqual([...ends].sort(), ["a", "b"], "the agent ends before and after the beginning");
+  assert.deepEqual(
+    [...ends].sort(),
+    ["a", "b"],
+    "crashes occur both before and after the era begins",
+  );
 });
 
 Deno.test("promotion: a node that has lost its state does not reuse an era number", () => {
@@ -334,10 +338,14 @@ Deno.test("a cluster of 16 nodes needs nine votes, regardless of which nodes are
     world.until("the other serves", () => world.owner() === other, 4 * DEADTIME);
     const eighth = nodes.find((name) => name !== other && world.node(name).state !== null)!;
     world.crash(eighth);
-    world.until("eight of sixteen are none", () => !world.view(other).quorum.have, 2 * DEADTIME);
+    world.until("eight votes are not a quorum", () => !world.view(other).quorum.have, 2 * DEADTIME);
     world.start(eighth);
     for (const name of lost) world.start(name);
-    world.until("all is well", () => members(world, other).length === 2, 20 * DEADTIME);
+    world.until(
+      "both replicas are in sync",
+      () => members(world, other).length === 2,
+      20 * DEADTIME,
+    );
     assert.equal(world.view(other).quorum.votes, 16);
   }
 });
@@ -400,5 +408,5 @@ Deno.test("promotion: a high promise from an earlier era does not delay a voter'
   world.crash("w");
   world.start("w");
   assert.ok(world.node("w").state!.acceptor.promised.get("cluster")!.n >= 5000);
-  world.until("w knows where it is", () => inEra(world, "w"), DEADTIME);
+  world.until("w has read the record", () => inEra(world, "w"), DEADTIME);
 });

@@ -184,7 +184,7 @@ Deno.test("a former voter cannot rejoin until its old state has been removed", (
     answer(world, 2, "a", 60 * DEADTIME) ?? "",
     /w, a former voter, to be reset/,
   );
-  assert.match(world.view("w").config.waitsFor ?? "", /^w, a former voter/, "there, too");
+  assert.match(world.view("w").config.waitsFor ?? "", /^w, a former voter/, "on w too");
   assert.equal(voters(world), "a b v");
   world.crash("w");
   world.node("w").voterLog = [];
@@ -285,7 +285,7 @@ Deno.test("a rolling upgrade activates the new protocol version when the last no
     assert.deepEqual(inForce(), [1, 1, 1]);
     upgrade(world, name);
   }
-  world.until("3 is in force", () => inForce().every((version) => version === 3), 2 * DEADTIME);
+  world.until("3 is in use", () => inForce().every((version) => version === 3), 2 * DEADTIME);
   world.until("it runs", () => world.owner() !== null, 10 * DEADTIME);
   assert.ok(world.recorded.slice(-50).every(({ frame }) => frame.protocol === 3));
   world.node("w").speaks = { least: 1, newest: 1 };
@@ -409,7 +409,7 @@ Deno.test("a node that does not support the cluster's protocol version is not ad
   // Breaks when a voter is admitted that refuses every frame of the others.
   const world = settled();
   for (const name of ["w", "b", "a"]) upgrade(world, name);
-  world.until("3 is in force", () => world.view("a").protocol.inForce === 3, 4 * DEADTIME);
+  world.until("3 is in use", () => world.view("a").protocol.inForce === 3, 4 * DEADTIME);
   pushSwap(world);
   world.run(10 * DEADTIME);
   assert.equal(voters(world), "a b w");

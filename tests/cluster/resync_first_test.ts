@@ -61,7 +61,7 @@ function says(change: Partial<OwnershipInput>): string {
 const LASTS = { waitedFor: 1000 };
 
 Deno.test("the last owner takes the group for a resync first, and the other node only after a longer delay", () => {
-  assert.equal(says({}), "wait resync-first-soon a", "it may be only a moment");
+  assert.equal(says({}), "wait resync-first-soon a", "the situation may be transient");
   assert.equal(says(LASTS), "take resync-first a logs=b-logs");
   const { why } = decide(input(LASTS));
   assert.match(why.text, /a is resyncing data to b, which has the other volumes/);
@@ -95,12 +95,12 @@ Deno.test("a node with the newest data of all volumes takes the group normally",
 Deno.test("no node takes the group for a resync that would not let any node run it", () => {
   const b = (change: Partial<NodeFacts>) => ({ nodes: [facts("a"), facts("b", change)] });
   const logs = health("b-logs");
-  assert.equal(says(b({ alive: false })), "wait no-candidate -", "the other half is away");
-  assert.equal(says(b({ standby: true })), "wait other-takes b", "it brings logs here");
+  assert.equal(says(b({ alive: false })), "wait no-candidate -", "the node with logs is down");
+  assert.equal(says(b({ standby: true })), "wait other-takes b", "b resyncs logs to a");
   assert.equal(
     says(b({ replicas: { data: health("b-data"), logs: health("another") } })),
     "wait no-candidate -",
-    "a blank disk is in its place",
+    "the disk of logs was replaced",
   );
   // Node b has no disk for a resync of data, but a can still receive logs.
   const noDisk = { data: health("b-data", { disk: "Diskless" }), logs };
@@ -135,7 +135,7 @@ Deno.test("the source of a resync releases the group once the target has all dat
   assert.equal(
     says({ ...owner, nodes: [facts("a"), facts("b", { replicas: noDisk })] }),
     "release resync-first-ends -",
-    "the other way may lead somewhere",
+    "a resync from b may still help",
   );
 });
 
@@ -152,16 +152,16 @@ Deno.test("a node that is banned or in standby mode resyncs its data to a node t
     says({ ...LASTS, record: alone, nodes: [facts("a", a), facts("b", b)] });
   assert.equal(of(barred), "take resync-first a");
   assert.equal(of({ standby: true }), "take resync-first a");
-  assert.equal(of(barred, { alive: false }), "wait no-candidate -", "nobody to bring them to");
-  assert.equal(of(barred, barred), "wait no-candidate -", "nobody could run it then");
+  assert.equal(of(barred, { alive: false }), "wait no-candidate -", "the target is down");
+  assert.equal(of(barred, barred), "wait no-candidate -", "the target is banned too");
   const left = { failed: { reason: "it did not stop in order", count: 1 } };
-  assert.equal(of(left), "wait no-candidate -", "what it left behind may write");
+  assert.equal(of(left), "wait no-candidate -", "leftover resources may write");
   const released = { failed: { ...left.failed, released: true } };
-  assert.equal(of(released), "take resync-first a", "it may not: the volumes are Secondary");
+  assert.equal(of(released), "take resync-first a", "Secondary volumes cannot be written");
   assert.equal(
     of({ unfit: "no watchdog" }),
     "take resync-first a",
-    "services need one, data do not",
+    "a resync needs no watchdog",
   );
 
   const owner = {

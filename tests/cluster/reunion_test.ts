@@ -55,7 +55,7 @@ Deno.test("reunion: both nodes choose the same record, with a version that is no
           const { version: _version, ...rest } = each;
           return JSON.stringify(rest) === JSON.stringify(kept);
         }),
-        "one side goes on whole: nothing is mixed",
+        "one record is kept in its entirety",
       );
       assert.equal(kept.epoch, Math.max(...sides.map(({ epoch }) => epoch)));
     }),

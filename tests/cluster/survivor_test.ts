@@ -88,7 +88,7 @@ Deno.test("survivor: after a split brain, one node stops the group and keeps its
   world.until("one serves", () => world.serving().length === 1, 2 * DEADTIME);
   world.mayDouble = false;
   world.run(DEADTIME);
-  assert.equal(world.owner(), "b", "the higher epoch goes on");
+  assert.equal(world.owner(), "b", "the higher epoch wins");
   assert.ok(noted(world, "a", "split-brain") + noted(world, "b", "split-brain") >= 1);
   assert.ok(noted(world, "a", "deposed") === 1);
   assert.equal(

@@ -24,7 +24,11 @@ Deno.test("the group fails over within deadtime plus two keepalives after its ow
     world.run(world.random() * KEEPALIVE);
     world.crash("a");
     times.push(world.until("b serves", () => world.owner() === "b", 2 * DEADTIME));
-    assert.deepEqual(members(world, "b"), ["replica-b-1"], "the dead owner may hold ghost writes");
+    assert.deepEqual(
+      members(world, "b"),
+      ["replica-b-1"],
+      "the dead owner may have unacknowledged writes",
+    );
   }
   const worst = Math.max(...times);
   assert.ok(worst <= DEADTIME + 2 * KEEPALIVE, `${worst} ms`);
@@ -334,7 +338,7 @@ Deno.test("the shutdown of an owner releases its group, which the other node tak
     assert.ok(took < DEADTIME, `${took} ms`);
     world.until("a may end", () => world.node("a").shutdownDone, DEADTIME);
     world.run(2 * DEADTIME);
-    assert.deepEqual(members(world, "b"), ["replica-b-1"], "the stopped node was shrunk away");
+    assert.deepEqual(members(world, "b"), ["replica-b-1"], "the stopped node left the in-sync set");
   }
 });
 

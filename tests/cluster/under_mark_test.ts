@@ -48,7 +48,7 @@ Deno.test("a sole owner stops cleanly if one volume is still draining after anot
     a.disks.get("logs")!.latency = [5, 10];
     world.run(2 * DEADTIME);
     world.event("a", { type: "shutdown" });
-    world.until("a ends", () => a.shutdownDone, 4 * DEADTIME);
+    world.until("a has stopped", () => a.shutdownDone, 4 * DEADTIME);
     assert.ok(!a.notes.some(({ rule }) => rule === "demoted-by-force"));
   }
 });

@@ -94,7 +94,7 @@ Deno.test("a voter refuses a take for deadtime after a grant, in both PREPARE an
   bench.send("a", heartbeat({ hears: bench.heardSeq, asks: { web: 1 } }));
   assert.notEqual(bench.granted(), null);
   assert.equal(bench.ask("b", prepare(20, "b", fromA)), "REFUSED granted");
-  assert.equal(bench.ask("b", prepare(21, "b")), "PROMISE", "a read announces nothing");
+  assert.equal(bench.ask("b", prepare(21, "b")), "PROMISE", "a read is not a take");
   const take = record(2, 2, "b");
   assert.equal(bench.ask("b", accept(21, "b", take, fromA)), "REFUSED granted");
   const completion = accept(22, "a", take, fromA);
@@ -158,7 +158,7 @@ Deno.test("a voter accepts a new owner if the proposal has no takes, regardless 
   const bench = owned();
   bench.send("a", heartbeat({ hears: bench.heardSeq, asks: { web: 1 } }));
   assert.equal(bench.ask("b", accept(20, "b", record(4, 2, "b"))), "ACCEPTED");
-  assert.equal(bench.granted(), null, "nor is the old grant said again");
+  assert.equal(bench.granted(), null, "the old grant is no longer reported");
 });
 
 Deno.test("an accepted take counts as a grant and opens the refusal window", () => {
@@ -248,7 +248,7 @@ Deno.test("a voter refuses all takes for deadtime after a restart or a pause", (
   bench.restart();
   assert.equal(bench.ask("b", prepare(20, "b", fromA)), "REFUSED restarted");
   assert.equal(bench.ask("b", accept(20, "b", record(2, 2, "b"), fromA)), "REFUSED restarted");
-  assert.equal(bench.ask("b", prepare(20, "b")), "PROMISE", "it takes part otherwise");
+  assert.equal(bench.ask("b", prepare(20, "b")), "PROMISE", "reads are still answered");
   bench.pass(DEADTIME);
   assert.equal(bench.ask("b", prepare(21, "b", fromA)), "PROMISE");
   bench.now += 0.81 * DEADTIME;

@@ -51,7 +51,7 @@ export function perform(stage: Stage, line: string): void {
   const [name = "", ...words] = line.split(/\s+/);
   const command = COMMANDS[name];
   if (command === undefined) {
-    throw new Error(`"${name}" is no command; there are ${Object.keys(COMMANDS).join(", ")}`);
+    throw new Error(`"${name}" is not a command; use one of ${Object.keys(COMMANDS).join(", ")}`);
   }
   command(stage, words);
 }
@@ -162,7 +162,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   /** `volume node1 discard`: runs a `bascule volume` operation on that node. */
   volume(stage, [node = "", word = ""]) {
     const operation = VOLUME_OPERATIONS.find((each) => each === word);
-    if (operation === undefined) throw new Error(`volume: ${word} is no operation of a volume`);
+    if (operation === undefined) throw new Error(`volume: ${word} is not a volume operation`);
     const plane = stage.machine(node).agent?.volumes.get(VOLUME)?.plane;
     plane?.turn(() => plane.order({ type: "operate", id: 1, what: operation }));
   },
@@ -220,13 +220,15 @@ const COMMANDS: Readonly<Record<string, Command>> = {
         return;
       }
       default:
-        throw new Error(`disk: ${what} is none of fails, works, slow, replaced, copied, adopted`);
+        throw new Error(
+          `disk: ${what} is not one of fails, works, slow, replaced, copied, adopted`,
+        );
     }
   },
   /** `switch NODE works|fails|hangs`: sets the behaviour of the node's fence device. */
   switch(stage, [node = "", state]) {
     if (state !== "works" && state !== "fails" && state !== "hangs") {
-      throw new Error(`switch: ${state} is none of works, fails, hangs`);
+      throw new Error(`switch: ${state} is not one of works, fails, hangs`);
     }
     stage.switches.states.set(node, state);
   },
@@ -267,7 +269,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   /** `log LEVEL`: sets the lowest level of the events that are shown. The default is `info`. */
   log(stage, [level]) {
     if (level !== "debug" && level !== "info" && level !== "warning") {
-      throw new Error(`log: ${level} is none of debug, info, warning`);
+      throw new Error(`log: ${level} is not one of debug, info, warning`);
     }
     stage.lines.level = level;
   },

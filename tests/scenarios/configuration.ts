@@ -96,7 +96,7 @@ export function configure(words: readonly string[], more: readonly string[]): Co
   });
   for (const line of more) {
     const [, table, key, value] = /^([\w.-]+)\.([\w-]+) = (.+)$/.exec(line) ?? [];
-    assert.ok(table, `"${line}" is no line such as groups.web.failback = "now"`);
+    assert.ok(table, `"${line}" is not a setting such as groups.web.failback = "now"`);
     tables.set(table, key!, value!);
   }
   const { config, problems } = parseConfig(tables.text(), "bascule.toml");

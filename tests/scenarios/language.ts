@@ -61,6 +61,6 @@ export function formatTranscript(pieces: readonly Piece[]): string {
 /** Converts a duration such as `200ms`, `3s` or `2m` to milliseconds. */
 export function parseDuration(text: string): number {
   const [, value, unit] = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(text) ?? [];
-  if (value === undefined) throw new Error(`"${text}" is no duration such as 200ms, 3s or 2m`);
+  if (value === undefined) throw new Error(`"${text}" is not a duration such as 200ms, 3s or 2m`);
   return Number(value) * ({ ms: 1, s: 1000, m: 60_000 } as const)[unit as "ms" | "s" | "m"];
 }

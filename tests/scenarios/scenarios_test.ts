@@ -47,7 +47,7 @@ for (const name of names) {
     assert.equal(
       after,
       before,
-      `${name} shows something else now; BASCULE_REWRITE=1 deno task test tests/scenarios writes it`,
+      `the output of ${name} has changed; BASCULE_REWRITE=1 deno task test tests/scenarios writes it`,
     );
   });
 }

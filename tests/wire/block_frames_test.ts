@@ -57,14 +57,18 @@ Deno.test("a head that does not match its frame header is rejected", () => {
     const length = blocksOf(some) * 4096;
     const offset = some[0]! * 4096;
     const good = encodeRuns(some);
-    assert.equal(decodeRuns(good, offset, length + 4096), null, "a block too many");
+    assert.equal(
+      decodeRuns(good, offset, length + 4096),
+      null,
+      "the length is one block too large",
+    );
     assert.equal(decodeRuns(good.subarray(4), offset, length), null, "cut");
-    assert.equal(decodeRuns(good, offset + 1, length), null, "between blocks");
+    assert.equal(decodeRuns(good, offset + 1, length), null, "the offset is not aligned");
     const found = decodeRuns(noise, offset, length);
     if (found !== null) {
       assert.equal(blocksOf(found), length / 4096);
       for (let i = 2; i < found.length; i += 2) {
-        assert.ok(found[i]! >= found[i - 2]! + found[i - 1]!, "ascending, apart");
+        assert.ok(found[i]! >= found[i - 2]! + found[i - 1]!, "runs ascend and do not overlap");
       }
     }
     decodeSums(noise, offset, length);

@@ -63,7 +63,11 @@ Deno.test("a datagram with any single bit flipped is rejected", () => {
   const datagram = sealFrame(7, KEY, CLUSTER, FRAME);
   for (let bit = 0; bit < datagram.length * 8; bit++) {
     datagram[bit >> 3]! ^= 1 << (bit & 7);
-    assert.notEqual(refusal(datagram), undefined, `bit ${bit} flipped and the frame was taken`);
+    assert.notEqual(
+      refusal(datagram),
+      undefined,
+      `bit ${bit} was flipped, but the frame was accepted`,
+    );
     datagram[bit >> 3]! ^= 1 << (bit & 7);
   }
   assert.equal(refusal(datagram), undefined);
@@ -187,7 +191,7 @@ Deno.test("messages with unknown types, mismatched records or unsafe structures 
       register: "group:g",
       proposal: { value: { ...group, fence: true } },
     }],
-    ["a list of too many", { ...HEARTBEAT, asks: entries(1025) }],
+    ["a map with too many entries", { ...HEARTBEAT, asks: entries(1025) }],
     ["a list in place of a map", { ...HEARTBEAT, asks: [1, 2] }],
   ];
   for (const [what, body] of cases) {

@@ -77,7 +77,7 @@ export function startChange(
   change: Change,
 ): void {
   if (register.doubt || register.known === null) {
-    throw new Error(`${register.name}: a change (${change.purpose}) before a quorum read`);
+    throw new Error(`${register.name}: the change ${change.purpose} needs a quorum read first`);
   }
   start(state, register, electorate, change);
 }
@@ -88,7 +88,7 @@ function start(
   electorate: Electorate,
   change: Change | null,
 ): void {
-  if (register.attempt !== null) throw new Error(`${register.name}: two operations at a time`);
+  if (register.attempt !== null) throw new Error(`${register.name}: an operation is in progress`);
   const promised = state.acceptor.promised.get(register.name)?.n ?? 0;
   register.maxN = Math.max(register.maxN, promised) + 1;
   const ballot = { n: register.maxN, ...state.self };
