@@ -5,7 +5,7 @@ import { EndpointObserver } from "../../src/status/endpoints/observer.ts";
 import { LATE, ResultQueue, UNANSWERED } from "../../src/status/endpoints/result_queue.ts";
 import type { Shape } from "../cluster/configs.ts";
 import { MODES } from "../cluster/operator.ts";
-import { settled, tied } from "../cluster/tied_world.ts";
+import { settled, tied } from "../cluster/constraint_world.ts";
 import type { World } from "../cluster/world.ts";
 
 const [STEP, LINK, LOST] = [250, 1, UNANSWERED.ETIMEDOUT];

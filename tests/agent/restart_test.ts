@@ -5,7 +5,7 @@ import { restartGroup } from "../../src/agent/restart/group_restart.ts";
 import { restartInTurn } from "../../src/agent/restart/pushed_restart.ts";
 import { pushedConfig } from "../../src/cluster/groups/missed_push.ts";
 import { DEADTIME } from "../cluster/configs.ts";
-import { ask, settled, tied } from "../cluster/tied_world.ts";
+import { ask, settled, tied } from "../cluster/constraint_world.ts";
 
 function withStoppedGroup() {
   const world = settled(tied({ app: {} }));

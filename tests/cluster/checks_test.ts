@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { resultKey } from "../../src/config/ties/check_results.ts";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { CHECKED, edited, execute, logged, MODES, reason, started } from "./operator.ts";
-import { places, settled, tied } from "./tied_world.ts";
+import { places, settled, tied } from "./constraint_world.ts";
 import { World } from "./world.ts";
 
 const GATE = "192.0.2.254";

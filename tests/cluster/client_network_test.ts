@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { execute, logged, MODES, started } from "./operator.ts";
-import { places, settled, tied } from "./tied_world.ts";
+import { places, settled, tied } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 import { FailoverObserver } from "../../src/status/failovers/observer.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME } from "./configs.ts";
-import { ask, count, places, settled, tied } from "./tied_world.ts";
+import { ask, count, places, settled, tied } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 
 const TOGETHER = { togetherWith: ["web"] };

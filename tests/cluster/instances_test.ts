@@ -7,7 +7,7 @@ import { DEADTIME, type Shape } from "./configs.ts";
 import { assertRuns, holders, rollOut } from "./file_edits.ts";
 import { execute, logged, MODES } from "./operator.ts";
 import { LOW, Powered, SHARED } from "./powered.ts";
-import { places, settled, tied } from "./tied_world.ts";
+import { places, settled, tied } from "./constraint_world.ts";
 
 /** Group proxy runs everywhere. */
 function spread(groups: Record<string, Partial<GroupConfig>> = {}, shape: Shape = {}): Config {

@@ -5,7 +5,7 @@ import type { UpsReading } from "../../src/protocol/power.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { execute, logged, MODES } from "./operator.ts";
 import { BATTERY, LOW, MAINS, MOVE_AFTER, POLL, Powered, SHARED, UNREACHABLE } from "./powered.ts";
-import { tied } from "./tied_world.ts";
+import { tied } from "./constraint_world.ts";
 
 const OWN = { a: ["A"], b: ["B"] };
 const EXHAUSTED: Readonly<Record<string, UpsReading>> = {

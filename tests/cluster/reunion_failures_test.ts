@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DEADTIME } from "./configs.ts";
-import { NODES, PartedPair } from "./parted_pair.ts";
+import { NODES, PartedPair } from "./partitioned_pair.ts";
 import { isSampled } from "../size.ts";
 
 /** What happened during the partition, and the node that must run the group afterwards. */

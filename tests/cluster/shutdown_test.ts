@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { CHECKED, execute, logged, MODES, runsAndStays, started, submit } from "./operator.ts";
-import { tied } from "./tied_world.ts";
+import { tied } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 
 const ALL = { type: "shutdown", all: true, action: "poweroff" } as const;

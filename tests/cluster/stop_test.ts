@@ -1,7 +1,7 @@
 /** Tests the `stop` and `start` commands, and adding a group with a push. */
 import assert from "node:assert/strict";
 import { knownGroup } from "../../src/cluster/state/cluster_state.ts";
-import { ask, count, places, settled, tied } from "./tied_world.ts";
+import { ask, count, places, settled, tied } from "./constraint_world.ts";
 
 const TWO = tied({ app: {} });
 const stop = (group: string) => ({ type: "stop", group } as const);

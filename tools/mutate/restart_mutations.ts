@@ -12,7 +12,7 @@ const SHUTDOWN = "src/cluster/shutdown.ts";
 
 const STORIES = { seeds: 1, test: "tests/cluster/restart_test.ts" };
 const GUARDS = { seeds: 1, test: "tests/resource/guard_test.ts" };
-const LAST_OUT = { seeds: 1, test: "tests/cluster/last_out_test.ts" };
+const LAST_OUT = { seeds: 1, test: "tests/cluster/staggered_shutdown_test.ts" };
 
 /** Five voters, and a group without a volume, which anybody may take at any time. */
 const QUICK = {

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME } from "./configs.ts";
-import { ask, count, places, settled, tied } from "./tied_world.ts";
+import { ask, count, places, settled, tied } from "./constraint_world.ts";
 
 const FOLLOWS = { after: ["web"], togetherWith: ["web"] };
 const AVOIDS = { neverWith: ["web"] };
