@@ -4,7 +4,7 @@ import { MAX_STRING } from "./constants.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Reads big-endian fields from a message; after any overrun `intact` is false and values are 0. */
+/** Reads big-endian fields from a message. After a read past the end, all values are 0. */
 export class Reader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -16,38 +16,36 @@ export class Reader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** Did every read so far lie within the message and yield a valid string? */
+  /** True if every read so far was within the message and every string was valid. */
   get intact(): boolean {
     return this.#intact;
   }
 
-  /** Intact, and nothing is left over. */
+  /** True if the message is intact and has been read to its end. */
   get complete(): boolean {
     return this.#intact && this.#at === this.#bytes.length;
   }
 
-  /** Bytes not yet read. */
+  /** The number of unread bytes. */
   get left(): number {
     return this.#bytes.length - this.#at;
   }
 
-  /** 16 bits, unsigned. */
   uint16(): number {
     return this.#take(2) ? this.#view.getUint16(this.#at - 2) : 0;
   }
 
-  /** 32 bits, unsigned. */
   uint32(): number {
     return this.#take(4) ? this.#view.getUint32(this.#at - 4) : 0;
   }
 
-  /** 64 bits, unsigned, as a number: exact below 2^53. */
+  /** The result is exact only below 2^53. */
   uint64(): number {
     const high = this.uint32();
     return high * 0x1_0000_0000 + this.uint32();
   }
 
-  /** A protocol string of `length` bytes: UTF-8, no NUL, at most {@link MAX_STRING} bytes. */
+  /** Reads a string, which must be UTF-8 without NUL and at most {@link MAX_STRING} bytes long. */
   string(length: number): string {
     if (length > MAX_STRING) this.#intact = false;
     if (!this.#take(length)) return "";
@@ -66,7 +64,7 @@ export class Reader {
   }
 }
 
-/** The text of a protocol string; undefined if it is not one (bad UTF-8, NUL, too long). */
+/** Returns undefined if the string is too long, contains NUL or is not valid UTF-8. */
 export function decodeString(bytes: Uint8Array): string | undefined {
   if (bytes.length > MAX_STRING || bytes.includes(0)) return undefined;
   try {
@@ -76,7 +74,6 @@ export function decodeString(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** The UTF-8 form of a string. */
 export function encodeString(text: string): Uint8Array {
   return encoder.encode(text);
 }
@@ -87,44 +84,40 @@ export class Writer {
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
 
-  /** 16 bits, unsigned. */
   uint16(value: number): this {
     const at = this.#extend(2);
     this.#view.setUint16(at, value);
     return this;
   }
 
-  /** 32 bits, unsigned. */
   uint32(value: number): this {
     const at = this.#extend(4);
     this.#view.setUint32(at, value);
     return this;
   }
 
-  /** 64 bits from a safe integer. */
+  /** The value must be a safe integer. */
   uint64(value: number): this {
     return this.uint32(Math.floor(value / 0x1_0000_0000)).uint32(value >>> 0);
   }
 
-  /** 64 bits from two halves. */
+  /** Appends a 64-bit value that is given as its high and low 32 bits. */
   halves(pair: readonly [number, number]): this {
     return this.uint32(pair[0]).uint32(pair[1]);
   }
 
-  /** Bytes as they are. */
   bytes(bytes: Uint8Array): this {
     const at = this.#extend(bytes.length);
     this.#bytes.set(bytes, at);
     return this;
   }
 
-  /** So many zero bytes. */
   zeroes(count: number): this {
     this.#extend(count);
     return this;
   }
 
-  /** The message so far; the writer is empty again afterwards. */
+  /** Returns the message and resets the writer. */
   takeMessage(): Uint8Array<ArrayBuffer> {
     const message = this.#bytes.slice(0, this.#length);
     this.#bytes.fill(0, 0, this.#length);
@@ -132,7 +125,7 @@ export class Writer {
     return message;
   }
 
-  /** Make room for `count` more bytes; may replace the buffer. Returns where they go. */
+  /** Reserves `count` more bytes and returns their offset. This may replace the buffer. */
   #extend(count: number): number {
     const at = this.#length;
     this.#length += count;

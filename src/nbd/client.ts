@@ -15,77 +15,87 @@ import { NBD_ERROR } from "./errors.ts";
 import { Gatherer } from "./gatherer.ts";
 import { encodeExtendedRequest, encodeRequest } from "./requests.ts";
 
-/** What an {@link NbdClient} calls, synchronously, from its constructor, `consume` and `submit`. */
+/**
+ * The callbacks of an {@link NbdClient}. They are called synchronously from its constructor,
+ * `consume` and `submit`.
+ */
 export interface NbdClientEvents {
-  /** Bytes to send, in order; they must not be changed before they are sent. */
+  /** Queues bytes for sending. They must not be changed until they have been sent. */
   send(bytes: Uint8Array): void;
-  /** The handshake is done. */
+  /** The handshake has completed. */
   ready(info: NbdExportInfo): void;
-  /** A request is answered: see its `error`. */
+  /** The reply to a request has arrived. The result is in `request.error`. */
   done(request: NbdPending): void;
-  /** The server refused the export or broke the protocol: close. No further calls follow. */
+  /**
+   * The server refused the export or violated the protocol, so the connection must be closed. This
+   * is the last callback.
+   */
   failed(reason: string): void;
 }
 
-/** Consecutive bytes of the export with one status in one metadata context. */
+/** A range of the export that has a uniform status in one metadata context. */
 export interface NbdExtent {
   readonly context: string;
-  /** Bytes. */
+  /** The offset and the length are in bytes. */
   readonly offset: number;
-  /** Bytes. */
   readonly length: number;
-  /** For `base:allocation`, of `NBD_STATE`. */
+  /** In the context `base:allocation`, these are `NBD_STATE` bits. */
   readonly flags: number;
 }
 
-/** What to ask of the server. */
+/** A request to send to the server. */
 export interface NbdSubmission {
   /** One of `NBD_CMD`, except DISC. */
   readonly type: number;
-  /** Of `NBD_CMD_FLAG`; default 0. */
+  /** A combination of `NBD_CMD_FLAG` bits. The default is 0. */
   readonly flags?: number;
-  /** Bytes; default 0. */
+  /** The offset in bytes. The default is 0. */
   readonly offset?: number;
-  /** Bytes; default that of `data`, else 0. */
+  /** The length in bytes. The default is the length of `data`, or 0. */
   readonly length?: number;
-  /** WRITE: the payload. READ: where the data goes, `length` bytes. Must stay until it is done. */
+  /**
+   * The payload of a WRITE, or the destination of a READ. It must have `length` bytes and remain
+   * valid until the request completes.
+   */
   readonly data?: Uint8Array;
 }
 
-/** A request under way, or answered. */
+/** A submitted request, which also receives the result. */
 export interface NbdPending {
   readonly cookie: number;
   readonly type: number;
   readonly offset: number;
   readonly length: number;
-  /** READ: the data. */
+  /** The destination buffer of a READ. */
   readonly data: Uint8Array;
-  /** The server's error value, 0 if all went well; meaningful when done. */
+  /** The server's error code, or 0 on success. It is valid once the request has completed. */
   readonly error: number;
-  /** The server's words about the error; may be empty. */
+  /** The server's error message, which may be empty. */
   readonly message: string;
-  /** BLOCK_STATUS: what was told, context by context. */
+  /** The result of a BLOCK_STATUS, grouped by context. */
   readonly extents: readonly NbdExtent[];
 }
 
-/** A pending request as the decoder fills it. */
+/** The writable form of a pending request, which the reply decoder fills in. */
 interface Pending extends NbdPending {
   error: number;
   message: string;
   readonly extents: NbdExtent[];
-  /** READ: bytes of the range that chunks have brought so far. */
+  /** The number of bytes of a READ that reply chunks have delivered so far. */
   covered: number;
 }
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Longest payload of a chunk other than data: a block status of the most extents allowed. */
+/**
+ * The maximum payload of a non-data chunk, which is that of the largest allowed block status reply.
+ */
 const MAX_CHUNK = 8 + 16 * MAX_EXTENTS;
 
 /**
- * A pure state machine: feed it what the socket brings, send what it says. Any number of requests
- * may be under way; each is known by its cookie. It trusts the server no further than the protocol
- * goes: a reply that breaks it ends in `failed`, never in a throw or in bytes outside `data`.
+ * A pure state machine. The caller passes received bytes to `consume` and transmits what `send`
+ * provides. Any number of requests can be in flight, each identified by its cookie. An invalid
+ * reply leads to `failed`, and never to an exception or a write outside `data`.
  */
 export class NbdClient {
   readonly #events: NbdClientEvents;
@@ -108,17 +118,20 @@ export class NbdClient {
     });
   }
 
-  /** Requests under way, in the order of their submission. */
+  /** The requests in flight, in submission order. */
   get pending(): Iterable<NbdPending> {
     return this.#pending.values();
   }
 
-  /** The next bytes from the server; nothing of them is kept by reference. */
+  /** Processes bytes from the server. The caller may reuse the buffer afterwards. */
   consume(bytes: Uint8Array): void {
     this.#gatherer.consume(bytes);
   }
 
-  /** Send a request. Throws before `ready`, after the end, and if `data` and `length` disagree. */
+  /**
+   * Sends a request. Throws if the connection is not ready or has ended, or if `data` does not
+   * match `length`.
+   */
   submit(submission: NbdSubmission): NbdPending {
     const { type, flags = 0, offset = 0, data = NO_BYTES } = submission;
     const length = submission.length ?? data.length;
@@ -145,7 +158,7 @@ export class NbdClient {
     return pending;
   }
 
-  /** Take leave of the server (DISC); to be called when nothing is under way. */
+  /** Sends DISC. No request may be in flight. */
   disconnect(): void {
     if (this.#ended || this.#info === undefined) return;
     this.#sendRequest(NBD_CMD.DISC, 0, { cookie: ++this.#cookie, offset: 0, length: 0 });
@@ -248,7 +261,10 @@ export class NbdClient {
     });
   }
 
-  /** Account for a chunk of a READ; its place in the data, or undefined if it is out of bounds. */
+  /**
+   * Counts a chunk of a READ, and returns its part of the destination buffer, or undefined if it is
+   * out of bounds.
+   */
   #range(pending: Pending, offset: number, length: number): Uint8Array | undefined {
     const at = offset - pending.offset;
     if (pending.type !== NBD_CMD.READ || at < 0 || at + length > pending.length) return undefined;
@@ -256,7 +272,7 @@ export class NbdClient {
     return pending.data.subarray(at, at + length);
   }
 
-  /** A chunk that is not data; false if it is not valid. */
+  /** Processes a non-data chunk. Returns false if it is invalid. */
   #smallChunk(pending: Pending, type: number, payload: Reader): boolean {
     switch (type) {
       case NBD_REPLY_TYPE.NONE:
@@ -305,7 +321,7 @@ export class NbdClient {
     return true;
   }
 
-  /** Any error chunk, of known type or not; what follows the message is passed over. */
+  /** Processes an error chunk, even of an unknown type. Fields after the message are ignored. */
   #errorChunk(pending: Pending, payload: Reader): boolean {
     const error = payload.uint32();
     const length = payload.uint16();

@@ -10,27 +10,27 @@ import {
 } from "./constants.ts";
 import type { Gatherer } from "./gatherer.ts";
 
-/** What a client asks for. */
+/** The export and the features that a client requests during negotiation. */
 export interface NbdClientOptions {
-  /** `""`: the server's default export. */
+  /** The empty string selects the server's default export. */
   readonly exportName: string;
-  /** Ask for structured replies; default true. */
+  /** Requests structured replies. The default is true. */
   readonly structured?: boolean;
-  /** Ask for extended headers, and make do with structured replies; default false. */
+  /** Requests extended headers, with structured replies as the fallback. The default is false. */
   readonly extended?: boolean;
   /** Metadata contexts to select, e.g. `base:allocation`; default none. */
   readonly contexts?: readonly string[];
-  /** Default `go`, which falls back to EXPORT_NAME with servers that do not know GO. */
+  /** The default is `go`, which falls back to EXPORT_NAME if the server does not support GO. */
   readonly method?: "go" | "export-name";
 }
 
-/** What the handshake brought. */
+/** The properties of the export and the features that the handshake negotiated. */
 export interface NbdExportInfo {
-  /** Bytes. */
+  /** The size in bytes. */
   readonly size: number;
   /** Transmission flags. */
   readonly flags: number;
-  /** Replies come in chunks, structured or extended. */
+  /** True if replies consist of chunks, which also applies with extended headers. */
   readonly structured: boolean;
   readonly extended: boolean;
   /** Names of the selected metadata contexts by their ID. */
@@ -41,17 +41,16 @@ export interface NbdExportInfo {
   readonly maximumPayload: number;
 }
 
-/** What a client handshake calls. */
 export interface ClientHandshakeEvents {
-  /** Bytes to send, in order. */
+  /** Queues bytes for sending. */
   send(bytes: Uint8Array): void;
   /** The transmission phase begins with the next byte. */
   ready(info: NbdExportInfo): void;
-  /** The server refused or broke the protocol; no further calls follow. */
+  /** The server refused the export or violated the protocol. This is the last callback. */
   failed(reason: string): void;
 }
 
-/** Longest option reply that is believed, in bytes. */
+/** The maximum accepted length of an option reply, in bytes. */
 const MAX_REPLY = 1 << 16;
 
 const FLAGS = NBD_HANDSHAKE_FLAG.FIXED_NEWSTYLE | NBD_HANDSHAKE_FLAG.NO_ZEROES;

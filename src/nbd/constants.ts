@@ -1,6 +1,6 @@
 /** The constants of the NBD protocol, named as in its specification (doc/proto.md). */
 
-/** Magic numbers; those of 64 bits as two halves, most significant first. */
+/** Magic numbers. A 64-bit number is given as its high and low 32 bits. */
 export const NBD_MAGIC = {
   INIT_PASSWD: [0x4e42444d, 0x41474943],
   IHAVEOPT: [0x49484156, 0x454f5054],
@@ -12,13 +12,13 @@ export const NBD_MAGIC = {
   EXTENDED_REPLY: 0x6e8a278c,
 } as const;
 
-/** Handshake flags of the server and, bit for bit, client flags (`NBD_FLAG_C_…`). */
+/** The server's handshake flags. The client flags (`NBD_FLAG_C_…`) use the same bits. */
 export const NBD_HANDSHAKE_FLAG = {
   FIXED_NEWSTYLE: 1 << 0,
   NO_ZEROES: 1 << 1,
 } as const;
 
-/** Transmission flags: what the export can do. */
+/** Transmission flags, which describe the capabilities of an export. */
 export const NBD_FLAG = {
   HAS_FLAGS: 1 << 0,
   READ_ONLY: 1 << 1,
@@ -93,11 +93,11 @@ export const NBD_CMD_FLAG = {
   DF: 1 << 2,
   REQ_ONE: 1 << 3,
   FAST_ZERO: 1 << 4,
-  /** Extended headers: as many bytes of payload as `length` says follow the header. */
+  /** With extended headers, this flag means that `length` bytes of payload follow the header. */
   PAYLOAD_LEN: 1 << 5,
 } as const;
 
-/** Structured reply flag: last chunk of the reply. */
+/** The flag that marks the last chunk of a structured reply. */
 export const NBD_REPLY_FLAG_DONE = 1;
 
 /** Structured reply chunk types. Errors have bit 15 set. */
@@ -124,41 +124,44 @@ export const BASE_ALLOCATION = "base:allocation";
 export const STATE_DIRTY = 1 << 0;
 
 /**
- * Name of the context that tells which blocks a peer may lack. The specification keeps namespaces
- * that begin with `x-` for such ones.
+ * The metadata context that reports which blocks may be missing on the other replica. The
+ * specification reserves namespaces that begin with `x-` for such private contexts.
  */
 export const BASCULE_DIRTY = "x-bascule:dirty";
 
-/** How headers look, by what was negotiated. */
+/** The negotiated format of request and reply headers. */
 export const enum HeaderStyle {
   /** Compact requests, simple replies. */
   Simple = 0,
-  /** Compact requests, structured replies where data or an error is told. */
+  /** Compact requests. Replies that carry data or an error are structured. */
   Structured = 1,
   /** Extended requests and replies (the EXTENDED_HEADERS extension). */
   Extended = 2,
 }
 
-/** Bytes of a request header. */
+/** The size of a compact request header. */
 export const REQUEST_BYTES = 28;
 
-/** Bytes of an extended request header. */
+/** The size of an extended request header. */
 export const EXTENDED_REQUEST_BYTES = 32;
 
-/** Bytes of a simple reply header. */
+/** The size of a simple reply header. */
 export const SIMPLE_REPLY_BYTES = 16;
 
-/** Bytes of a structured reply chunk's header, payload not counted. */
+/** The size of the header of a structured reply chunk. */
 export const CHUNK_BYTES = 20;
 
-/** Bytes of an extended reply chunk's header, payload not counted. */
+/** The size of the header of an extended reply chunk. */
 export const EXTENDED_CHUNK_BYTES = 32;
 
 /** Longest string (export name, message, context name) that the protocol allows, in bytes. */
 export const MAX_STRING = 4096;
 
-/** 32 MiB: no payload up to this length may be treated as an attack ("Size constraints"). */
+/**
+ * 32 MiB. The specification ("Size constraints") forbids treating a payload up to this length as a
+ * denial-of-service attack.
+ */
 export const MAX_PAYLOAD = 1 << 25;
 
-/** Most descriptors that one block status chunk should carry. */
+/** The maximum number of extent descriptors in one block status chunk. */
 export const MAX_EXTENTS = 1 << 20;

@@ -1,6 +1,6 @@
 /**
- * Error values of replies. The protocol allows eight; what the system reports is mapped to the
- * nearest of them ("Error values" in the specification).
+ * The error codes of replies. The protocol allows only eight ("Error values" in the specification),
+ * so system errors are mapped to the closest one.
  */
 import { NBD_CMD_FLAG } from "./constants.ts";
 
@@ -20,17 +20,17 @@ export const NBD_ERROR = {
 /** One of the values of {@link NBD_ERROR}. */
 export type NbdError = typeof NBD_ERROR[keyof typeof NBD_ERROR];
 
-/** Linux errno values that do not go over the wire as they are. */
+/** Linux error numbers that the protocol lacks and that are mapped to other codes. */
 const EACCES = 13;
 const EFBIG = 27;
 const EROFS = 30;
 const EDQUOT = 122;
 
 /**
- * The value to send for a Linux errno (positive; 0 is success). `commandFlags` are those of the
- * request: EOVERFLOW may only answer a DF read, ENOTSUP only a FAST_ZERO request. What has no
- * equal on the wire (ENODEV, ETIMEDOUT, …) is a fault of the device, hence EIO. ESHUTDOWN is never
- * sent: see `NbdSession.shutdown`.
+ * Maps a positive Linux errno, or 0 for success, to an NBD error code. The request's flags are
+ * needed because EOVERFLOW is valid only for a read with DF, and ENOTSUP only with FAST_ZERO. An
+ * error without an equivalent, such as ENODEV or ETIMEDOUT, is a device failure and becomes EIO.
+ * ESHUTDOWN is never sent (see `NbdSession.shutdown`).
  */
 export function nbdError(errno: number, commandFlags = 0): NbdError {
   switch (errno) {
@@ -59,7 +59,7 @@ export function nbdError(errno: number, commandFlags = 0): NbdError {
 
 const NO_WORDS = new Uint8Array(0);
 
-/** Words for people, by error value; made once. */
+/** The human-readable messages, encoded in advance and indexed by error code. */
 const WORDS: readonly (Uint8Array | undefined)[] = Object.entries({
   EPERM: "the export is read-only",
   EIO: "the volume has been frozen for too long, or its disk failed",
@@ -71,10 +71,10 @@ const WORDS: readonly (Uint8Array | undefined)[] = Object.entries({
   return words;
 }, []);
 
-/** Longest of {@link nbdErrorWords}, in bytes. */
+/** The length of the longest error message, in bytes. */
 export const LONGEST_WORDS = WORDS.reduce((most, words) => Math.max(most, words?.length ?? 0), 0);
 
-/** What an error means here, UTF-8, for the message of an error chunk; may be empty. */
+/** Returns the UTF-8 message for an error chunk, which may be empty. */
 export function nbdErrorWords(error: NbdError): Uint8Array {
   return WORDS[error] ?? NO_WORDS;
 }
@@ -83,7 +83,7 @@ const NAMES = new Map<number, string>(
   Object.entries(NBD_ERROR).map(([name, value]) => [value, name]),
 );
 
-/** `EIO`, `EINVAL`, …; a value that the protocol does not define reads as EINVAL, as it demands. */
+/** Returns a name such as `EIO`. Unknown codes are treated as EINVAL, as the protocol requires. */
 export function nbdErrorName(error: number): string {
   return NAMES.get(error) ?? "EINVAL";
 }

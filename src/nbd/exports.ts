@@ -3,8 +3,8 @@ import { HeaderStyle, MAX_PAYLOAD, NBD_FLAG } from "./constants.ts";
 import type { ExportTable, NbdContext, NbdExport, NbdNegotiated } from "./types.ts";
 
 /**
- * A table of these exports, in this order. The empty name finds the one called so, else a sole
- * export. Throws if two have the same name or one promises what the protocol forbids.
+ * Builds a table that lists the exports in the given order. If there is only one export, the empty
+ * name also selects it. Throws if a name is duplicated or an export has invalid sizes.
  */
 export function exportTable(exports: readonly NbdExport[]): ExportTable {
   const byName = new Map<string, NbdExport>();
@@ -20,7 +20,7 @@ export function exportTable(exports: readonly NbdExport[]): ExportTable {
   };
 }
 
-/** Throw, with the facts, if the sizes of an export break the protocol's "Size constraints". */
+/** Throws if the sizes of an export violate the protocol's "Size constraints". */
 export function assertExport(entry: NbdExport): void {
   const { name, size, minimumBlock, preferredBlock, maximumPayload } = entry;
   const check = (holds: boolean, fact: string) => {
@@ -42,7 +42,7 @@ export function assertExport(entry: NbdExport): void {
   );
 }
 
-/** The transmission flags of an export for a client that negotiated this much. */
+/** Returns the transmission flags of an export for the negotiated header style and contexts. */
 export function transmissionFlags(
   entry: NbdExport,
   style: HeaderStyle,
@@ -66,7 +66,7 @@ export function transmissionFlags(
     when(entry.cache, NBD_FLAG.SEND_CACHE);
 }
 
-/** What holds between the server and a client that chose these names of contexts. */
+/** Builds the result of a handshake in which the client selected the named metadata contexts. */
 export function negotiatedWith(
   entry: NbdExport,
   style: HeaderStyle,
@@ -76,7 +76,7 @@ export function negotiatedWith(
   return { export: entry, flags: transmissionFlags(entry, style, contexts), style, contexts };
 }
 
-/** The contexts of an export; their IDs are their places, counted from 1. */
+/** Returns the metadata contexts of an export, numbered consecutively from 1. */
 export function contextsOf(entry: NbdExport): readonly NbdContext[] {
   return entry.contexts.map((name, index) => ({ id: index + 1, name }));
 }

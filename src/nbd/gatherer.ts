@@ -1,28 +1,31 @@
 /** Fills buffers of known length from a byte stream that arrives in arbitrary pieces. */
 
-/** What to do with a buffer that is full; it may expect the next one. */
+/** A callback that receives a filled buffer. It may call `expect` for the next one. */
 export type GatherStep = (filled: Uint8Array) => void;
 
-/** One expected buffer at a time. */
+/** Fills one buffer at a time. */
 export class Gatherer {
   #target: Uint8Array | undefined;
   #fill = 0;
   #then: GatherStep | undefined;
 
-  /** The next `target.length` bytes (0 is allowed) go into `target`; then `then` is called. */
+  /** Directs the next bytes into `target`, which may be empty, and calls `then` when it is full. */
   expect(target: Uint8Array, then: GatherStep): void {
     this.#target = target;
     this.#fill = 0;
     this.#then = then;
   }
 
-  /** Take nothing more. */
+  /** Ignores all further input. */
   stop(): void {
     this.#target = undefined;
     this.#then = undefined;
   }
 
-  /** Take `bytes`, calling steps as their buffers fill; bytes after a `stop` are ignored. */
+  /**
+   * Copies `bytes` into the expected buffers, and calls the callback of each buffer that becomes
+   * full.
+   */
   consume(bytes: Uint8Array): void {
     let at = 0;
     while (this.#target !== undefined) {

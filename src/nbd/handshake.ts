@@ -32,13 +32,12 @@ import {
 /** Handshake flags that we set; a client may set the same bits and no others. */
 const OFFERED_FLAGS = NBD_HANDSHAKE_FLAG.FIXED_NEWSTYLE | NBD_HANDSHAKE_FLAG.NO_ZEROES;
 
-/** Bytes before an option's data: magic, option, length. */
+/** The size of an option header, which holds the magic number, the option type and the length. */
 const OPTION_HEADER = 16;
 
 /** Zeroes after the reply to EXPORT_NAME, unless both sides agreed to leave them out. */
 const PADDING = 124;
 
-/** How a handshake ended. */
 export type HandshakeOutcome =
   | { readonly kind: "established"; readonly negotiated: NbdNegotiated }
   /** STARTTLS was granted. */
@@ -46,13 +45,16 @@ export type HandshakeOutcome =
   | { readonly kind: "aborted" }
   | { readonly kind: "broken"; readonly reason: string };
 
-/** The contexts of the last SET_META_CONTEXT, valid for the export name it gave. */
+/**
+ * The contexts that the last SET_META_CONTEXT selected. They apply only to the export that it
+ * named.
+ */
 interface Selection {
   readonly name: string;
   readonly contexts: readonly NbdContext[];
 }
 
-/** Takes the client's bytes up to the end of the handshake; buffers one option at most. */
+/** Consumes the client's bytes until the handshake ends. It buffers at most one option. */
 export class Handshake {
   readonly #exports: ExportTable;
   readonly #limits: NbdLimits;
@@ -61,10 +63,10 @@ export class Handshake {
   #outcome: HandshakeOutcome | undefined;
   #stopping = false;
 
-  /** The message being gathered: client flags, an option's header, an option's data. */
+  /** The message being received, which is the client flags, an option header or option data. */
   #message = new Uint8Array(4);
   #fill = 0;
-  /** Bytes of an option too large to keep, still to be passed over. */
+  /** The remaining bytes of option data that must be discarded. */
   #skip = 0;
   #awaiting: "flags" | "header" | "data" = "flags";
   #option = 0;
@@ -80,18 +82,20 @@ export class Handshake {
     this.#tls = tls;
   }
 
-  /** Goes on after the greeting and these client flags, which an earlier handshake has had. */
+  /**
+   * Continues after STARTTLS. An earlier handshake has already sent the greeting and received these
+   * client flags.
+   */
   resume(clientFlags: number): void {
     this.#flags = clientFlags;
     this.#expect("header", OPTION_HEADER);
   }
 
-  /** How it ended; undefined while it goes on. */
+  /** Undefined while the handshake is in progress. */
   get outcome(): HandshakeOutcome | undefined {
     return this.#outcome;
   }
 
-  /** The server's first words. */
   greeting(): Uint8Array {
     return new Writer().halves(NBD_MAGIC.INIT_PASSWD).halves(NBD_MAGIC.IHAVEOPT)
       .uint16(OFFERED_FLAGS).takeMessage();
@@ -107,7 +111,10 @@ export class Handshake {
     this.#stopping = true;
   }
 
-  /** Take bytes until they end or the handshake does; returns the index of the first not taken. */
+  /**
+   * Consumes bytes until the input or the handshake ends. Returns the index of the first unconsumed
+   * byte.
+   */
   consume(bytes: Uint8Array, start: number, end: number): number {
     let at = start;
     while (at < end && this.#outcome === undefined) {
@@ -122,7 +129,7 @@ export class Handshake {
     return at;
   }
 
-  /** Act on messages that are whole; an option without data is whole with its header. */
+  /** Processes complete messages. An option without data is complete as soon as its header is. */
   #advance(): void {
     while (
       this.#skip === 0 && this.#fill === this.#message.length && this.#outcome === undefined
@@ -180,14 +187,18 @@ export class Handshake {
 
     const verdict = this.#judge(length);
     if (verdict === undefined) return this.#expect("data", length);
-    // The answer depends only on the length: send it now, pass over the data, stay in step.
+    // The reply does not depend on the data. Send it now, and skip the data to reach the next
+    // header.
     this.#output.bytes(verdict);
     this.#skip = length;
     this.#expect("header", OPTION_HEADER);
     if (this.#option === NBD_OPT.ABORT) this.#outcome = { kind: "aborted" };
   }
 
-  /** The reply to an option whose data does not matter; undefined if the data must be read. */
+  /**
+   * Returns the reply if the option's header alone determines it, or undefined if the data must be
+   * read.
+   */
   #judge(length: number): Uint8Array | undefined {
     const option = this.#option;
     if (option === NBD_OPT.ABORT) return optionReply(option, NBD_REP.ACK);
@@ -216,7 +227,7 @@ export class Handshake {
       case NBD_OPT.GO:
         return this.#tooBig(length);
       case NBD_OPT.SET_META_CONTEXT:
-        // Whatever comes of it, the previous selection is gone.
+        // The previous selection is discarded even if this option fails.
         this.#selection = undefined;
         return this.#tooBig(length);
       case NBD_OPT.LIST_META_CONTEXT:
@@ -275,7 +286,7 @@ export class Handshake {
   }
 
   #exportName(data: Uint8Array): void {
-    // This option knows no error reply; closing is all that the protocol leaves.
+    // EXPORT_NAME has no error reply, so it can only be rejected by closing the connection.
     if (this.#tls === TlsStage.Required) return this.#break("the client skipped the required TLS");
     if (this.#stopping) return this.#break("the server is shutting down");
     if (this.#style === HeaderStyle.Extended) {
@@ -334,7 +345,7 @@ export class Handshake {
     this.#acknowledge();
   }
 
-  /** What holds if the client chooses this export, by this name, now. */
+  /** Returns what the result of the handshake would be if the client selected this export now. */
   #negotiated(name: string, entry: NbdExport): NbdNegotiated {
     const selection = this.#selection;
     const contexts = selection !== undefined && selection.name === name ? selection.contexts : [];

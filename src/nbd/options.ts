@@ -4,10 +4,10 @@ import { MAX_PAYLOAD, NBD_INFO, NBD_MAGIC, NBD_REP } from "./constants.ts";
 import { contextsOf } from "./exports.ts";
 import type { NbdContext, NbdExport } from "./types.ts";
 
-/** Data of INFO and GO. */
+/** The data of the options INFO and GO. */
 export interface InfoRequest {
   readonly name: string;
-  /** Information types asked for; unknown ones included, to be ignored. */
+  /** The requested information types. Unknown types are included, and are ignored later. */
   readonly wanted: ReadonlySet<number>;
 }
 
@@ -40,9 +40,9 @@ export function parseContextRequest(data: Uint8Array): ContextRequest | undefine
 }
 
 /**
- * The export's contexts that a query selects. `wildcard`:
- * is `namespace:` by itself a query for all of it (it is when listing, not when setting)? Unknown
- * namespaces and leaves select nothing; undefined if a query has no namespace.
+ * Returns the export's contexts that match the queries, or undefined if a query has no namespace.
+ * Unknown names match nothing. With `wildcard`, which applies to listing but not to selecting, the
+ * query `namespace:` matches the whole namespace.
  */
 export function selectContexts(
   entry: NbdExport,
@@ -57,7 +57,6 @@ export function selectContexts(
   );
 }
 
-/** An option reply with this data. */
 export function optionReply(option: number, type: number, data?: Uint8Array): Uint8Array {
   const writer = new Writer().halves(NBD_MAGIC.OPTION_REPLY)
     .uint32(option).uint32(type).uint32(data?.length ?? 0);
@@ -65,27 +64,28 @@ export function optionReply(option: number, type: number, data?: Uint8Array): Ui
   return writer.takeMessage();
 }
 
-/** An error reply; the message is for people. */
+/** Encodes an error reply with a human-readable message. */
 export function optionError(option: number, type: number, message: string): Uint8Array {
   return optionReply(option, type, encodeString(message));
 }
 
-/** `NBD_REP_SERVER`: one export of the list. */
+/** Encodes `NBD_REP_SERVER`, which is one entry in the list of exports. */
 export function serverReply(option: number, entry: NbdExport): Uint8Array {
   const name = encodeString(entry.name);
   const data = new Writer().uint32(name.length).bytes(name).bytes(encodeString(entry.description));
   return optionReply(option, NBD_REP.SERVER, data.takeMessage());
 }
 
-/** `NBD_REP_META_CONTEXT`: one context; the ID is 0 in a mere listing. */
+/** Encodes `NBD_REP_META_CONTEXT`. The ID is 0 if the client only lists the contexts. */
 export function contextReply(option: number, id: number, name: string): Uint8Array {
   const data = new Writer().uint32(id).bytes(encodeString(name)).takeMessage();
   return optionReply(option, NBD_REP.META_CONTEXT, data);
 }
 
 /**
- * `NBD_REP_INFO` replies for the export: EXPORT always, the others if they were asked for. Sizes that
- * bind a client to more than it may take for granted are told unasked.
+ * Yields the `NBD_REP_INFO` replies for an export. EXPORT is always sent, and the others on
+ * request. Block sizes that are stricter than the protocol's defaults are sent even without a
+ * request.
  */
 export function* infoReplies(
   option: number,

@@ -4,14 +4,16 @@ import type { NbdSink, NbdTarget } from "./sink.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Counts the data of a WRITE, which go to one target or to one after the other. */
+/**
+ * Tracks the reception of a WRITE payload, which can be spread over several consecutive targets.
+ */
 export class Payload {
   readonly target: NbdTarget = { slot: -1, buffer: NO_BYTES, at: 0, length: 0 };
-  /** Bytes still to come into the target. */
+  /** The number of bytes that the current target has yet to receive. */
   left = 0;
-  /** Those that are to go elsewhere afterwards. */
+  /** The number of bytes that will go to later targets. */
   later = 0;
-  /** Of what is consumed. */
+  /** Cached views of the input buffer. */
   #views = new Views(NO_BYTES);
 
   /** Index in the target's buffer of the next byte. */
@@ -19,7 +21,7 @@ export class Payload {
     return this.target.at + this.target.length - this.left;
   }
 
-  /** So many bytes come, those that fit into the target first. */
+  /** Starts filling the current target. `bytes` is the remaining length of the whole payload. */
   begin(bytes: number): void {
     const { at, length, buffer } = this.target;
     if (!(at >= 0 && length > 0 && length <= bytes && at + length <= buffer.length)) {
@@ -31,7 +33,7 @@ export class Payload {
     this.later = bytes - length;
   }
 
-  /** The target has its part: asks where the next one goes. False: not now, or never. */
+  /** Asks the sink for the next target. Returns false if the sink defers or rejects the request. */
   goOn(sink: NbdSink): boolean {
     this.target.length = this.later;
     if (!sink.writeOn(this.target)) return false;
@@ -39,14 +41,16 @@ export class Payload {
     return true;
   }
 
-  /** Nobody takes the rest: so many bytes of it will come. */
+  /** Abandons the rest of the payload, and returns the number of bytes to discard. */
   giveUp(): number {
     const { later } = this;
     this.later = 0;
     return later;
   }
 
-  /** Copies what is there of `bytes[start, end)` to where it goes; returns how many bytes that were. */
+  /**
+   * Copies as much of `bytes[start, end)` as fits into the target, and returns the number of bytes.
+   */
   copy(bytes: Uint8Array, start: number, end: number): number {
     const count = Math.min(this.left, end - start);
     if (this.#views.bytes !== bytes) this.#views = new Views(bytes);
@@ -54,7 +58,7 @@ export class Payload {
     return count;
   }
 
-  /** The target has all that was to go there, or nothing more comes. */
+  /** Drops the reference to the target's buffer, when it is full or the connection ends. */
   end(): void {
     this.target.buffer = NO_BYTES;
   }

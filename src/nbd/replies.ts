@@ -1,6 +1,6 @@
 /**
- * Replies of the transmission phase, written into buffers of the caller's. Nothing here allocates;
- * every function returns the number of bytes written at `at`.
+ * Encodes the replies of the transmission phase into the caller's buffers, without allocating. Each
+ * encoder returns the number of bytes that it wrote at offset `at`.
  */
 import {
   CHUNK_BYTES,
@@ -17,7 +17,10 @@ import {
 import { LONGEST_WORDS, NBD_ERROR, type NbdError, nbdErrorWords } from "./errors.ts";
 import type { NbdRequest } from "./requests.ts";
 
-/** What a reply needs to know of its request; the engine's own record of it fits as it is. */
+/**
+ * The fields of a request that its reply needs. The data plane's request record satisfies this
+ * type.
+ */
 export type NbdReplyTo = Readonly<
   Pick<
     NbdRequest,
@@ -25,7 +28,7 @@ export type NbdReplyTo = Readonly<
   >
 >;
 
-/** Chunks are structured or extended. */
+/** The header styles in which replies consist of chunks. */
 export type ChunkStyle = HeaderStyle.Structured | HeaderStyle.Extended;
 
 /** Space that {@link encodeReadHeader} may need, in bytes. */
@@ -37,9 +40,9 @@ export const REPLY_BYTES = EXTENDED_CHUNK_BYTES + 6 + LONGEST_WORDS;
 const NO_MESSAGE = new Uint8Array(0);
 
 /**
- * The whole reply to a request that brings no data back, or the error reply to any: simple where
- * the protocol allows it, else a chunk; an error is a chunk wherever chunks were negotiated. `error` OK is
- * not for READ and BLOCK_STATUS, which have data to bring: an Error is thrown.
+ * Encodes a complete reply without data. An error is sent as a chunk if chunks were negotiated.
+ * Success is sent as a simple reply where the protocol allows it. Throws for a successful READ or
+ * BLOCK_STATUS, because their replies carry data.
  */
 export function encodeReply(
   view: DataView,
@@ -61,9 +64,9 @@ export function encodeReply(
 }
 
 /**
- * The header of a successful READ's reply, or of a chunk of it; `length` bytes of data follow it on the
- * wire. To be sent when these are there: once it is out, an error could only be told by disconnecting.
- * A simple reply, and one to a READ with DF, has all data in one piece.
+ * Encodes the header that precedes `length` bytes of data in the reply to a READ. Send it only when
+ * the data is available, because afterwards an error can only be reported by disconnecting. A
+ * simple reply, or the reply to a READ with DF, must not be split.
  */
 export function encodeReadHeader(
   view: DataView,
@@ -81,7 +84,7 @@ export function encodeReadHeader(
   return encodeSimpleReply(view, at, NBD_ERROR.OK, to.cookieHi, to.cookieLo);
 }
 
-/** A simple reply's header. */
+/** Encodes the header of a simple reply. */
 export function encodeSimpleReply(
   view: DataView,
   at: number,
@@ -96,7 +99,7 @@ export function encodeSimpleReply(
   return SIMPLE_REPLY_BYTES;
 }
 
-/** NONE: ends a structured reply. */
+/** Encodes a NONE chunk, which ends a structured reply. */
 export function encodeNoneChunk(
   view: DataView,
   at: number,
@@ -106,7 +109,10 @@ export function encodeNoneChunk(
   return chunk(view, at, to, NBD_REPLY_TYPE.NONE, 0, true, style);
 }
 
-/** OFFSET_DATA: `length` (≥ 1) bytes of data at `offset` of the export follow on the wire. */
+/**
+ * Encodes the header of an OFFSET_DATA chunk. The caller sends `length` (≥ 1) bytes of data after
+ * it.
+ */
 export function encodeDataChunk(
   view: DataView,
   at: number,
@@ -121,7 +127,9 @@ export function encodeDataChunk(
   return next + uint64(view, next, offset) - at;
 }
 
-/** OFFSET_HOLE: `length` (≥ 1) bytes at `offset` of the export read as zeroes. */
+/**
+ * Encodes an OFFSET_HOLE chunk, which says that `length` (≥ 1) bytes at `offset` read as zeroes.
+ */
 export function encodeHoleChunk(
   view: DataView,
   at: number,
@@ -138,14 +146,15 @@ export function encodeHoleChunk(
   return next + 12 - at;
 }
 
-/** Bytes that a BLOCK_STATUS chunk with so many extents takes at most, in any style. */
+/** The maximum size of a BLOCK_STATUS chunk with this number of extents, in any header style. */
 export function blockStatusBytes(extents: number): number {
   return EXTENDED_CHUNK_BYTES + 8 + 16 * extents;
 }
 
 /**
- * BLOCK_STATUS for one context: `extents` holds (length, status flags) pairs, of which the first
- * `count` are sent; they follow each other from `to.offset` on. `done` on the last context's chunk.
+ * Encodes the BLOCK_STATUS chunk of one context. `extents` holds (length, status flags) pairs for
+ * consecutive ranges starting at `to.offset`, and the first `count` pairs are sent. Set `done` for
+ * the last context.
  */
 export function encodeBlockStatusChunk(
   view: DataView,
@@ -183,7 +192,8 @@ function extendedBlockStatus(
   let next = first;
   for (let i = 0, length = 0; i < count; i++) {
     length += extents[2 * i]!;
-    // Neighbours of one status were parted because a length had 32 bits; here it has 64.
+    // Merge adjacent extents of equal status. They were split to fit into 32 bits, but this format
+    // has 64.
     if (i + 1 < count && extents[2 * i + 1] === extents[2 * i + 3]) continue;
     next += uint64(view, next, length);
     next += uint64(view, next, extents[2 * i + 1]!);
@@ -196,7 +206,7 @@ function extendedBlockStatus(
   return next - at;
 }
 
-/** ERROR: the request failed; the message, UTF-8 of at most 4096 bytes, is for people. */
+/** Encodes an ERROR chunk. The human-readable message is UTF-8 of at most 4096 bytes. */
 export function encodeErrorChunk(
   view: DataView,
   at: number,
@@ -211,7 +221,7 @@ export function encodeErrorChunk(
   return next + errorFields(view, next, error, message) - at;
 }
 
-/** ERROR_OFFSET: the request failed at `offset` of the export. */
+/** Encodes an ERROR_OFFSET chunk, which says at which offset of the export the request failed. */
 export function encodeErrorOffsetChunk(
   view: DataView,
   at: number,

@@ -11,33 +11,38 @@ import {
 import { NBD_ERROR, type NbdError } from "./errors.ts";
 import type { NbdContext, NbdNegotiated } from "./types.ts";
 
-/** Contexts of a BLOCK_STATUS that filters none. */
+/** The context mask of a BLOCK_STATUS request that has no filter. */
 const ALL_CONTEXTS = 0x7fffffff;
 
-/** Fields of one request; a session has a single one and refills it for every header. */
+/** The fields of a request. A session reuses one instance for all requests. */
 export class NbdRequest {
   /** One of {@link NBD_CMD}. */
   type = 0;
-  /** Set of {@link NBD_CMD_FLAG}. */
+  /** A combination of {@link NBD_CMD_FLAG} bits. */
   flags = 0;
   /** The client's opaque cookie, most significant half. */
   cookieHi = 0;
   /** The client's opaque cookie, least significant half. */
   cookieLo = 0;
-  /** Bytes. Exact below 2^53; a larger one is out of bounds of every export. */
+  /** The offset in bytes. It is exact below 2^53, and larger values exceed every export anyway. */
   offset = 0;
-  /** The offset bit for bit, as extended replies repeat it whatever it was: most significant half. */
+  /**
+   * The high 32 bits of the offset. Extended replies must echo the offset exactly, even above 2^53.
+   */
   offsetHi = 0;
-  /** Least significant half. */
+  /** The low 32 bits of the offset. */
   offsetLo = 0;
-  /** Bytes: 32 bits, with extended headers up to 64 (exact below 2^53, as `offset`). */
+  /** The length in bytes. It has 32 bits, or 64 with extended headers, and is exact below 2^53. */
   length = 0;
-  /** Bytes that follow the header; they are the data of a WRITE, or a filter of BLOCK_STATUS. */
+  /**
+   * The number of bytes after the header, which are the data of a WRITE or the filter of a
+   * BLOCK_STATUS.
+   */
   payload = 0;
-  /** BLOCK_STATUS: which of the selected contexts are asked for, bit by bit in their order. */
+  /** The contexts that a BLOCK_STATUS requests. Bit n stands for the nth negotiated context. */
   contexts = 0;
 
-  /** Fill from {@link REQUEST_BYTES} bytes at `at`; false if the magic number is wrong. */
+  /** Parses the compact header at `at`. Returns false if the magic number is wrong. */
   parse(bytes: Uint8Array, at: number): boolean {
     if (uint32(bytes, at) !== NBD_MAGIC.REQUEST) return false;
     this.flags = uint16(bytes, at + 4);
@@ -53,7 +58,7 @@ export class NbdRequest {
     return true;
   }
 
-  /** Reads the {@link EXTENDED_REQUEST_BYTES} bytes of an extended header; false: they are none. */
+  /** Parses the extended header at `at`. Returns false if the magic number is wrong. */
   parseExtended(bytes: Uint8Array, at: number): boolean {
     if (uint32(bytes, at) !== NBD_MAGIC.EXTENDED_REQUEST) return false;
     this.flags = uint16(bytes, at + 4);
@@ -70,8 +75,9 @@ export class NbdRequest {
   }
 
   /**
-   * Take the payload of a BLOCK_STATUS: its effect length, and IDs of the contexts that are wanted.
-   * False: it is malformed, or an ID is unknown or there twice. `selected` is in its own order.
+   * Parses the payload of a BLOCK_STATUS, which holds the length of the range and the IDs of the
+   * requested contexts. Returns false if it is malformed, or if an ID is duplicated or not in
+   * `selected`.
    */
   filter(payload: Uint8Array, selected: readonly NbdContext[]): boolean {
     const ids = (payload.length - 8) / 4;
@@ -125,15 +131,15 @@ export function encodeRequest(view: DataView, at: number, request: NbdRequestFie
 }
 
 interface CommandRule {
-  /** Transmission flag without which the command is refused; 0: always there. */
+  /** The transmission flag that the command requires, or 0 if it is always available. */
   readonly needs: number;
-  /** Command flags of its own; FUA is valid everywhere. */
+  /** The command flags that are valid for this command, in addition to FUA. */
   readonly flags: number;
   /** Refused on a read-only export. */
   readonly writes: boolean;
-  /** READ and WRITE: the length is that of data on the wire. */
+  /** True if the request or its reply transfers `length` bytes of data. */
   readonly carriesData: boolean;
-  /** What a request that ends past the export gets. */
+  /** The error for a request that extends beyond the end of the export. */
   readonly pastEnd: NbdError;
 }
 
@@ -148,7 +154,7 @@ function rule(fields: Partial<CommandRule>): CommandRule {
   };
 }
 
-/** By command number. FLUSH and DISC have no range and are judged apart. */
+/** Indexed by command number. FLUSH and DISC have no range and are handled separately. */
 const RULES: readonly (CommandRule | undefined)[] = Object.assign(new Array(8).fill(undefined), {
   [NBD_CMD.READ]: rule({ flags: NBD_CMD_FLAG.DF, carriesData: true }),
   [NBD_CMD.WRITE]: rule({
@@ -169,8 +175,8 @@ const RULES: readonly (CommandRule | undefined)[] = Object.assign(new Array(8).f
 });
 
 /**
- * The rules of one connection: what its request may be, given what was negotiated. DISC is not
- * judged, since it has no reply.
+ * Validates the requests of one connection against what was negotiated. DISC is not validated,
+ * because it has no reply.
  */
 export class RequestRules {
   readonly #negotiated: NbdNegotiated;
@@ -197,13 +203,14 @@ export class RequestRules {
     if ((flags & rule.needs) !== rule.needs) return NBD_ERROR.EINVAL;
     if (request.type === NBD_CMD.BLOCK_STATUS && contexts.length === 0) return NBD_ERROR.EINVAL;
     if (!this.#flagsAllowed(request, rule.flags)) return NBD_ERROR.EINVAL;
-    // A payload that is still there is a WRITE's, or one that nobody asked for.
+    // A valid BLOCK_STATUS filter has already been consumed, so only a WRITE may still have a
+    // payload.
     if (request.payload !== (request.type === NBD_CMD.WRITE ? request.length : 0)) {
       return NBD_ERROR.EINVAL;
     }
 
-    // An empty request is unspecified by the protocol; refusing it here spares every later layer
-    // the case.
+    // The protocol leaves empty requests unspecified. Rejecting them here means that no other layer
+    // has to handle them.
     const { offset, length } = request;
     if (length === 0) return NBD_ERROR.EINVAL;
     if (offset > target.size || length > target.size - offset) return rule.pastEnd;

@@ -22,17 +22,17 @@ import {
 
 const enum Phase {
   Handshake,
-  /** Gathering a request header. */
+  /** Receiving a request header. */
   Header,
-  /** Gathering the payload of a BLOCK_STATUS. */
+  /** Receiving the payload of a BLOCK_STATUS. */
   Filter,
-  /** A request is parsed and the sink has not taken it. */
+  /** A request has been parsed, but the sink has not accepted it yet. */
   Offer,
-  /** Bytes go to the target of a WRITE. */
+  /** Receiving the payload of a WRITE into its target. */
   Payload,
-  /** Bytes of a refused WRITE's payload are thrown away. */
+  /** Discarding the payload of a rejected request. */
   Drain,
-  /** The handshake is done and another one serves the client, or does what follows STARTTLS. */
+  /** The handshake has completed, and the connection was handed over to another session. */
   Elsewhere,
   Closed,
 }
@@ -60,9 +60,9 @@ export class NbdSession {
   readonly #request = new NbdRequest();
   readonly #header = new Uint8Array(EXTENDED_REQUEST_BYTES);
   #headerFill = 0;
-  /** Bytes of a request header of this connection. */
+  /** The size of a request header in the negotiated style. */
   #headerBytes = REQUEST_BYTES;
-  /** The payload of a BLOCK_STATUS, being gathered. */
+  /** The buffer that receives the payload of a BLOCK_STATUS. */
   #filter = NO_BYTES;
   #phase: Phase = Phase.Handshake;
   #handshake: Handshake | undefined;
@@ -70,21 +70,21 @@ export class NbdSession {
   #rules: RequestRules | undefined;
   #refusal: NbdError = NBD_ERROR.OK;
   #clientFlags = 0;
-  /** What the request under way is to be refused with. */
+  /** The error with which the current request will be rejected, or OK. */
   #verdict: NbdError = NBD_ERROR.OK;
   readonly #payload = new Payload();
-  /** Bytes still to come, in `Filter` and `Drain`. */
+  /** The number of bytes still expected in the phases `Filter` and `Drain`. */
   #left = 0;
 
-  /** `tls`: must STARTTLS come before all else? Default: it is refused. */
+  /** `tls` says whether the client must begin with STARTTLS. By default, STARTTLS is refused. */
   constructor(exports: ExportTable, limits: NbdLimits, sink: NbdSink, tls = TlsStage.None) {
     this.#sink = sink;
     this.#handshake = new Handshake(exports, limits, tls);
   }
 
   /**
-   * The session that goes on within TLS after `startTls`: it expects options, and knows of the time
-   * before only which client flags were sent, since the greeting is not repeated.
+   * Creates the session that continues inside TLS after `startTls`. The greeting is not repeated,
+   * so it expects options immediately. Only the client flags are carried over.
    */
   static overTls(
     exports: ExportTable,
@@ -97,26 +97,25 @@ export class NbdSession {
     return session;
   }
 
-  /** The session of a client whose handshake somebody else has carried out. */
+  /** Creates a session for a client that completed its handshake with another session. */
   static established(exports: ExportTable, sink: NbdSink, negotiated: NbdNegotiated): NbdSession {
     const session = new NbdSession(exports, { optionBytes: 0, options: 0 }, sink);
     session.#begin(negotiated);
     return session;
   }
 
-  /** The export has grown: requests may go as far from now on. */
+  /** Allows requests up to the new size after the export has grown. */
   resize(entry: NbdExport): void {
     if (this.#negotiated === undefined) return;
     this.#negotiated = { ...this.#negotiated, export: entry };
     this.#rules = new RequestRules(this.#negotiated);
   }
 
-  /** Client flags of a handshake under way, for {@link NbdSession.overTls}. */
+  /** The flags that the client sent before STARTTLS, to be passed to {@link NbdSession.overTls}. */
   get clientFlags(): number {
     return this.#clientFlags;
   }
 
-  /** Is the handshake still under way? */
   get negotiating(): boolean {
     return this.#phase === Phase.Handshake;
   }
@@ -126,22 +125,24 @@ export class NbdSession {
     this.#sink.send(this.#expectHandshake().greeting());
   }
 
-  /** What the handshake agreed on; undefined before. */
+  /** The result of the handshake, or undefined until it has completed. */
   get negotiated(): NbdNegotiated | undefined {
     return this.#negotiated;
   }
 
-  /** The sink said "not now": {@link resume} before more bytes are consumed. */
+  /** True if the sink has deferred a request. Call {@link resume} before passing more bytes. */
   get paused(): boolean {
     return this.#phase === Phase.Offer;
   }
 
-  /** No call of the sink follows, whatever is consumed. */
+  /** True if the session will never call the sink again. */
   get closed(): boolean {
     return this.#phase === Phase.Closed || this.#phase === Phase.Elsewhere;
   }
 
-  /** So much of the next request may be received along with what is `wanted`. */
+  /**
+   * How many bytes of the next request the caller may receive together with the `wanted` payload.
+   */
   get behind(): number {
     return this.#payload.later === 0 ? this.#headerBytes : 0;
   }
@@ -162,8 +163,8 @@ export class NbdSession {
   }
 
   /**
-   * Take `bytes[start, end)`, the next bytes of the stream. Returns the index of the first byte not
-   * taken: `end`, or less if the session paused. Nothing of `bytes` is kept by reference.
+   * Processes `bytes[start, end)`. Returns the index of the first unconsumed byte, which is less
+   * than `end` if the session has paused. The caller may reuse the consumed part of the buffer.
    */
   consume(bytes: Uint8Array, start: number, end: number): number {
     let at = start;
@@ -201,7 +202,9 @@ export class NbdSession {
     return at;
   }
 
-  /** `count` (1 … `wanted`) payload bytes were received into `target` at `wantedAt`. */
+  /**
+   * Reports that the caller received `count` (1 to `wanted`) payload bytes directly into `target`.
+   */
   received(count: number): void {
     if (!(count > 0 && count <= this.wanted)) {
       throw new Error(`${count} payload bytes received where ${this.wanted} are wanted`);
@@ -209,29 +212,31 @@ export class NbdSession {
     this.#arrived(count);
   }
 
-  /** Offer the waiting request again. True if the session takes bytes now. */
+  /**
+   * Offers the deferred request to the sink again. Returns true if the session accepts input now.
+   */
   resume(): boolean {
     if (this.#phase === Phase.Offer) this.#offer();
     return this.#phase !== Phase.Offer;
   }
 
-  /** For the sink, while it is offered a request: this one is refused with that error. */
+  /** The sink calls this from its callback to reject the offered request with the given error. */
   refuseOffered(error: NbdError): void {
     this.#verdict = error;
   }
 
   /**
-   * Every request from here on is answered with this error, until OK says to go on. A WRITE whose
-   * payload is under way is still carried out.
+   * Rejects all further requests with this error, until the method is called with OK. A WRITE whose
+   * payload is already being received is still executed.
    */
   refuse(error: NbdError): void {
     this.#refusal = error;
   }
 
   /**
-   * The export ends. Options are refused, ABORT excepted. Requests from here on, and one that is on
-   * offer or whose payload is under way, get no answer at all: clients take ESHUTDOWN for an I/O
-   * error, but send again what is unanswered when the connection ends.
+   * Stops serving the export. All options except ABORT are refused. New, deferred and partly
+   * received requests get no reply, because clients treat ESHUTDOWN as an I/O error, whereas they
+   * resend unanswered requests after reconnecting.
    */
   shutdown(): void {
     if (this.#handshake !== undefined) this.#handshake.shutdown();
@@ -254,7 +259,8 @@ export class NbdSession {
         break;
       case "tls":
         this.#clientFlags = outcome.clientFlags;
-        // What was sent before the answer came in the clear: it must not be taken as from within.
+        // These bytes were sent in plain text, and must not be treated as if TLS had protected
+        // them.
         if (at < end) {
           this.#drop("the client sent data before STARTTLS was acknowledged");
           break;
@@ -287,7 +293,7 @@ export class NbdSession {
       return start + whole;
     }
     const count = Math.min(whole - this.#headerFill, end - start);
-    // At most 32 bytes: a view of them would cost more.
+    // For at most 32 bytes, a loop is faster than creating a subarray.
     for (let i = 0; i < count; i++) this.#header[this.#headerFill + i] = bytes[start + i]!;
     this.#headerFill += count;
     if (this.#headerFill === whole) {
@@ -316,7 +322,7 @@ export class NbdSession {
     this.#offer();
   }
 
-  /** May this BLOCK_STATUS name contexts, and is its payload of a length that can be such a list? */
+  /** True if BLOCK_STATUS filters were negotiated and the payload is short enough to be one. */
   #filters(): boolean {
     const { flags, contexts } = this.#negotiated!;
     return (flags & NBD_FLAG.BLOCK_STATUS_PAYLOAD) !== 0 &&
@@ -331,14 +337,17 @@ export class NbdSession {
     if (this.#left > 0) return start + count;
     const request = this.#request;
     request.payload = 0;
-    // A malformed filter leaves nothing to ask about, which is refused like any empty request.
+    // A malformed filter turns the request into an empty one, which validation then rejects.
     if (!request.filter(filter, this.#negotiated!.contexts)) request.length = 0;
     this.#filter = NO_BYTES;
     this.#offer();
     return start + count;
   }
 
-  /** Judge the request and hand it to the sink; on "not now" stay in `Offer`. */
+  /**
+   * Validates the request and passes it to the sink. If the sink defers it, the phase remains
+   * `Offer`.
+   */
   #offer(): void {
     const request = this.#request;
     this.#phase = Phase.Offer;
@@ -347,7 +356,8 @@ export class NbdSession {
     if (error !== NBD_ERROR.OK) {
       this.#verdict = error;
       if (request.payload > 0) {
-        // The answer comes after the payload: libnbd does not look for it before all is sent.
+        // Discard the payload before replying, because libnbd does not expect the reply until it
+        // has sent everything.
         this.#left = request.payload;
         request.payload = 0;
         this.#phase = Phase.Drain;
@@ -375,12 +385,12 @@ export class NbdSession {
     }
   }
 
-  /** The sink refuses the request itself, or wants to be asked again later. */
+  /** Sends the error if the sink rejected the request. Otherwise the request stays deferred. */
   #notTaken(): void {
     if (this.#verdict !== NBD_ERROR.OK) this.#offer();
   }
 
-  /** What is wrong with the request; once something was found, it stays. */
+  /** Returns the error for the request, or OK. An error that was found earlier takes precedence. */
   #judge(request: NbdRequest): NbdError {
     if (this.#verdict !== NBD_ERROR.OK) return this.#verdict;
     return this.#refusal !== NBD_ERROR.OK ? this.#refusal : this.#rules!.check(request);

@@ -4,8 +4,8 @@ import type { NbdRequest } from "./requests.ts";
 import type { NbdNegotiated } from "./types.ts";
 
 /**
- * Where the payload of a WRITE goes. The session owns one such object and hands it to
- * {@link NbdSink.write}, which sets all fields; the session reads them until the payload is whole.
+ * The destination of a WRITE payload. The session passes its single instance to {@link
+ * NbdSink.write}, which fills it in. The session uses it until the payload is complete.
  */
 export interface NbdTarget {
   /** The sink's own number for the request, given back in {@link NbdSink.writeReady}. */
@@ -13,49 +13,61 @@ export interface NbdTarget {
   buffer: Uint8Array;
   /** Index in `buffer` of the payload's first byte. */
   at: number;
-  /** Bytes that go there: all of the payload, unless the sink sets less. */
+  /**
+   * The number of bytes to store in `buffer`. It is the whole payload unless the sink reduces it.
+   */
   length: number;
 }
 
 /**
- * What a session calls, synchronously, from within `consume`, `received` and `resume`. Calls must
- * not enter the session again. The `request` object is reused for every request: copy what is
- * needed later. A call that returns `false` says "not now": the session pauses and repeats the
- * call on `resume()`; after `refuseOffered` it says "never".
+ * The callbacks of a session. They are called synchronously from `consume`, `received` and
+ * `resume`, and must not reenter the session. The `request` object is reused, so the sink must copy
+ * what it needs later.
+ *
+ * A callback returns false to defer a request. The session then pauses, and repeats the call on
+ * `resume()`. To reject a request, the callback calls `refuseOffered` before it returns false.
  */
 export interface NbdSink {
   /** Handshake bytes to send, in order. The array belongs to the sink from here on. */
   send(bytes: Uint8Array): void;
   /**
-   * The client was granted STARTTLS and the answer is sent: TLS begins with the next byte. No further
-   * calls follow; {@link NbdSession.overTls} makes the session that goes on within TLS.
+   * STARTTLS has been acknowledged, so TLS begins with the next byte. This is the last callback.
+   * Use {@link NbdSession.overTls} to continue inside TLS.
    */
   startTls(): void;
   /**
-   * The handshake is done, once the client has `reply`, which belongs to the sink; requests follow.
-   * `false`: the connection goes elsewhere. Then no further calls follow, and `consume` returns the
-   * index of the first byte after the handshake.
+   * The handshake has succeeded, and the sink must send `reply`, which it now owns. The sink
+   * returns false to hand the connection to another session. In that case no further callbacks
+   * follow, and `consume` returns the index of the first byte after the handshake.
    */
   established(negotiated: NbdNegotiated, reply: Uint8Array): boolean;
   /**
-   * A valid READ, FLUSH, TRIM, CACHE, WRITE_ZEROES or BLOCK_STATUS: within the export, aligned, not
-   * empty (FLUSH excepted), a READ no longer than `maximumPayload`. The others may be as long as the
-   * export.
+   * Offers a valid READ, FLUSH, TRIM, CACHE, WRITE_ZEROES or BLOCK_STATUS. Its range is aligned,
+   * within the export and, except for FLUSH, not empty. Only a READ is limited to `maximumPayload`.
    */
   request(request: NbdRequest): boolean;
-  /** A valid WRITE: say where its payload goes. Followed by `writeReady` or the connection's end. */
+  /**
+   * Offers a valid WRITE, for which the sink fills in `target`. `writeReady` follows unless the
+   * connection ends.
+   */
   write(request: NbdRequest, target: NbdTarget): boolean;
-  /** Where does the next part of the payload go? Asked only after a `target.length` below what was left. */
+  /**
+   * Asks for the next target of a payload, if the sink made the previous one too short for all of
+   * it.
+   */
   writeOn(target: NbdTarget): boolean;
-  /** The payload of the WRITE in `slot` is whole, or the part of it that was to go there. */
+  /** The target with this slot number has received all of its bytes. */
   writeReady(slot: number): void;
-  /** Answer this request with this error; nothing is to be done. */
+  /** The sink must reply with this error, without executing the request. */
   reject(request: NbdRequest, error: NbdError): boolean;
   /**
-   * The client takes leave in good order (DISC or ABORT): answer what is in flight, send what
-   * `send` queued, then close. No further calls follow.
+   * The client has sent DISC or ABORT. The sink completes the requests in flight, sends its queued
+   * output and closes the connection. This is the last callback.
    */
   finish(): void;
-  /** The client broke the protocol: close at once. No further calls follow. */
+  /**
+   * The client has violated the protocol, so the sink closes the connection immediately. This is
+   * the last callback.
+   */
   drop(reason: string): void;
 }

@@ -4,9 +4,12 @@ import type { HeaderStyle } from "./constants.ts";
 /** One export, as the data plane offers it. */
 export interface NbdExport {
   readonly name: string;
-  /** For people; may be empty. */
+  /** A human-readable text, which may be empty. */
   readonly description: string;
-  /** Bytes; a safe integer. Read at every request, so it may grow while clients are connected. */
+  /**
+   * The size in bytes, a safe integer. It is read for every request, so it may grow while clients
+   * are connected.
+   */
   readonly size: number;
   /** Writes are answered with EPERM. */
   readonly readOnly: boolean;
@@ -15,12 +18,15 @@ export interface NbdExport {
   readonly fua: boolean;
   readonly trim: boolean;
   readonly writeZeroes: boolean;
-  /** FAST_ZERO is judged honestly: ENOTSUP unless zeroing is quicker than writing zeroes. */
+  /**
+   * The export supports FAST_ZERO, which fails with ENOTSUP unless zeroing is faster than writing
+   * zeroes.
+   */
   readonly fastZero: boolean;
   readonly cache: boolean;
   /** A flush on one connection covers completed writes of all connections. */
   readonly multiConn: boolean;
-  /** Requests must be multiples of this: a power of two, 1 … 65536. */
+  /** The required alignment of offsets and lengths, a power of two from 1 to 65536. */
   readonly minimumBlock: number;
   /** A power of two, at least 512 and at least `minimumBlock`. */
   readonly preferredBlock: number;
@@ -33,17 +39,17 @@ export interface NbdExport {
 
 /** The exports that this server offers now. */
 export interface ExportTable {
-  /** In the order that clients see. */
+  /** Returns the exports in the order in which they are listed to clients. */
   list(): Iterable<NbdExport>;
   /** The export of that name; `""` asks for the default one. */
   find(name: string): NbdExport | undefined;
 }
 
-/** Bounds on what a client may cost during the handshake. */
+/** Limits on the resources that a client can consume during the handshake. */
 export interface NbdLimits {
   /** Longest option data that is kept, in bytes; longer ones are skipped and answered TOO_BIG. */
   readonly optionBytes: number;
-  /** After so many options without a choice of export the connection is dropped. */
+  /** The connection is dropped if the client sends more than this number of options. */
   readonly options: number;
 }
 
@@ -53,13 +59,13 @@ export interface NbdContext {
   readonly name: string;
 }
 
-/** What a connection knows of TLS. */
+/** The TLS state of a connection. */
 export const enum TlsStage {
-  /** There is none: STARTTLS is refused. */
+  /** TLS is not configured, so STARTTLS is refused. */
   None,
   /** Every option but STARTTLS and ABORT is refused until TLS runs (FORCEDTLS). */
   Required,
-  /** It runs. */
+  /** TLS is active. */
   Running,
 }
 
@@ -68,8 +74,10 @@ export interface NbdNegotiated {
   readonly export: NbdExport;
   /** Transmission flags as sent. */
   readonly flags: number;
-  /** How requests and replies look. */
   readonly style: HeaderStyle;
-  /** Empty: BLOCK_STATUS is refused. A BLOCK_STATUS reply has one chunk for each. */
+  /**
+   * A BLOCK_STATUS reply has one chunk for each of these. If there are none, BLOCK_STATUS is
+   * rejected.
+   */
   readonly contexts: readonly NbdContext[];
 }

@@ -16,7 +16,7 @@ import { writeAll } from "../os/write_all.ts";
 /** The server answered a request with an error. */
 export class NbdRequestError extends Error {
   override readonly name = "NbdRequestError";
-  /** The error value as sent, of `NBD_ERROR`. */
+  /** The `NBD_ERROR` code that the server sent. */
   readonly error: number;
 
   constructor(request: NbdPending) {
@@ -30,7 +30,10 @@ export class NbdRequestError extends Error {
   }
 }
 
-/** The connection is gone, or was never made; what is under way may or may not have been done. */
+/**
+ * The connection was lost or could not be established. Requests in flight may or may not have been
+ * executed.
+ */
 export class NbdConnectionError extends Error {
   override readonly name = "NbdConnectionError";
 }
@@ -39,7 +42,6 @@ const COMMAND_NAMES = new Map<number, string>(
   Object.entries(NBD_CMD).map(([name, value]) => [value, name]),
 );
 
-/** Size of the receive buffer, in bytes. */
 const RECEIVE_BYTES = 256 * 1024;
 
 interface Waiter {
@@ -48,10 +50,10 @@ interface Waiter {
 }
 
 /**
- * One connection to one export. Requests may be issued without waiting for one another; they are
- * answered in any order. Every method rejects with {@link NbdRequestError} if the server says so
- * and with {@link NbdConnectionError} if the connection ends first. Buffers passed in must not be
- * changed until the promise is settled.
+ * A connection to one export. Requests can be issued concurrently, and complete in any order.
+ * Methods reject with {@link NbdRequestError} if the server reports an error, and with {@link
+ * NbdConnectionError} if the connection ends first. A buffer must not be changed until its request
+ * has settled.
  */
 export class NbdConnection {
   readonly #conn: Deno.Conn;
@@ -77,14 +79,15 @@ export class NbdConnection {
       done: (request) => this.#done(request),
       failed: (reason) => {
         this.#settle(reason);
-        // A refused export leaves an ABORT to be sent first: see `open`.
+        // After a failed handshake, `open` closes the socket, because an ABORT may have to be sent
+        // first.
         if (this.#info !== undefined) this.#shut();
       },
     });
     this.#receiving = this.#receive();
   }
 
-  /** Connect to a unix socket's path, or over TCP, and negotiate. Rejects if that fails, and says why. */
+  /** Connects to a Unix socket or a TCP address and performs the handshake. */
   static async open(
     where: string | Deno.ConnectOptions,
     exportName = "",
@@ -120,7 +123,7 @@ export class NbdConnection {
     return (await this.#submit({ type: NBD_CMD.READ, offset, length, data })).data;
   }
 
-  /** Write; with `fua` the data is on stable storage when the promise resolves. */
+  /** With `fua`, the data is on stable storage when the promise resolves. */
   async write(offset: number, data: Uint8Array, { fua = false } = {}): Promise<void> {
     await this.#submit({ type: NBD_CMD.WRITE, flags: flagIf(fua, NBD_CMD_FLAG.FUA), offset, data });
   }
@@ -130,7 +133,7 @@ export class NbdConnection {
     await this.#submit({ type: NBD_CMD.FLUSH });
   }
 
-  /** Tell that the range is no longer needed. */
+  /** Tells the server that the range is no longer needed. */
   async trim(offset: number, length: number, { fua = false } = {}): Promise<void> {
     await this.#submit({
       type: NBD_CMD.TRIM,
@@ -140,7 +143,10 @@ export class NbdConnection {
     });
   }
 
-  /** Make the range read as zeroes; `noHole`: keep it allocated; `fastZero`: ENOTSUP if slow. */
+  /**
+   * Zeroes the range. `noHole` keeps it allocated. With `fastZero`, the request fails with ENOTSUP
+   * if it would be slow.
+   */
   async writeZeroes(
     offset: number,
     length: number,
@@ -151,7 +157,7 @@ export class NbdConnection {
     await this.#submit({ type: NBD_CMD.WRITE_ZEROES, flags, offset, length });
   }
 
-  /** Tell that the range will be read soon. */
+  /** Tells the server that the range will be read soon. */
   async cache(offset: number, length: number): Promise<void> {
     await this.#submit({ type: NBD_CMD.CACHE, offset, length });
   }
@@ -166,7 +172,7 @@ export class NbdConnection {
     return (await this.#submit({ type: NBD_CMD.BLOCK_STATUS, flags, offset, length })).extents;
   }
 
-  /** Let requests under way finish, take leave of the server, close. */
+  /** Waits for the requests in flight, sends DISC and closes the connection. */
   async disconnect(): Promise<void> {
     if (this.#waiters.size > 0) {
       this.#idle ??= Promise.withResolvers();
@@ -177,7 +183,7 @@ export class NbdConnection {
     await this.close();
   }
 
-  /** Close at once; requests under way reject. */
+  /** Closes the connection immediately. Requests in flight are rejected. */
   async close(): Promise<void> {
     this.#end("closed by the client");
     await this.#receiving;
@@ -242,12 +248,14 @@ export class NbdConnection {
     this.#conn.close();
   }
 
-  /** The connection is of no more use, for the first reason given. */
+  /**
+   * Marks the connection as ended and rejects all pending promises. Only the first reason is kept.
+   */
   #settle(reason: string): void {
     if (this.#ended !== undefined) return;
     const error = new NbdConnectionError(`NBD connection: ${reason}`);
     this.#ended = error;
-    // Nobody waits for readiness any more once it was told.
+    // Avoid an unhandled rejection if nothing awaits this promise.
     this.#ready.promise.catch(() => {});
     this.#ready.reject(error);
     for (const waiter of this.#waiters.values()) waiter.reject(error);

@@ -1,6 +1,6 @@
 /** Bindings to the C library's asynchronous I/O (aio(7)), which uses one thread for each busy file. */
 
-/** Places in `struct aiocb`, and its size. */
+/** The field offsets and the size of `struct aiocb`. */
 export const AIOCB = {
   fd: 0,
   buffer: 16,

@@ -8,7 +8,7 @@ import { check, libc } from "./libc.ts";
 const CLOCK_MONOTONIC = 1;
 const CLOCK_BOOTTIME = 7;
 
-/** struct timespec, as 32-bit halves: no BigInt per reading. */
+/** A `struct timespec`, accessed as 32-bit words to avoid allocating a BigInt for each reading. */
 const timespec = new Uint32Array(4);
 
 function read(clock: number): number {
@@ -17,14 +17,14 @@ function read(clock: number): number {
 }
 
 /**
- * Milliseconds, with fractions, since some moment before the boot. Stands still while the machine
- * is suspended; the same in all processes of this machine.
+ * The monotonic clock, in fractional milliseconds. It stops while the machine is suspended, and is
+ * the same in all processes of the machine.
  */
 export function monotonicMs(): number {
   return read(CLOCK_MONOTONIC);
 }
 
-/** Milliseconds, with fractions, since the boot, the time spent suspended included. */
+/** The time since boot in fractional milliseconds, including time spent suspended. */
 export function boottimeMs(): number {
   return read(CLOCK_BOOTTIME);
 }
@@ -37,7 +37,7 @@ export function processorMs(pid: number): number {
 
 let boot: string | undefined;
 
-/** The kernel's name for this boot, a UUID: another one means that the machine was restarted. */
+/** The kernel's boot ID, a UUID that changes with every reboot. */
 export function bootId(): string {
   return boot ??= Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim();
 }

@@ -138,7 +138,7 @@ const TABLE = [
   [132, "ERFKILL", "Operation not possible due to RF-kill"],
 ] as const;
 
-/** Symbolic name of an error number, as `EAGAIN`. */
+/** The symbolic name of an error number, such as `EAGAIN`. */
 export type ErrnoName = (typeof TABLE)[number][1];
 
 /** Error number by name: `ERRNO.EAGAIN` is 11. System calls here return it negated. */

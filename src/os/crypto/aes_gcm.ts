@@ -4,7 +4,7 @@
  * to Deno's implementation.
  */
 
-/** AES-256-GCM. `key`: 32 bytes, `nonce`: 12. */
+/** AES-256-GCM with a 32-byte key and a 12-byte nonce. */
 export interface SystemGcm {
   /** Writes ciphertext and tag to `into`, which has room for 16 bytes more than `plain`. */
   seal(
@@ -14,18 +14,21 @@ export interface SystemGcm {
     plain: Uint8Array,
     into: Uint8Array,
   ): void;
-  /** The plain text of ciphertext and tag; null: they are not what was sealed. */
+  /** Decrypts a ciphertext that is followed by its tag. Returns null if authentication fails. */
   open(
     key: Uint8Array,
     nonce: Uint8Array,
     aad: Uint8Array,
     sealed: Uint8Array,
   ): Uint8Array | null;
-  /** Writes to `tag` the GMAC of the parts, one behind the other. A key's bytes must never change. */
+  /**
+   * Writes the GMAC of the concatenated parts to `tag`. Keys are cached by identity, so their bytes
+   * must never change.
+   */
   gmac(key: Uint8Array, nonce: Uint8Array, parts: readonly Uint8Array[], tag: Uint8Array): void;
 }
 
-/** Of OpenSSL 3 and 1.1, as distributions name them. */
+/** The library names of OpenSSL 3 and 1.1. */
 const LIBRARIES = ["libcrypto.so.3", "libcrypto.so.1.1"];
 const GET_TAG = 0x10;
 const SET_TAG = 0x11;
@@ -41,7 +44,8 @@ const SYMBOLS = {
   EVP_CipherUpdate: { parameters: ["pointer", "buffer", "buffer", "buffer", "i32"], result: "i32" },
   EVP_CipherFinal_ex: { parameters: ["pointer", "buffer", "buffer"], result: "i32" },
   EVP_CIPHER_CTX_ctrl: { parameters: ["pointer", "i32", "i32", "buffer"], result: "i32" },
-  // Functions from above under other names, with pointers where null is passed for each frame.
+  // Aliases for the calls that are made for each frame. Arguments that are always null are declared
+  // as pointers.
   setNonce: {
     name: "EVP_CipherInit_ex",
     parameters: ["pointer", "pointer", "pointer", "pointer", "buffer", "i32"],
@@ -56,7 +60,7 @@ const SYMBOLS = {
 
 let found: SystemGcm | null | undefined;
 
-/** The system's; null if there is none. */
+/** Returns the implementation from the system's OpenSSL, or null if the library is missing. */
 export function systemGcm(): SystemGcm | null {
   found ??= load();
   return found;
@@ -67,7 +71,7 @@ function load(): SystemGcm | null {
     try {
       return gcmOf(Deno.dlopen(name, SYMBOLS).symbols);
     } catch {
-      // The next one, or none.
+      // Try the next library.
     }
   }
   return null;
@@ -79,7 +83,10 @@ function check(result: number): void {
   if (result !== 1) throw new Error("libcrypto failed to encrypt");
 }
 
-/** To set a key up costs more than a short frame: those of a link's two directions stay set up. */
+/**
+ * Setting up a key costs more than authenticating a short frame, so two keys are cached, one for
+ * each direction of a link.
+ */
 function gmacOf(lib: Library, cipher: Deno.PointerObject): SystemGcm["gmac"] {
   const contexts = [lib.EVP_CIPHER_CTX_new(), lib.EVP_CIPHER_CTX_new()];
   if (contexts.includes(null)) throw new Error("libcrypto does not provide AES-256-GCM");
@@ -131,7 +138,10 @@ function gcmOf(lib: Library): SystemGcm {
   };
 }
 
-/** Shared memory is passed like any other: it is read and written before the call returns. */
+/**
+ * Casts a view that may be of shared memory. This is safe because the library uses it only during
+ * the call.
+ */
 function bytes(view: Uint8Array): Uint8Array<ArrayBuffer> {
   return view as Uint8Array<ArrayBuffer>;
 }

@@ -7,7 +7,7 @@
  * @module
  */
 
-/** As every distribution names it; the number is that of the binary interface. */
+/** All distributions use this name. The number is the ABI version. */
 const LIBRARY = "libssl.so.3";
 
 const SYMBOLS = {
@@ -44,12 +44,12 @@ const SYMBOLS = {
   X509_verify_cert_error_string: { parameters: ["i64"], result: "pointer" },
 } as const satisfies Deno.ForeignLibraryInterface;
 
-/** Its functions, with parameters ordered as in their manual pages. */
+/** The library's functions, with the parameters of their manual pages. */
 export type OpenSsl = Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
 
 let loaded: OpenSsl | undefined;
 
-/** The library. Throws an Error that names the package when it cannot be had. */
+/** Loads the library. If it is missing, throws an error that names the package to install. */
 export function openSsl(): OpenSsl {
   try {
     return loaded ??= Deno.dlopen(LIBRARY, SYMBOLS).symbols;
@@ -62,7 +62,7 @@ export function openSsl(): OpenSsl {
   }
 }
 
-/** Why the last call failed, first cause first; empties the queue. */
+/** Empties OpenSSL's error queue and returns its messages, oldest first. */
 export function reasons(ssl: OpenSsl): string {
   const texts: string[] = [];
   for (let code = ssl.ERR_get_error(); code !== 0n; code = ssl.ERR_get_error()) {
@@ -72,7 +72,7 @@ export function reasons(ssl: OpenSsl): string {
   return texts.join(", ");
 }
 
-/** The text at this address, up to its zero byte. */
+/** Reads the NUL-terminated string at this address. */
 export function textAt(pointer: Deno.PointerObject): string {
   return new Deno.UnsafePointerView(pointer).getCString();
 }

@@ -12,33 +12,37 @@ import { ERRNO, errnoText } from "../errno.ts";
 import { cString, lastErrno } from "../libc.ts";
 import { type OpenSsl, openSsl, reasons, textAt } from "./openssl.ts";
 
-/** Files in PEM. */
+/** The paths of the PEM files for TLS with certificates. */
 export interface TlsCertificate {
-  /** Of this server, with the intermediate ones. */
+  /** The server's certificate, followed by any intermediate certificates. */
   readonly certificate: string;
-  /** Its key, without a passphrase. */
+  /** The server's private key, which must not have a passphrase. */
   readonly key: string;
   /**
-   * Clients show a certificate of one of these authorities. Without it they are not asked for one. Where
-   * a revocation list (CRL) is in the file, too, what it names is refused, and all if it is out of date.
+   * If this is set, clients must present a certificate from one of these authorities. If the file
+   * also contains a revocation list (CRL), revoked certificates are refused, and all are refused
+   * once the list has expired.
    */
   readonly ca?: string | undefined;
 }
 
-/** Keys that clients have in common with the server, by their names. */
+/** Pre-shared keys, indexed by client identity. */
 export type TlsKeys = ReadonlyMap<string, Uint8Array>;
 
-/** Nothing now: the socket has no more, or takes no more. Other results are bytes. */
+/** The result of a read or write that would block. Positive results are byte counts. */
 export const TLS_AGAIN = -1;
 /** The client has ended the stream. */
 export const TLS_END = 0;
 
 const FILETYPE_PEM = 1;
-/** SSL_CTRL_*: what SSL_CTX_ctrl is asked for. */
+/** The SSL_CTRL_* commands of SSL_CTX_ctrl. */
 const CONTROL = { MODE: 33, READ_AHEAD: 41, CACHE_MODE: 44, DH_AUTO: 118, LEAST_VERSION: 123 };
 const MODE_ACCEPT_MOVING_WRITE_BUFFER = 2;
 const TLS_1_2 = 0x303;
-/** SSL_OP_*. An end without close_notify is an end: NBD says how long everything is. */
+/**
+ * SSL_OP_* flags. EOF without close_notify is accepted, because the lengths in NBD messages reveal
+ * truncation.
+ */
 const OPTIONS = {
   IGNORE_UNEXPECTED_EOF: 1n << 7n,
   NO_TICKET: 1n << 14n,
@@ -51,28 +55,33 @@ const VERIFY_FAIL_IF_NO_PEER_CERT = 2;
 const VERIFY_REVOCATIONS = 4n;
 const ERROR = { SSL: 1, WANT_READ: 2, WANT_WRITE: 3, SYSCALL: 5, ZERO_RETURN: 6 };
 
-/** For TLS 1.3. OpenSSL takes a pre-shared key with suites of SHA-256 only. */
+/** The cipher suites for TLS 1.3. OpenSSL accepts pre-shared keys only with the SHA-256 suites. */
 const SUITES = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
-/** For TLS 1.2, where other suites have no forward secrecy or are broken. */
+/** The cipher suites for TLS 1.2. The others lack forward secrecy or are broken. */
 const CERTIFICATE_CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20";
 const KEY_CIPHERS = "kECDHEPSK+CHACHA20:kDHEPSK+AESGCM";
 
-/** Keys of the handshake that is going on: the library asks for them within {@linkcode TlsStream}. */
+/**
+ * The keys that the PSK callback consults during the current call of {@linkcode
+ * TlsStream.handshake}.
+ */
 let asked: TlsKeys | null = null;
-/** The name that they do not have, as the client gave it. */
+/** The client identity for which the PSK callback found no key. */
 let stranger: string | null = null;
-/** For the library's life, since a connection may ask after its context was replaced. */
+/**
+ * The callback is never freed, because a connection can use it after its context has been replaced.
+ */
 let answer: ReturnType<typeof answerKeys> | undefined;
-/** An empty passphrase: the library would ask for one on the terminal. */
+/** Without this empty passphrase, the library would prompt on the terminal for an encrypted key. */
 const NO_PASSPHRASE = cString("");
 
-/** What a TLS server shows and asks for, for any number of connections. */
+/** A server's credentials and its requirements for clients, shared by any number of connections. */
 export class TlsContext {
   readonly #ssl: OpenSsl;
   readonly #context: Deno.PointerObject;
   readonly #keys: TlsKeys | null;
 
-  /** Throws an Error that says what cannot be used, and why. */
+  /** Throws if the credentials cannot be used. */
   constructor(credentials: TlsCertificate | TlsKeys) {
     const ssl = openSsl();
     const context = ssl.SSL_CTX_new(ssl.TLS_server_method());
@@ -90,7 +99,7 @@ export class TlsContext {
     }
   }
 
-  /** Begins TLS on a connected socket, which must not block and stays the caller's. */
+  /** Starts TLS on a connected, non-blocking socket. The caller still owns the socket. */
   accept(fd: number): TlsStream {
     const stream = this.#ssl.SSL_new(this.#context);
     if (stream === null || this.#ssl.SSL_set_fd(stream, fd) !== 1) {
@@ -100,7 +109,7 @@ export class TlsContext {
     return new TlsStream(this.#ssl, stream, this.#keys);
   }
 
-  /** Gives the context back; streams of it go on. */
+  /** Frees the context. Existing streams remain usable. */
   free(): void {
     this.#ssl.SSL_CTX_free(this.#context);
   }
@@ -116,7 +125,7 @@ export class TlsContext {
     this.#done(this.#ssl.SSL_CTX_set_ciphersuites(this.#context, cString(SUITES)), "TLS 1.3");
   }
 
-  /** The server's certificate, and whether clients need one. */
+  /** Loads the server's certificate, and requires client certificates if `ca` is set. */
   #present({ certificate, key, ca }: TlsCertificate): void {
     const ssl = this.#ssl;
     const context = this.#context;
@@ -152,7 +161,7 @@ export class TlsContext {
   }
 }
 
-/** One connection. What fails throws an Error with the reason; then only `free` is left. */
+/** One TLS connection. After a method has thrown, only `free` may be called. */
 export class TlsStream {
   readonly #ssl: OpenSsl;
   readonly #stream: Deno.PointerObject;
@@ -166,44 +175,50 @@ export class TlsStream {
     this.#keys = keys;
   }
 
-  /** Goes on with the handshake. True: it is done, and the client is who it should be. */
+  /**
+   * Continues the handshake. Returns true once it has completed, including any authentication of
+   * the client.
+   */
   handshake(): boolean {
     [asked, stranger] = [this.#keys, null];
     const result = this.#ssl.SSL_accept(this.#stream);
     asked = null;
     this.#stranger = stranger;
     if (result !== 1) return this.#failed(result) === TLS_END ? this.#hungUp() : false;
-    // Whatever was tried on the way to success.
+    // Even a successful handshake can leave entries in the error queue.
     reasons(this.#ssl);
     return true;
   }
 
-  /** Reads at most one record into `bytes`: how many, {@linkcode TLS_AGAIN} or {@linkcode TLS_END}. */
+  /**
+   * Reads at most one record. Returns the number of bytes, {@linkcode TLS_AGAIN} or {@linkcode
+   * TLS_END}.
+   */
   read(bytes: Uint8Array<ArrayBuffer>): number {
     const result = this.#ssl.SSL_read(this.#stream, bytes, bytes.length);
     return result > 0 ? result : this.#failed(result);
   }
 
   /**
-   * Writes all of `bytes`: their number, or {@linkcode TLS_AGAIN}. Then the next call of `write` has to
-   * begin with the same bytes, a part of which may have left.
+   * Writes all of `bytes` and returns their number, or returns {@linkcode TLS_AGAIN}. In that case
+   * some may already have been sent, so the next call must begin with the same bytes.
    */
   write(bytes: Uint8Array<ArrayBuffer>): number {
     const result = this.#ssl.SSL_write(this.#stream, bytes, bytes.length);
     return result > 0 ? result : this.#failed(result);
   }
 
-  /** Tells the client that nothing follows (close_notify). False: the socket takes nothing now. */
+  /** Sends close_notify. Returns false if the socket would block. */
   end(): boolean {
     const result = this.#ssl.SSL_shutdown(this.#stream);
     const full = result < 0 &&
       this.#ssl.SSL_get_error(this.#stream, result) === ERROR.WANT_WRITE;
-    // A client that is gone needs no farewell.
+    // Ignore other errors, because a disconnected client does not need the notification.
     reasons(this.#ssl);
     return !full;
   }
 
-  /** Gives the memory back. The socket stays open. */
+  /** Frees the stream without closing the socket. */
   free(): void {
     this.#ssl.SSL_free(this.#stream);
   }
@@ -229,7 +244,10 @@ export class TlsStream {
     throw new Error("the client closed the connection");
   }
 
-  /** Which name, or what fault of the certificate, says more than that it was refused. */
+  /**
+   * Describes the failure, including the unknown PSK identity or the certificate error if there is
+   * one.
+   */
   #why(): string {
     const why = reasons(this.#ssl);
     if (this.#stranger !== null) return `${why}: no key for ${JSON.stringify(this.#stranger)}`;
@@ -246,10 +264,12 @@ function answerKeys() {
   );
 }
 
-/** Writes the key of this client to `key`; returns its length, or 0 for a client that nobody knows. */
+/**
+ * Copies the client's pre-shared key to `key`. Returns its length, or 0 if the client is unknown.
+ */
 function keyFor(name: Deno.PointerValue, key: Deno.PointerValue, room: number): number {
   if (name === null || key === null) return 0;
-  // A name may be any bytes, and nothing may be thrown through the library.
+  // Decode leniently, because the name can be invalid UTF-8 and a callback must not throw.
   const client = new TextDecoder().decode(bytesAt(name));
   const bytes = asked?.get(client);
   if (bytes === undefined || bytes.length > room) {
@@ -260,7 +280,7 @@ function keyFor(name: Deno.PointerValue, key: Deno.PointerValue, room: number): 
   return bytes.length;
 }
 
-/** A copy of what stands there up to the zero byte. */
+/** Copies the bytes of a NUL-terminated string. */
 function bytesAt(pointer: Deno.PointerObject): Uint8Array {
   const view = new Deno.UnsafePointerView(pointer);
   const bytes: number[] = [];

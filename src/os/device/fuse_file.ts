@@ -80,7 +80,6 @@ export class FuseFile implements AsyncDisposable {
     return this.#served;
   }
 
-  /** Ends the connection. */
   close(): void {
     if (this.#fd >= 0) closeSync(this.#fd);
     this.#fd = -1;

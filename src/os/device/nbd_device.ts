@@ -10,7 +10,7 @@ import { OsError } from "../libc.ts";
 import { type Attribute, decodeAttributes, nest, u32, u64 } from "../net/netlink_message.ts";
 import { askAside, failure, NETLINK, requestAside } from "../net/netlink_socket.ts";
 
-/** Who knows the numbers of the others. */
+/** The generic netlink controller, which resolves family names to numbers. */
 const CONTROLLER = { ID: 16, GETFAMILY: 3, FAMILY_ID: 1, FAMILY_NAME: 2 } as const;
 const COMMAND = { CONNECT: 1, DISCONNECT: 2, RECONFIGURE: 3 } as const;
 const ATTRIBUTE = {
@@ -26,38 +26,41 @@ const ATTRIBUTE = {
 const SOCKET_ITEM = 1;
 const SOCKET_FD = 1;
 
-/** A device, and who may change it: a name that the kernel keeps with it since Linux 5.14. */
+/**
+ * A device and its backend identifier. Since Linux 5.14, the kernel stores the identifier and
+ * requires it for changes.
+ */
 export interface NbdDevice {
   readonly index: number;
   readonly backend: string;
 }
 
-/** How the kernel is to use a connection whose handshake is done. */
+/** The parameters for attaching a device to a socket that has completed the NBD handshake. */
 export interface NbdConnect extends NbdDevice {
   readonly fd: number;
-  /** Bytes. */
+  /** The size in bytes. */
   readonly size: number;
   readonly blockSize: number;
   /** Transmission flags. */
   readonly flags: number;
-  /** Requests wait for a new connection for so many seconds before they fail. */
+  /** The number of seconds for which requests wait for a new connection before they fail. */
   readonly reconnect: number;
 }
 
-/** What is to change: another size, or a connection in place of a broken one. */
+/** A new size for a device, or a socket that replaces its broken connection. */
 export interface NbdChange extends NbdDevice {
   readonly size?: number;
   readonly fd?: number;
 }
 
-/** Attributes of a request to connect. */
 export function connectAttributes(connect: NbdConnect): Attribute[] {
   return [
     ...deviceAttributes(connect),
     [ATTRIBUTE.SIZE_BYTES, u64(connect.size)],
     [ATTRIBUTE.BLOCK_SIZE_BYTES, u64(connect.blockSize)],
-    // None: the volume answers each request in time, with an error if need be. What got lost with a broken
-    // connection the kernel sends again after the io_timeout of its queue.
+    // Disable the timeout, because the volume answers every request in time, if necessary with an
+    // error. The kernel resends requests that were lost with a connection after the queue's
+    // io_timeout.
     [ATTRIBUTE.TIMEOUT, u64(0)],
     [ATTRIBUTE.DEAD_CONN_TIMEOUT, u64(connect.reconnect)],
     [ATTRIBUTE.SERVER_FLAGS, u64(connect.flags)],
@@ -65,7 +68,6 @@ export function connectAttributes(connect: NbdConnect): Attribute[] {
   ];
 }
 
-/** Attributes of a request to change a device. */
 export function changeAttributes({ size, fd, ...device }: NbdChange): Attribute[] {
   const attributes = deviceAttributes(device);
   if (size !== undefined) attributes.push([ATTRIBUTE.SIZE_BYTES, u64(size)]);
@@ -84,20 +86,23 @@ function sockets(fd: number): Uint8Array {
   return nest([[SOCKET_ITEM, nest([[SOCKET_FD, u32(fd)]])]]);
 }
 
-/** Connects a device. Rejects with an OsError; EBUSY: somebody has connected it, or opens it just now. */
+/**
+ * Connects a device. Rejects with an OsError, which is EBUSY if the device is already connected or
+ * is being opened.
+ */
 export function connectNbd(connect: NbdConnect): Promise<void> {
   return change(COMMAND.CONNECT, connect.index, connectAttributes(connect));
 }
 
 /**
- * Changes a connected device. Rejects with an OsError. While its connection is not broken the kernel takes no
- * other one, and says nothing of that.
+ * Reconfigures a connected device, or rejects with an OsError. The kernel silently ignores a new
+ * socket unless the current connection is broken.
  */
 export function changeNbd(changed: NbdChange): Promise<void> {
   return change(COMMAND.RECONFIGURE, changed.index, changeAttributes(changed));
 }
 
-/** Disconnects a device; whoever has it open gets errors. Rejects with an OsError. */
+/** Disconnects a device, or rejects with an OsError. Processes that have it open get I/O errors. */
 export function disconnectNbd(device: NbdDevice): Promise<void> {
   return change(COMMAND.DISCONNECT, device.index, deviceAttributes(device));
 }
@@ -114,7 +119,7 @@ async function change(
   if (answer.errno !== 0) throw failure(what, answer.errno, answer.text);
 }
 
-/** The number by which this kernel knows the family "nbd". */
+/** Looks up the number of the generic netlink family "nbd". */
 async function findFamily(): Promise<number> {
   const header = Uint8Array.of(CONTROLLER.GETFAMILY, 1, 0, 0);
   const name: Attribute = [CONTROLLER.FAMILY_NAME, new TextEncoder().encode("nbd\0")];

@@ -8,7 +8,7 @@ import { check, closeQuietly, cString, lastErrno, libc, OsError } from "../libc.
 import { ERRNO } from "../errno.ts";
 
 const O_RDWR = 2;
-/** It does not become this process's terminal, whose end would end the process. */
+/** Keeps the line from becoming the controlling terminal, where a hangup would kill the process. */
 const O_NOCTTY = 0o400;
 const O_NONBLOCK = 0o4000;
 const O_CLOEXEC = 0o2000000;
@@ -26,7 +26,7 @@ const CRTSCTS = 0o20000000000;
 const TCSANOW = 0;
 const TCIOFLUSH = 2;
 const TIOCEXCL = 0x540c;
-/** A closed line has let go of its thread after so long, milliseconds. */
+/** The poll timeout in milliseconds, which bounds how long closing the line takes. */
 const LONGEST_WAIT = 250;
 
 const termios = Deno.dlopen("libc.so.6", {
@@ -38,17 +38,17 @@ const termios = Deno.dlopen("libc.so.6", {
   poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
 });
 
-/** A serial line that is open. */
+/** An open serial line. */
 export class SerialLine {
   readonly #path: string;
   readonly #fd: number;
   readonly #buffer = new Uint8Array(4096);
   #reading: Promise<unknown> = Promise.resolve();
-  /** As the kernel has them since this line was opened. */
+  /** The termios settings as read back after opening, for detecting changes by other programs. */
   readonly #settings = new Uint8Array(TERMIOS_BYTES);
   #closed = false;
 
-  /** `speed`: bits a second, one that serial lines have. Throws an OsError. */
+  /** `speed` must be a standard baud rate. Throws an OsError. */
   constructor(path: string, speed: number) {
     this.#path = path;
     const flags = O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC;
@@ -61,7 +61,10 @@ export class SerialLine {
     }
   }
 
-  /** Hands bytes to the line, as far as its buffer takes them: the rest is lost. Throws an OsError. */
+  /**
+   * Writes without blocking, and drops what does not fit into the kernel's buffer. Throws an
+   * OsError.
+   */
   write(bytes: Uint8Array<ArrayBuffer>): void {
     if (this.#closed || libc.write(this.#fd, bytes, bytes.length) >= 0) return;
     const errno = lastErrno();
@@ -71,8 +74,8 @@ export class SerialLine {
   }
 
   /**
-   * Waits for bytes; null when the line was closed. Rejects with an OsError when it is gone, and with the mend
-   * when somebody else has taken it.
+   * Waits for bytes, or returns null once the line is closed. Rejects with an OsError if the device
+   * disappears, and with instructions if another program reconfigures it.
    */
   async read(): Promise<Uint8Array | null> {
     const wanted = new Int32Array([this.#fd, POLLIN]);
@@ -93,17 +96,21 @@ export class SerialLine {
     return null;
   }
 
-  /** Closes the line when nobody waits for it any more, which is soon. */
+  /** Waits for a pending poll to return, and then closes the line. */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
     await this.#reading;
-    // The kernel would wait for what is still to be sent: up to 30 s where the other end has stopped it.
+    // Discard unsent output. Otherwise close(2) can block for 30 s if the other end has stopped the
+    // flow.
     termios.symbols.tcflush(this.#fd, TCIOFLUSH);
     closeQuietly(this.#fd);
   }
 
-  /** Bytes would wait for the end of a line, or come back, and that would not end with whoever did it. */
+  /**
+   * Throws if another program has changed the settings. It may have enabled line buffering or echo,
+   * which persist after it exits.
+   */
   #checkSettings(): void {
     const now = new Uint8Array(TERMIOS_BYTES);
     if (termios.symbols.tcgetattr(this.#fd, now) < 0) return;
@@ -128,7 +135,8 @@ export class SerialLine {
     view.setUint32(IFLAG, (view.getUint32(IFLAG, true) & ~(IXOFF | IXANY)) >>> 0, true);
     check(tcsetattr(this.#fd, TCSANOW, settings), "tcsetattr", this.#path);
     check(tcgetattr(this.#fd, this.#settings), "tcgetattr", this.#path);
-    // Whoever opens it later would take half of what arrives. Root may.
+    // Prevent further opens, because a second reader would steal input. This does not restrict
+    // root.
     libc.ioctl(this.#fd, TIOCEXCL, null);
   }
 }

@@ -13,7 +13,7 @@ import { check, closeQuietly, cString, libc, OsError } from "../libc.ts";
 const O_WRONLY = 1;
 const O_NONBLOCK = 0o4000;
 const O_CLOEXEC = 0o2000000;
-/** linux/watchdog.h, the same on x86_64 and aarch64. */
+/** The ioctl numbers from linux/watchdog.h, which are the same on x86_64 and aarch64. */
 const WDIOC = {
   GETSUPPORT: 0x80285700,
   GETBOOTSTATUS: 0x80045702,
@@ -28,25 +28,25 @@ const IPMI = { identity: "IPMI", parameters: "/sys/module/ipmi_watchdog/paramete
 
 /** An armed watchdog. */
 export interface Watchdog {
-  /** What its driver calls it. */
+  /** The name that the driver reports. */
   readonly identity: string;
-  /** Seconds from the last sign of life to the reset: some devices round what they were asked for. */
+  /** The seconds from the last keepalive to the reset. Some devices round the requested value. */
   readonly timeout: number;
-  /** Nothing switches it off again before the next boot. */
+  /** True if the watchdog cannot be disarmed before the next boot (`nowayout`). */
   readonly stays: boolean;
-  /** The last boot followed upon a reset by it, as far as it can tell. */
+  /** True if the device reports that it caused the last reboot. */
   readonly hasFired: boolean;
-  /** Gives a sign of life. Throws an OsError if the device does not take it. */
+  /** Sends a keepalive. Throws an OsError if that fails. */
   feed(): void;
-  /** Switches it off, unless it `stays`. */
+  /** Disarms the watchdog if the driver allows it. */
   disarm(): void;
-  /** Has the machine reset as soon as the device can. It must not be fed any more. */
+  /** Makes the device reset the machine as soon as possible. It must not be fed afterwards. */
   expire(): void;
-  /** Has the kernel restart the machine at once, without writing anything back; throws if it does not. */
+  /** Makes the kernel reboot immediately, without syncing disks. Throws if that fails. */
   restart(): void;
 }
 
-/** Opens a device, which arms it. Throws an OsError, or an Error that says why it is of no use. */
+/** Opens a watchdog device, which arms it. Throws if it cannot be opened or is unsuitable. */
 export function armWatchdog(path: string, seconds: number): Watchdog {
   const fd = check(
     libc.open(cString(path), O_WRONLY | O_NONBLOCK | O_CLOEXEC, 0),
@@ -56,7 +56,7 @@ export function armWatchdog(path: string, seconds: number): Watchdog {
   if (Deno.statSync(path).isFifo) return new WatchingProgram(fd, path, seconds);
   const info = new Uint8Array(40);
   if (libc.ioctl(fd, WDIOC.GETSUPPORT, info) < 0) {
-    // Nothing is written to what may be somebody's disk.
+    // Do not write the disarming character, because the path might be a disk.
     closeQuietly(fd);
     throw new Error(`${path} is not a watchdog device`);
   }
@@ -112,7 +112,7 @@ class KernelWatchdog implements Watchdog {
         this.#number("SETTIMEOUT", seconds);
         return;
       } catch (error) {
-        // It is shorter than this device can.
+        // The device does not support such a short timeout, so try a longer one.
         if (!(error instanceof OsError)) throw error;
       }
     }
@@ -129,7 +129,7 @@ class KernelWatchdog implements Watchdog {
   }
 }
 
-/** The reader of a named pipe. */
+/** A watchdog implemented by a program that reads a named pipe. */
 class WatchingProgram implements Watchdog {
   readonly identity = "a program";
   readonly stays = false;

@@ -12,8 +12,9 @@ const aside = Deno.dlopen("libc.so.6", {
 });
 
 /**
- * Does the kernel keep this block device for a file system, mounted wherever or being written back, for swap, or
- * for another device? Another thread asks, as the device may take its time.
+ * Whether the kernel holds this block device for swap, for a stacked device, or for a file system
+ * that is mounted in any namespace or still being written back. The check runs on another thread
+ * because it can block.
  */
 export async function isClaimed(path: string): Promise<boolean> {
   const fd = await aside.symbols.open(cString(path), EXCLUSIVELY);

@@ -8,7 +8,7 @@ const O_RDWR = 2;
 const O_EXCL = 0o200;
 const O_PATH = 0o10000000;
 const O_CLOEXEC = 0o2000000;
-// These two differ between the architectures (asm-generic/fcntl.h, arch/arm64's own).
+// These flags differ between x86_64 (asm-generic/fcntl.h) and arm64.
 const O_DIRECT = Deno.build.arch === "x86_64" ? 0o40000 : 0o200000;
 const O_NOFOLLOW = Deno.build.arch === "x86_64" ? 0o400000 : 0o100000;
 const F_GETFL = 3;
@@ -28,7 +28,10 @@ const CACHESTAT = 451;
 const range = new Uint32Array(4);
 const cacheState = new Uint32Array(10);
 
-/** Does the page cache hold all of this range? False where the kernel (before 6.5) cannot say. */
+/**
+ * Whether the whole range is in the page cache. Always false before Linux 6.5, which added
+ * cachestat(2).
+ */
 export function isCachedRange(fd: number, position: number, length: number): boolean {
   range[0] = position;
   range[1] = position / TWO_32;
@@ -42,22 +45,26 @@ export function isCachedRange(fd: number, position: number, length: number): boo
 const FADV_DONTNEED = 4;
 
 /**
- * Has the kernel read everything from the disk anew. What it could not write stays in the page cache,
- * marked as if it were on the disk (Rebello et al., Can Applications Recover from fsync Failures?, 2020).
+ * Drops the file's cached pages, so that reads come from the disk. Pages whose writeback failed
+ * would otherwise stay cached and be marked clean (Rebello et al., Can Applications Recover from
+ * fsync Failures?, 2020).
  */
 export function forgetCached(fd: number): void {
-  // Only what is written can be dropped. An error was told to whoever wrote.
+  // Only clean pages can be dropped. Errors are ignored, because they were reported to the writer.
   libc.fdatasync(fd);
   libc.posix_fadvise(fd, 0, 0, FADV_DONTNEED);
 }
 
-/** How {@link openDisk} opens. */
 export interface OpenDiskOptions {
-  /** Refuse writes. */
   readonly readOnly?: boolean;
-  /** Bypass the page cache: offsets, lengths and memory aligned to {@link sectorSize}. */
+  /**
+   * Bypasses the page cache. Offsets, lengths and buffers must be aligned to {@link sectorSize}.
+   */
   readonly direct?: boolean;
-  /** Of a block device: refuse (EBUSY) what is mounted or part of something, and keep it so. */
+  /**
+   * Claims a block device exclusively. Opening fails with EBUSY if it is mounted or otherwise
+   * claimed.
+   */
   readonly exclusive?: boolean;
 }
 
@@ -72,7 +79,7 @@ export function openFlags({ readOnly, direct, exclusive }: OpenDiskOptions): num
     (exclusive ? O_EXCL : 0);
 }
 
-/** Close what {@link openDisk} opened, unless an engine has closed it. */
+/** Closes a descriptor from {@link openDisk}. Do not call this if an engine has closed it. */
 export function closeDisk(fd: number): void {
   check(libc.close(fd), "close", `descriptor ${fd}`);
 }
@@ -82,29 +89,32 @@ export function diskSize(fd: number, subject = `descriptor ${fd}`): number {
   const size = new BigUint64Array(1);
   if (libc.ioctl(fd, BLKGETSIZE64, size) >= 0) return Number(size[0]);
   if (lastErrno() !== ERRNO.ENOTTY && lastErrno() !== ERRNO.EINVAL) throwErrno("ioctl", subject);
-  // Not a block device: a plain file ends where its end is.
+  // This is a regular file, so seek to its end.
   const end = libc.lseek(fd, 0, SEEK_END);
   if (end < 0n) throwErrno("lseek", subject);
   return Number(end);
 }
 
-/** Logical sector size: the alignment that `direct` asks for, and the unit of a torn write. */
+/**
+ * Returns the logical sector size, which is the alignment for direct I/O and the unit of a torn
+ * write.
+ */
 export function sectorSize(fd: number): number {
   const size = new Int32Array(1);
-  // A file has no sectors of its own; no disk in use has larger ones than a page of 4096 bytes.
+  // A regular file has no sector size. Use 4096, the largest that common disks have.
   return libc.ioctl(fd, BLKSSZGET, size) >= 0 && size[0]! > 0 ? size[0]! : 4096;
 }
 
-/** A run of bytes of a file that is all data or all hole. */
+/** A range of a file that is either entirely data or entirely a hole. */
 export interface Extent {
   readonly hole: boolean;
-  /** Byte after the last one of the run, at most the end that was asked for. */
+  /** The exclusive end offset, limited to the end of the requested range. */
   readonly end: number;
 }
 
 /**
- * What lies at byte `position`, up to `end`: data, or a hole that reads as zeroes. A block device, or
- * a file system without this knowledge, is all data.
+ * Returns the extent that starts at `position`, limited to `end`. Block devices, and file systems
+ * that do not report holes, appear to contain only data.
  */
 export function extentAt(fd: number, position: number, end: number): Extent {
   const data = Number(libc.lseek(fd, position, SEEK_DATA));
@@ -123,8 +133,8 @@ function isPlainFile(fd: number): boolean {
 }
 
 /**
- * Gives a socket an owner, a group and a mode; null leaves one as it is. Its directory may be a client's, who
- * must get no other file by putting a link in its place.
+ * Sets the owner, group and mode of a socket. A null ID is left unchanged. Symbolic links are not
+ * followed, because a client that owns the directory could otherwise gain access to any file.
  */
 export function setSocketAccess(
   path: string,

@@ -6,7 +6,10 @@
 import { closeDisk, diskSize, openDisk } from "./files.ts";
 import { type Mapping, mapShared } from "../memory.ts";
 
-/** Maps a file of just this length: a touch beyond its end would be fatal. It stays open. Throws. */
+/**
+ * Maps a file and leaves it open. Throws unless it has exactly this length, because an access
+ * beyond its end would kill the process.
+ */
 export function mapFile(path: string, length: number): Mapping & { readonly fd: number } {
   const fd = openDisk(path);
   try {

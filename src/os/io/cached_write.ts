@@ -8,15 +8,18 @@ import { isCached, isCachedRange } from "../disk/files.ts";
 import { libc, negErrno } from "../libc.ts";
 
 /**
- * Writes go to the page cache in pieces of so many bytes. File systems keep what one call brings in one
- * folio of up to 2 MiB, and ext4 looks at every block of a folio whenever a part of it is written again:
- * after writes of 1 MiB one of 4 KiB takes 20 µs there, after these pieces 2. What is in the page cache
- * already stays as it is, and is written to in one call.
+ * The size of the pieces in which uncached ranges are written. File systems store the data of one
+ * call in a folio of up to 2 MiB, and ext4 visits every block of a folio when a part of it is
+ * rewritten. A 4 KiB write therefore takes 20 µs after writes of 1 MiB, but only 2 µs after writes
+ * of this size. A range that is already cached keeps its folios, so it is written in one call.
  */
 const CACHED_PIECE = 32 * 1024;
-/** Who writes to what the page cache holds probably goes on so: it is asked again after so many writes. */
+/**
+ * After a write has found its range cached, this number of further writes assume the same without
+ * checking.
+ */
 const CACHED_WRITES = 32;
-/** Write to the page cache, or past it: bytes that were taken, or a negated errno if none were. */
+/** Writes synchronously. Returns the number of bytes written, or a negated errno if none were. */
 export function writeNow(
   descriptor: Descriptor,
   address: number,
@@ -36,7 +39,10 @@ export function writeNow(
   return done;
 }
 
-/** Does a write change the page cache's folios no more? */
+/**
+ * True if the write need not be split, because it bypasses the page cache or its range is probably
+ * cached.
+ */
 function takesWhole(descriptor: Descriptor, position: number, length: number): boolean {
   if (!(descriptor.cached ??= isCached(descriptor.fd))) return true;
   if (descriptor.cachedWrites > 0) {

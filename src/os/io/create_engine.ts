@@ -5,24 +5,26 @@ import { IoUring } from "./io_uring.ts";
 import { createIoUringEngine } from "./io_uring_engine.ts";
 import { OsError } from "../libc.ts";
 
-/** How to make an engine. */
 export interface EngineOptions {
-  /** `epoll` asks for the plain engine even where io_uring works. Default: io_uring. */
+  /** `epoll` selects that engine even if io_uring is available. The default is io_uring. */
   readonly prefer?: EngineName;
   /** Submission queue entries of io_uring, a power of two. Default 256. */
   readonly entries?: number;
 }
 
-/** An engine, and why it is this one: the flags of io_uring, or what speaks against it. */
+/**
+ * An engine and the reason for choosing it, which lists io_uring's flags or says why io_uring is
+ * not used.
+ */
 export interface EngineChoice {
   readonly engine: Engine;
   readonly reason: string;
 }
 
 /**
- * Make the best engine that this kernel offers. io_uring may be missing, switched off by
- * `kernel.io_uring_disabled`, forbidden by a container's seccomp filter, or have no memory left for a
- * ring of this size (before Linux 5.12 it counts towards RLIMIT_MEMLOCK): then epoll it is.
+ * Creates an io_uring engine if possible, and otherwise an epoll engine. io_uring can be missing,
+ * disabled by `kernel.io_uring_disabled` or blocked by a seccomp filter. Before Linux 5.12, the
+ * ring can also exceed RLIMIT_MEMLOCK.
  */
 export function createEngine(options: EngineOptions = {}): EngineChoice {
   if (options.prefer === "epoll") {

@@ -13,11 +13,14 @@ const TWO_32 = 4294967296;
 const BLOCK = 1280;
 const SLAB_BLOCKS = 64;
 const SOCKADDR = 64;
-/** Bytes of the longest socket address (struct sockaddr_storage). */
+/** The maximum size of a socket address (`struct sockaddr_storage`). */
 export const SOCKADDR_MAX = 128;
 const IOVEC = SOCKADDR + SOCKADDR_MAX;
 const MAX_PIECES = 64;
-/** Later sends join a message only up to so many bytes, so that buffers come back early. */
+/**
+ * Sends are combined into one message only up to this size, so that their buffers are released
+ * promptly.
+ */
 const JOIN_LIMIT = 256 * 1024;
 
 /** Fixed memory of one socket: `struct msghdr`, a socket address, and an array of `struct iovec`. */
@@ -27,12 +30,12 @@ export interface Block {
   readonly words: Uint32Array;
 }
 
-/** Hands blocks out of a growing number of slabs. */
+/** Allocates blocks from slabs, and adds slabs as needed. */
 export class BlockPool {
   readonly #slabs: Slab[] = [];
   readonly #free: Block[] = [];
 
-  /** Take a block; its content is old. */
+  /** The returned block is not cleared. */
   acquire(): Block {
     if (this.#free.length === 0) {
       const slab = Slab.allocate(BLOCK * SLAB_BLOCKS);
@@ -46,7 +49,7 @@ export class BlockPool {
     return this.#free.pop()!;
   }
 
-  /** Give a block back that no pending operation uses. */
+  /** Returns a block to the pool. No pending operation may still use it. */
   give(block: Block): void {
     this.#free.push(block);
   }
@@ -57,40 +60,45 @@ export class BlockPool {
   }
 }
 
-/** The state of one descriptor. */
 export class Descriptor {
   readonly fd: number;
   /** Set when the descriptor was first used as a socket (or polled). */
   block: Block | undefined = undefined;
-  /** Receives and (with epoll) accepts, first come first served. */
+  /** The queue of receives. The epoll engine also queues accepts here. */
   readonly incoming = new SlotFifo();
-  /** Sends. */
+  /** The queue of sends. */
   readonly outgoing = new SlotFifo();
-  /** Polls and a connect, which wait for no other operation. Used by epoll. */
+  /** The epoll engine's pending polls and connect, which do not wait for other operations. */
   readonly watching = new SlotFifo();
-  /** close() was asked for. */
+  /** True once close() has been called. */
   closing = false;
-  /** Operations in the kernel's hands (io_uring). */
+  /** The number of operations submitted to io_uring and not yet completed. */
   inFlight = 0;
-  /** io_uring: a disk behind the page cache; undefined: not looked at yet. */
+  /** Whether I/O goes through the page cache, or undefined if that has not been checked yet. */
   cached: boolean | undefined = undefined;
-  /** io_uring: tells of connections to a listener. */
+  /**
+   * The epoll instance through which the io_uring engine learns of connections to a listening
+   * socket.
+   */
   watch: Epoll | undefined = undefined;
-  /** Writes to come of which the page cache probably holds the whole range. */
+  /** The number of further writes that assume that their range is in the page cache. */
   cachedWrites = 0;
-  /** io_uring: the first of `incoming` is in flight. */
+  /** True while the head of `incoming` is submitted to io_uring. */
   receiving = false;
-  /** io_uring: last slot of the message in flight, or NO_SLOT. */
+  /** The slot of the last send in the message that is in flight, or NO_SLOT. */
   lastSending = NO_SLOT;
-  /** io_uring: the first of `incoming` is a receive of two pieces that was not tried yet. */
+  /**
+   * True if the head of `incoming` is a two-buffer receive that the io_uring engine has not tried
+   * yet.
+   */
   receivesMore = false;
-  /** Waits through which sends were held back since the last one left. */
+  /** The number of calls of `wait` that have deferred this socket's sends since it last sent. */
   heldBack = 0;
-  /** Is in the engine's list of descriptors with sends to start. */
+  /** True if the descriptor is in the engine's list of sockets with sends to start. */
   listed = false;
-  /** epoll: the kernel reports events of this descriptor. */
+  /** True if the descriptor has been added to epoll. */
   registered = false;
-  /** epoll: no EAGAIN since the last event. */
+  /** The epoll engine clears these flags on EAGAIN, and sets them again on the next event. */
   readable = true;
   writable = true;
 
@@ -133,9 +141,9 @@ export class Descriptor {
   }
 
   /**
-   * Gather what the sends in the queue still have to send into the message header: at most 64
-   * pieces, and nothing behind the header of a file. Sets `lastSending` to the last send with a part in
-   * it; returns the number of pieces.
+   * Builds one message from the unsent parts of the queued sends. It has at most 64 pieces, and
+   * ends after the header of a file send. Sets `lastSending` to the last send included, and returns
+   * the number of pieces.
    */
   gather(ops: OpTable): number {
     const words = this.block!.words;
