@@ -28,7 +28,7 @@ const SYMBOLS = {
   __errno_location: { parameters: [], result: "pointer" },
   accept4: { parameters: ["i32", "usize", "usize", "i32"], result: "i32" },
   bind: { parameters: ["i32", "buffer", "u32"], result: "i32" },
-  // Linux 6.5; glibc has no function of this name.
+  // cachestat(2) was added in Linux 6.5 and has no glibc wrapper.
   cachestat: {
     name: "syscall",
     parameters: ["i64", "i32", "buffer", "buffer", "u32"],
@@ -86,7 +86,10 @@ const SYMBOLS = {
   write: { parameters: ["i32", "buffer", "usize"], result: "i32" },
 } as const;
 
-/** What a parameter takes: Deno's own types ask for a BigInt where its runtime takes a number. */
+/**
+ * The type of a parameter. Deno's own types require a BigInt where its runtime also accepts a
+ * number.
+ */
 type Parameter<T> = T extends "buffer" ? ArrayBufferView<ArrayBuffer> | null
   : T extends "pointer" ? Deno.PointerValue
   : number;
@@ -102,7 +105,7 @@ export type Libc = {
   ) => Result<(typeof SYMBOLS)[K]["result"]>;
 };
 
-/** The functions as the runtime takes them: 64-bit integers are BigInts. */
+/** The signatures of the raw FFI functions, in which 64-bit integers are BigInts. */
 type Raw = {
   readonly [K in keyof typeof SYMBOLS]: (
     ...parameters: RawParameters<(typeof SYMBOLS)[K]["parameters"]>
@@ -118,9 +121,9 @@ const words = new BigInt64Array(7);
 const halves = new Uint32Array(words.buffer);
 
 /**
- * A whole number as the 64-bit argument `index` of a call. Optimized code passes the word on and makes
- * no BigInt of it. A plain number instead would be taken, too, but by code that is thrown away at every
- * call and compiled again.
+ * Converts an integer to the 64-bit argument `index` of a call. Optimized code passes the word
+ * without allocating a BigInt. A plain number would work too, but would make V8 deoptimize and
+ * recompile the caller repeatedly.
  */
 function wide(index: number, value: number): bigint {
   halves[2 * index] = value;
@@ -128,7 +131,7 @@ function wide(index: number, value: number): bigint {
   return words[index]!;
 }
 
-/** The functions themselves, named and with parameters ordered as in their manual pages. */
+/** The C library's functions, with the names and parameters of their manual pages. */
 export const libc: Libc = {
   ...raw,
   accept4: (fd, address, length, flags) =>
@@ -186,9 +189,9 @@ export const libc: Libc = {
 export const PAGE_SIZE = Number(libc.sysconf(30 /* _SC_PAGESIZE */));
 
 /**
- * `errno` of this thread, read straight from memory: a JavaScript isolate (the program, or one
- * Worker) stays on one thread, and a plain load leaves the garbage collector no occasion to
- * make system calls of its own in between.
+ * A view of this thread's `errno`. It stays valid because an isolate never changes threads. A plain
+ * memory load gives the garbage collector no chance to make a system call that overwrites the
+ * value.
  */
 const errnoCell = new Int32Array(
   Deno.UnsafePointerView.getArrayBuffer(libc.__errno_location()!, 4),
@@ -199,22 +202,24 @@ export function lastErrno(): number {
   return errnoCell[0]!;
 }
 
-/** Pass a result of 0 or more on; turn -1 into `-errno`. Allocates nothing. */
+/**
+ * Converts a result of -1 to `-errno`, and returns other results unchanged. It does not allocate.
+ */
 export function negErrno(result: number): number {
   return result < 0 ? -errnoCell[0]! : result;
 }
 
-/** A system call that failed: what was called on what, and the kernel's reason. */
+/** The error of a failed system call. */
 export class OsError extends Error {
   override readonly name = "OsError";
   /** Error number, positive. */
   readonly errno: number;
-  /** Its name, as `EADDRINUSE`. */
+  /** The symbolic name, such as `EADDRINUSE`. */
   readonly code: string;
-  /** The call, as `bind`. */
+  /** The name of the system call, such as `bind`. */
   readonly syscall: string;
 
-  /** `errno` may be given negated, as results are. `subject` is the path, address or device. */
+  /** `errno` may be positive or negated. `subject` is the affected path, address or device. */
   constructor(syscall: string, errno: number, subject = "") {
     super(`${syscall}${subject === "" ? "" : ` ${subject}`}: ${errnoText(errno)}`);
     this.errno = Math.abs(errno);
@@ -228,20 +233,22 @@ export function throwErrno(syscall: string, subject = ""): never {
   throw new OsError(syscall, errnoCell[0]!, subject);
 }
 
-/** Pass a result of 0 or more on; throw for a negative one. */
+/** Throws an {@link OsError} if the result is negative, and otherwise returns it. */
 export function check(result: number, syscall: string, subject = ""): number {
   if (result < 0) throwErrno(syscall, subject);
   return result;
 }
 
-/** Close a descriptor whose state no longer matters. Linux frees it whatever close(2) says. */
+/** Closes a descriptor and ignores errors. Linux frees the descriptor even if close(2) fails. */
 export function closeQuietly(fd: number): void {
   libc.close(fd);
 }
 
 const encoder = new TextEncoder();
 
-/** A zero-terminated UTF-8 string; a path with a zero byte inside is refused, not cut. */
+/**
+ * Encodes a NUL-terminated UTF-8 string. Throws if the text contains NUL, which would truncate it.
+ */
 export function cString(text: string): Uint8Array<ArrayBuffer> {
   if (text.includes("\0")) throw new RangeError("a path or name must not contain a zero byte");
   return encoder.encode(`${text}\0`);

@@ -40,18 +40,15 @@ export function mapShared(fd: number, offset: number, length: number, what: stri
   return map(length, MAP_SHARED | MAP_POPULATE, fd, offset, what);
 }
 
-/** Give a mapping back. Every view of it is dangling afterwards: drop them first. */
+/** Unmaps a region. Its views must not be used afterwards. */
 export function unmap(address: number, length: number): void {
   if (libc.munmap(address, length) < 0) throwErrno("munmap", `0x${address.toString(16)}`);
 }
 
 /** A page-aligned memory area at a fixed address. */
 export class Slab {
-  /** All bytes of the area. */
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** All bytes of the area, for integers at any alignment and in any byte order. */
   readonly view: DataView<ArrayBuffer>;
-  /** Address of the first byte. */
   readonly address: number;
   /** Size in bytes, a whole number of pages. */
   readonly length: number;
@@ -80,8 +77,8 @@ export class Slab {
   }
 
   /**
-   * Address of `length` bytes at `offset`, after the check that they lie inside: the kernel would
-   * write past the end without a word.
+   * Returns the address of a range after checking its bounds, because the kernel would silently
+   * write past the end.
    */
   at(offset: number, length: number): number {
     if (!(offset >= 0 && length >= 0 && offset + length <= this.length) || this.#freed) {
@@ -95,8 +92,8 @@ export class Slab {
   }
 
   /**
-   * Unmap the area. Only when no operation on it is pending; touching `bytes` or `view` afterwards
-   * is a segmentation fault, so drop every copy of them. Freeing twice does nothing.
+   * Unmaps the slab, which no pending operation may still use. Accessing `bytes` or `view`
+   * afterwards causes a segmentation fault. A second call does nothing.
    */
   free(): void {
     if (this.#freed) return;

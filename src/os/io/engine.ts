@@ -34,20 +34,21 @@
  */
 import type { Slab } from "../memory.ts";
 
-/** The two ways to wait for the kernel. */
 export type EngineName = "io_uring" | "epoll";
 
 /** Called once per finished operation; it may start new ones, but must not call `wait`. */
 export type OnDone = (tag: number, result: number) => void;
 
-/** Asynchronous disk and socket I/O: what holds for all operations stands at the top of this file. */
+/**
+ * Asynchronous disk and socket I/O. The module comment states the guarantees common to all
+ * operations.
+ */
 export interface Engine {
-  /** Which facility of the kernel carries the operations. */
   readonly name: EngineName;
   /** Whether other engines run in this thread, so that no call may wait for a disk. */
   readonly sharesThread?: boolean;
 
-  /** Operations started and not yet reported. */
+  /** The number of operations that have been started but not yet reported. */
   readonly pending: number;
 
   /**
@@ -64,8 +65,8 @@ export interface Engine {
   ): void;
 
   /**
-   * Write `length` bytes to byte `position`. With `dsync` the data, and what is needed to find
-   * it, is on stable storage before the result (RWF_DSYNC: NBD's FUA). Result: bytes written.
+   * Writes `length` bytes at `position`, and reports the number written. With `dsync` (RWF_DSYNC,
+   * used for NBD's FUA), the data and the metadata needed to read it reach stable storage first.
    */
   write(
     fd: number,
@@ -77,19 +78,19 @@ export interface Engine {
     tag: number,
   ): void;
 
-  /** fdatasync(2): all writes reported so far are on stable storage. Result: 0. */
+  /** Makes all writes that were reported so far durable, with fdatasync(2). The result is 0. */
   flush(fd: number, tag: number): void;
 
   /**
-   * Punch a hole: the range reads as zeroes and its blocks are given back. Result: 0, or
-   * -EOPNOTSUPP where the file system or device cannot.
+   * Punches a hole, which frees the blocks of the range and makes it read as zeroes. The result is
+   * 0, or -EOPNOTSUPP if the file system or device does not support this.
    */
   discard(fd: number, position: number, length: number, tag: number): void;
 
   /**
-   * Make the range read as zeroes without sending them: with `keepAllocated` the blocks stay
-   * (FALLOC_FL_ZERO_RANGE), otherwise as `discard`. Result: 0, or -EOPNOTSUPP where this cannot
-   * be done faster than by writing zeroes; then the caller writes them.
+   * Zeroes a range without transferring data. With `keepAllocated`, its blocks stay allocated
+   * (FALLOC_FL_ZERO_RANGE). Otherwise this equals `discard`. The result is 0, or -EOPNOTSUPP if
+   * there is no fast method, in which case the caller must write the zeroes.
    */
   zero(
     fd: number,
@@ -99,12 +100,16 @@ export interface Engine {
     tag: number,
   ): void;
 
-  /** Receive at least one and up to `length` bytes. Result: bytes, 0 = the peer closed. */
+  /**
+   * Receives up to `length` bytes. The result is their number, or 0 if the peer has closed the
+   * connection.
+   */
   recv(fd: number, slab: Slab, offset: number, length: number, tag: number): void;
 
   /**
-   * Receive exactly `lengthA` bytes, and of what follows up to `lengthB` that are there at once: the next
-   * header behind a payload. Result: the sum; less than `lengthA` only when the peer closed before.
+   * Receives exactly `lengthA` bytes, plus up to `lengthB` more if they have already arrived. This
+   * fetches the next header together with a payload. The result is the total, which is less than
+   * `lengthA` only if the peer has closed the connection.
    */
   recvTwo(
     fd: number,
@@ -133,9 +138,9 @@ export interface Engine {
   ): void;
 
   /**
-   * Send a piece, such as a header, and after it bytes of a file without copying them. What the page
-   * cache lacks is read while everything waits: ask `isCachedRange` of files.ts before. Writes to the
-   * range may show in what the other end has not yet received. Result: the sum of the lengths.
+   * Sends a buffer, such as a header, followed by a range of a file without copying it. Reading
+   * uncached data would block the thread, so check `isCachedRange` first. Later writes to the range
+   * can change data that the peer has not yet received. The result is the sum of the lengths.
    */
   sendFile(
     fd: number,
@@ -149,9 +154,9 @@ export interface Engine {
   ): void;
 
   /**
-   * Take one connection from a listening socket. Result: the new descriptor (close-on-exec, ready
-   * for this engine). A canceled accept never loses a connection that it had taken: the result
-   * tells.
+   * Accepts one connection. The result is the new descriptor, which is close-on-exec and ready for
+   * this engine. If a cancellation comes too late, the descriptor is still reported, so it is never
+   * lost.
    */
   accept(fd: number, tag: number): void;
 
@@ -165,10 +170,9 @@ export interface Engine {
   pollIn(fd: number, tag: number): void;
 
   /**
-   * Cancel what is pending on `fd`. Each operation is still reported, with -ECANCELED or, where it
-   * could not be stopped any more, with its true result. A disk operation already in the hands of
-   * the device is reported when the device answers. A canceled send may have sent a part: the
-   * stream is then of no more use.
+   * Cancels the pending operations on `fd`. Each is still reported, with -ECANCELED or, if it was
+   * too late, with its real result. An operation that has reached the disk is reported when the
+   * disk responds. A cancelled send may have sent some bytes, which makes the stream unusable.
    */
   cancel(fd: number): void;
 
@@ -180,24 +184,24 @@ export interface Engine {
   close(fd: number): void;
 
   /**
-   * Give a descriptor back to the caller, open, to be used elsewhere: by another engine, say. Throws
-   * if something is pending on it.
+   * Returns an open descriptor to the caller, for example to move it to another engine. Throws if
+   * it has pending operations.
    */
   disown(fd: number): void;
 
   /**
-   * Hand everything started so far to the kernel, wait until at least one operation is finished
-   * or `timeoutMs` has passed (fractions count; 0 looks without waiting; a negative number waits
-   * without end), report what is finished, and return how many were reported. It may return 0
-   * early, as when a signal came. An exception from `onDone` passes through; what was not yet
-   * reported is reported by the next `wait`.
+   * Submits all new operations, waits for at least one to finish, and reports the finished ones.
+   * Returns their number, which can be 0 even before the timeout, for example after a signal.
+   *
+   * `timeoutMs` may be fractional. Zero polls, and a negative value waits indefinitely. If `onDone`
+   * throws, the exception propagates and the next `wait` reports the remaining operations.
    */
   wait(timeoutMs: number, onDone: OnDone): number;
 
   /**
-   * End the engine: cancel everything, report it, close the descriptors given to `close` before,
-   * for at most `timeoutMs`. Returns the operations that did not end in time (a stuck disk): their
-   * memory must never be freed. Other descriptors stay open.
+   * Cancels and reports all operations and completes pending calls of `close`, waiting at most
+   * `timeoutMs`. Other descriptors stay open. Returns the number of operations that did not finish,
+   * as on a hung disk. Their memory must never be freed.
    */
   destroy(timeoutMs: number, onDone: OnDone): number;
 }

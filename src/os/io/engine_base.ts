@@ -24,8 +24,8 @@ const FALLOC_FL_ZERO_RANGE = 16;
 /** Write flag: complete only when the data is on stable storage. */
 export const RWF_DSYNC = 2;
 /**
- * Answers to somebody whose next message is coming in wait through so many waits: they leave together, and
- * wake their receiver once.
+ * While a peer's next message is arriving, replies to it are deferred for up to this number of
+ * calls of `wait`. They are then sent together and wake the peer only once.
  */
 const MOST_HELD_BACK = 3;
 
@@ -34,13 +34,13 @@ export abstract class BaseEngine implements Engine {
   abstract readonly name: EngineName;
   /** All operations that were started and are not finished. */
   protected readonly ops = new OpTable();
-  /** Finished and not yet reported. */
+  /** The operations that have finished but have not been reported. */
   protected readonly done = new DoneQueue();
-  /** Operations reported so far. */
+  /** The total number of operations reported. */
   protected reported = 0;
-  /** By file descriptor. */
+  /** Indexed by file descriptor. */
   protected readonly descriptors: (Descriptor | undefined)[] = [];
-  /** For calls that are over when they return. */
+  /** A scratch message header for synchronous system calls. */
   protected readonly message = new Message();
   readonly #blocks = new BlockPool();
   readonly #files = new FileSender();
@@ -49,11 +49,13 @@ export abstract class BaseEngine implements Engine {
   #waiting = false;
   #ended = false;
 
-  /** Sockets are non-blocking for epoll; io_uring waits by itself only on blocking ones. */
+  /**
+   * Whether sockets are made non-blocking. epoll requires that, whereas io_uring waits only on
+   * blocking sockets.
+   */
   protected abstract readonly nonBlocking: boolean;
-  /** Start a disk operation. */
   protected abstract startDisk(descriptor: Descriptor, slot: number): void;
-  /** Something was appended to `incoming`. */
+  /** Called after an operation has been appended to `incoming`. */
   protected abstract startIncoming(descriptor: Descriptor): void;
   protected abstract startAccept(descriptor: Descriptor, slot: number): void;
   /** The address is in the descriptor's block; `position` of the slot is its length. */
@@ -61,13 +63,15 @@ export abstract class BaseEngine implements Engine {
   protected abstract startPoll(descriptor: Descriptor, slot: number): void;
   /** Send what is in `outgoing`, as far as possible. */
   protected abstract startSends(descriptor: Descriptor): void;
-  /** Finish with -ECANCELED, or see to it that it soon is, everything of this descriptor. */
+  /**
+   * Cancels all operations of the descriptor. They finish now or soon, normally with -ECANCELED.
+   */
   protected abstract cancelAll(descriptor: Descriptor): void;
-  /** Take completions from the kernel, waiting at most so long for the first. */
+  /** Collects completions from the kernel, waiting at most `timeoutMs` for the first. */
   protected abstract collect(timeoutMs: number): void;
-  /** Nothing is pending on the descriptor, and nothing of it is to be reported any more. */
+  /** Stops watching a descriptor that has no pending operations. */
   protected abstract forget(descriptor: Descriptor): void;
-  /** Give the kernel facility back. */
+  /** Closes the ring or the epoll instance. */
   protected abstract release(): void;
 
   get pending(): number {
@@ -247,7 +251,10 @@ export abstract class BaseEngine implements Engine {
     return stuck;
   }
 
-  /** Receive of two pieces what is there: bytes, or a negated errno. */
+  /**
+   * Receives into both buffers of the slot without blocking. Returns the byte count or a negated
+   * errno.
+   */
   protected receiveNow(slot: number): number {
     const ops = this.ops;
     const done = ops.done[slot]!;
@@ -260,13 +267,13 @@ export abstract class BaseEngine implements Engine {
     return this.#toSend.length > 0;
   }
 
-  /** An operation is finished: remember the result for the next report, free the slot. */
+  /** Queues the result of an operation for reporting, and frees its slot. */
   protected finish(slot: number, result: number): void {
     this.done.push(this.ops.tag[slot]!, result);
     this.ops.release(slot);
   }
 
-  /** Finish all slots linked from this one on. */
+  /** Finishes every operation in the linked list that starts at `first`. */
   protected finishChain(first: number, result: number): void {
     for (let slot = first; slot !== NO_SLOT;) {
       const next = this.ops.next[slot]!;
@@ -275,7 +282,10 @@ export abstract class BaseEngine implements Engine {
     }
   }
 
-  /** Send of the file whose turn it is what the socket takes now: bytes, or a negated errno. */
+  /**
+   * Sends as much of the file at the head of the queue as the socket accepts without blocking.
+   * Returns the byte count or a negated errno.
+   */
   protected sendFileNow(descriptor: Descriptor): number {
     const ops = this.ops;
     const slot = descriptor.outgoing.head;
@@ -285,7 +295,7 @@ export abstract class BaseEngine implements Engine {
     return this.#files.send(fd, ops.flags[slot]!, position, ops.remaining(slot));
   }
 
-  /** `sent` bytes of `outgoing` have left: finish what is complete. */
+  /** Credits `sent` bytes to the queued sends, and finishes those that are complete. */
   protected settleSends(descriptor: Descriptor, sent: number): void {
     const ops = this.ops;
     let left = sent;
@@ -303,36 +313,39 @@ export abstract class BaseEngine implements Engine {
     }
   }
 
-  /** A send failed, and with it the stream: nothing behind it can be sent in its place. */
+  /** Fails all queued sends, because a stream cannot continue after a failed send. */
   protected failSends(descriptor: Descriptor, result: number): void {
     this.finishChain(descriptor.outgoing.cutAfter(this.ops, NO_SLOT), result);
   }
 
-  /** Have {@link startSends} called for this descriptor at the next wait. */
+  /** Schedules a call of {@link startSends} for this descriptor in the next `wait`. */
   protected listForSending(descriptor: Descriptor): void {
     if (descriptor.listed) return;
     descriptor.listed = true;
     this.#toSend.push(descriptor);
   }
 
-  /** Close the descriptor if that was asked for and the kernel holds none of its operations. */
+  /** Completes a requested close once no operation of the descriptor is in flight. */
   protected closeIfIdle(descriptor: Descriptor): void {
     if (!descriptor.closing || descriptor.inFlight > 0) return;
     this.#drop(descriptor);
-    // Whatever else close(2) reports, the descriptor is gone; EBADF means it was never ours.
+    // close(2) frees the descriptor even if it reports an error. Only EBADF indicates a bug.
     if (libc.close(descriptor.fd) < 0 && lastErrno() === ERRNO.EBADF) {
       throw new OsError("close", ERRNO.EBADF, `descriptor ${descriptor.fd}`);
     }
   }
 
-  /** Gives back what was kept for a descriptor. */
+  /** Frees the engine's state for a descriptor. */
   #drop(descriptor: Descriptor): void {
     this.descriptors[descriptor.fd] = undefined;
     if (descriptor.block !== undefined) this.#blocks.give(descriptor.block);
     descriptor.watch?.close();
   }
 
-  /** Before the kernel is waited for: what is sent may be all that it has to do. `all`: none is held back. */
+  /**
+   * Starts the queued sends. This must precede waiting, because they may be the only work. With
+   * `all`, no send is deferred.
+   */
   protected startListedSends(all: boolean): void {
     const list = this.#toSend;
     if (list.length === 0) return;
@@ -408,7 +421,7 @@ export abstract class BaseEngine implements Engine {
     addressB = 0,
     lengthB = 0,
   ): void {
-    // A receive of no bytes could not be told from the end of the stream.
+    // The result of an empty receive would be indistinguishable from the end of the stream.
     if (length < 1) throw new RangeError("a receive needs a buffer of at least one byte");
     this.#checkLength(length);
     const descriptor = this.#socket(fd);

@@ -27,7 +27,6 @@ const MAX_EVENTS = 256;
 
 /** An epoll instance. */
 export class Epoll {
-  /** Its descriptor. */
   readonly fd: number;
   readonly #slab = Slab.allocate((MAX_EVENTS + 1) * EVENT_SIZE);
   readonly #change = MAX_EVENTS * EVENT_SIZE;
@@ -41,7 +40,10 @@ export class Epoll {
     return this.#control(CTL_ADD, fd, events);
   }
 
-  /** Watch a descriptor for other events; what is so already counts as new. Results as of `add`. */
+  /**
+   * Changes the watched events. Conditions that already hold are reported again. Returns 0 or a
+   * negated errno.
+   */
   change(fd: number, events: number): number {
     return this.#control(CTL_MOD, fd, events);
   }
@@ -55,15 +57,14 @@ export class Epoll {
     return negErrno(libc.epoll_ctl(this.fd, what, fd, address));
   }
 
-  /** Watch a descriptor no more. */
   remove(fd: number): void {
     const address = this.#slab.at(this.#change, EVENT_SIZE);
     check(libc.epoll_ctl(this.fd, CTL_DEL, fd, address), "epoll_ctl", `descriptor ${fd}`);
   }
 
   /**
-   * Wait at most `timeoutMs` (rounded up to whole milliseconds; negative: without end). Returns how
-   * many events there are, at most 256, or a negated errno (-EINTR).
+   * Waits for events, and returns their number (at most 256) or a negated errno. The timeout is
+   * rounded up to whole milliseconds, and a negative one waits indefinitely.
    */
   wait(timeoutMs: number): number {
     const timeout = timeoutMs < 0 ? -1 : Math.min(Math.ceil(timeoutMs), 0x7fffffff);
@@ -80,7 +81,6 @@ export class Epoll {
     return this.#slab.view.getInt32(index * EVENT_SIZE + DATA_OFFSET, true);
   }
 
-  /** Close the instance. */
   close(): void {
     this.#slab.free();
     check(libc.close(this.fd), "close", "epoll");

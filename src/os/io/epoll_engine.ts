@@ -93,7 +93,8 @@ class EpollEngine extends BaseEngine {
   }
 
   protected collect(timeoutMs: number): void {
-    // Sends may have finished just now.
+    // Do not block if results are already waiting to be reported, such as those of the sends just
+    // started.
     const count = this.#epoll.wait(this.done.length > 0 ? 0 : timeoutMs);
     if (count < 0) {
       if (count === -ERRNO.EINTR) return;
@@ -117,7 +118,8 @@ class EpollEngine extends BaseEngine {
   }
 
   protected forget(descriptor: Descriptor): void {
-    // Whoever has the descriptor next keeps it open, and the kernel would go on reporting it here.
+    // The descriptor stays open for its next owner, so epoll would keep reporting it to this
+    // engine.
     if (descriptor.registered) this.#epoll.remove(descriptor.fd);
   }
 
@@ -125,7 +127,7 @@ class EpollEngine extends BaseEngine {
     this.#epoll.close();
   }
 
-  /** Have events reported. False: the kernel refuses, and everything on the descriptor failed. */
+  /** Adds the descriptor to epoll. If that fails, fails all its operations and returns false. */
   #register(descriptor: Descriptor): boolean {
     if (descriptor.registered) return true;
     const result = this.#epoll.add(descriptor.fd, EVENTS);
@@ -144,7 +146,9 @@ class EpollEngine extends BaseEngine {
     this.failSends(descriptor, result);
   }
 
-  /** pread or pwrite until all is done, the file ends, or an error comes. */
+  /**
+   * Repeats pread or pwrite until the transfer is complete, reaches the end of the file, or fails.
+   */
   #transfer(descriptor: Descriptor, slot: number): number {
     const ops = this.ops;
     const { fd } = descriptor;
@@ -234,7 +238,7 @@ class EpollEngine extends BaseEngine {
     }
   }
 
-  /** See whether polls and a connect are finished by now. */
+  /** Finishes the descriptor's polls and its connect if they are ready. */
   #checkWatching(descriptor: Descriptor): void {
     if (descriptor.watching.head === NO_SLOT) return;
     const ops = this.ops;
@@ -258,7 +262,7 @@ class EpollEngine extends BaseEngine {
     }
   }
 
-  /** Event bits that are there now; -EAGAIN for none. */
+  /** Returns the current poll(2) event bits, or -EAGAIN if there are none. */
   #poll(fd: number, events: number): number {
     this.#pollfd[0] = fd;
     this.#pollfd[1] = events;
@@ -267,20 +271,22 @@ class EpollEngine extends BaseEngine {
     return this.#pollfd[1]! >>> 16;
   }
 
-  /** How a connect ended: 0, a negated errno, or -EAGAIN while it goes on. */
+  /**
+   * Returns the result of a connect, which is 0, a negated errno, or -EAGAIN while it is in
+   * progress.
+   */
   #connected(fd: number): number {
     if (this.#poll(fd, POLLOUT) === -ERRNO.EAGAIN) return -ERRNO.EAGAIN;
     this.#optionLength[0] = 4;
     libc.getsockopt(fd, SOL_SOCKET, SO_ERROR, this.#option, this.#optionLength);
     if (this.#option[0] !== 0) return -this.#option[0]!;
-    // A socket that has not begun to connect is "hung up" and has no error.
+    // An unconnected socket also polls as ready and has no error, so confirm that there is a peer.
     this.#nameLength[0] = this.#name.length;
     const result = negErrno(libc.getpeername(fd, this.#name, this.#nameLength));
     return result === -ERRNO.ENOTCONN ? -ERRNO.EAGAIN : result;
   }
 }
 
-/** Make an engine over epoll and plain system calls. */
 export function createEpollEngine(): Engine {
   return new EpollEngine();
 }

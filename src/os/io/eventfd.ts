@@ -25,9 +25,9 @@ export function createEvent(): number {
   return check(libc.eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK), "eventfd");
 }
 
-/** Wake whoever polls the event. Signals add up; a signal before the poll is not lost. */
+/** Wakes the thread that polls the eventfd. A signal that precedes the poll is not lost. */
 export function signalEvent(fd: number): void {
-  // EAGAIN: the counter is at its top, so the reader is awake already.
+  // EAGAIN means that the counter is at its maximum, so the reader will wake anyway.
   if (libc.write(fd, one, 8) < 0 && lastErrno() !== ERRNO.EAGAIN) throwErrno("write", "eventfd");
 }
 

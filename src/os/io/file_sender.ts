@@ -23,7 +23,7 @@ export class FileSender {
     this.#position[0] = position;
     this.#position[1] = position / 4294967296;
     const sent = negErrno(libc.sendfile(socket, file, this.#position, length));
-    // The file is shorter than it was.
+    // A result of 0 means that the file has been truncated.
     return sent === 0 ? -ERRNO.EIO : sent;
   }
 

@@ -33,16 +33,18 @@ import { check, closeQuietly, libc, negErrno, OsError } from "../libc.ts";
 import { type Mapping, mapShared, Slab, unmap } from "../memory.ts";
 
 const TWO_32 = 4294967296;
-/** A longer wait (31 years; Infinity, say) is one without end. */
+/** A timeout of at least this length (31 years), such as Infinity, means no timeout. */
 const FOREVER_MS = 1e12;
 
 /** Byte offsets in the control slab. */
 const CONTROL = { PARAMS: 0, ARG: 128, TIMESPEC: 160, SIZE: 192 } as const;
 const ARG_SIZE = 24; // struct io_uring_getevents_arg
 
-/** Strongest first; a kernel that does not know a flag answers EINVAL and gets the next. */
+/**
+ * The sets of setup flags are tried from best to worst. A kernel rejects unknown flags with EINVAL.
+ */
 const BASE_FLAGS = SETUP.CQSIZE | SETUP.CLAMP;
-const COOP_FLAGS = BASE_FLAGS | SETUP.SUBMIT_ALL | SETUP.COOP_TASKRUN | SETUP.TASKRUN_FLAG; // 5.19
+const COOP_FLAGS = BASE_FLAGS | SETUP.SUBMIT_ALL | SETUP.COOP_TASKRUN | SETUP.TASKRUN_FLAG; // Linux 5.19
 const FLAG_LADDER = [
   COOP_FLAGS | SETUP.SINGLE_ISSUER | SETUP.DEFER_TASKRUN, // Linux 6.1
   COOP_FLAGS | SETUP.SINGLE_ISSUER, // Linux 6.0
@@ -54,15 +56,14 @@ const FLAG_LADDER = [
 /** The flags of a ring that is watched with epoll, which must see completions without a call. */
 export const WATCHED_FLAGS = [BASE_FLAGS | SETUP.SUBMIT_ALL, BASE_FLAGS] as const;
 
-/** One ring, to be used on the thread that made it only. */
+/** A ring, which may be used only by the thread that created it. */
 export class IoUring {
-  /** The ring's descriptor. */
   readonly fd: number;
   /** IORING_FEAT_* bits of the kernel. */
   readonly features: number;
   /** IORING_SETUP_* bits in use. */
   readonly setupFlags: number;
-  /** Submission entries; completions have four times as many. */
+  /** The size of the submission queue. The completion queue is four times as large. */
   readonly entries: number;
 
   readonly #control = Slab.allocate(CONTROL.SIZE);
@@ -84,7 +85,10 @@ export class IoUring {
   #tail = 0;
   #closed = false;
 
-  /** Does this kernel offer what the engine needs? Makes and closes a small ring to find out. */
+  /**
+   * Creates a small temporary ring to check whether the kernel supports everything that the engine
+   * needs.
+   */
   static probe(): IoUringProbe {
     let ring: IoUring;
     try {
@@ -153,7 +157,7 @@ export class IoUring {
     this.#cqes = u32(PARAMS.CQ_CQES) >> 2;
     this.#sqMask = this.#rings[u32(PARAMS.SQ_MASK) >> 2]!;
     this.#cqMask = this.#rings[u32(PARAMS.CQ_MASK) >> 2]!;
-    // The indirection array maps slot to entry; the identity is all that is needed.
+    // The indirection array maps ring positions to entries. An identity mapping is sufficient.
     const array = u32(PARAMS.SQ_ARRAY) >> 2;
     for (let i = 0; i < this.entries; i++) this.#rings[array + i] = i;
     this.#tail = this.#rings[this.#sqTail]!;
@@ -175,9 +179,10 @@ export class IoUring {
     check(result, "io_uring_register");
   }
 
-  /** Entries written and not yet taken by the kernel. */
+  /** The number of entries that have been written but not yet consumed by the kernel. */
   get unsubmitted(): number {
-    // The kernel moves the head only within a call of this thread.
+    // No atomic load is needed, because the kernel moves the head only during a system call of this
+    // thread.
     return (this.#tail - this.#rings[this.#sqHead]!) >>> 0;
   }
 
@@ -187,12 +192,15 @@ export class IoUring {
     return (Atomics.load(rings, this.#cqTail) - rings[this.#cqHead]!) >>> 0;
   }
 
-  /** Whether the kernel can say in memory that it has something for us: see {@link hasWork}. */
+  /** Whether the kernel sets a flag in the ring when it has pending work (see {@link hasWork}). */
   get saysWork(): boolean {
     return (this.setupFlags & SETUP.TASKRUN_FLAG) !== 0;
   }
 
-  /** Whether completions are there, or come with the next system call. Looks at memory only. */
+  /**
+   * Whether completions are ready or the next system call would produce some. This only reads
+   * memory.
+   */
   get hasWork(): boolean {
     const rings = this.#rings;
     const told = SQ_FLAG.TASKRUN | SQ_FLAG.CQ_OVERFLOW;
@@ -200,10 +208,10 @@ export class IoUring {
   }
 
   /**
-   * Write one submission entry. `position`, `address` and `tag` are whole numbers (tag below 2^32);
-   * the meaning of `position`, `address`, `length` and `opFlags` is the operation's. When the
-   * ring is full, what is there is submitted first. False: the kernel took nothing, because
-   * completions must be read first; read them and call again.
+   * Writes one submission entry. The opcode determines the meaning of `position`, `address`,
+   * `length` and `opFlags`. All values are integers, and `tag` is below 2^32. A full ring is
+   * submitted first. Returns false if it is still full, in which case the caller must read
+   * completions and retry.
    */
   prepare(
     opcode: number,
@@ -222,8 +230,8 @@ export class IoUring {
     const at = (this.#tail & this.#sqMask) * SQE.WORDS;
     sqes[at] = opcode;
     sqes[at + SQE.FD] = fd;
-    // A typed array store takes the value modulo 2^32, so a negative position (-1: "where the
-    // file stands") comes out as two's complement.
+    // A typed array stores values modulo 2^32, so a position of -1, which means the current file
+    // offset, is encoded correctly as two's complement.
     sqes[at + SQE.OFFSET] = position;
     sqes[at + SQE.OFFSET + 1] = Math.floor(position / TWO_32);
     sqes[at + SQE.ADDRESS] = address;
@@ -236,15 +244,18 @@ export class IoUring {
     return true;
   }
 
-  /** Write an entry that cancels the operation with this tag; its own completion carries `tag`. */
+  /**
+   * Writes an entry that cancels the operation tagged `target`. The entry's own completion carries
+   * `tag`.
+   */
   prepareCancel(target: number, tag: number): boolean {
     return this.prepare(OP.ASYNC_CANCEL, -1, 0, target, 0, 0, tag);
   }
 
   /**
-   * Submit all entries and wait for `minComplete` completions, for at most `timeoutMs`
-   * (negative: without end). Returns the number submitted or a negated errno, of which these are
-   * ordinary: -ETIME, -EINTR, and -EBUSY or -EAGAIN (read completions, then try again).
+   * Submits all entries and waits for `minComplete` completions. A negative timeout waits
+   * indefinitely. Returns the number submitted or a negated errno. -ETIME and -EINTR are normal,
+   * and so are -EBUSY and -EAGAIN, after which the caller reads completions and retries.
    */
   submitAndWait(minComplete: number, timeoutMs: number): number {
     const rings = this.#rings;
@@ -268,8 +279,8 @@ export class IoUring {
   }
 
   /**
-   * Hand out all completions that are there, as `(tag, result, flags)`, and free their places.
-   * The callback must not throw and may call {@link prepare}. Returns how many there were.
+   * Consumes the available completions and returns their number. The callback must not throw, and
+   * may call {@link prepare}.
    */
   forEachCompletion(onCompletion: (tag: number, result: number, flags: number) => void): number {
     const rings = this.#rings;
@@ -279,7 +290,7 @@ export class IoUring {
     while (count < most) {
       const head = rings[this.#cqHead]!;
       if (head === Atomics.load(rings, this.#cqTail)) {
-        // Completions that found no place wait in the kernel until it is asked for them.
+        // Completions that overflowed the ring stay in the kernel until the next system call.
         if ((Atomics.load(rings, this.#sqFlags) & SQ_FLAG.CQ_OVERFLOW) === 0) break;
         if (this.submitAndWait(0, 0) < 0 && this.ready === 0) break;
         if (this.ready === 0) break;
@@ -297,8 +308,8 @@ export class IoUring {
   }
 
   /**
-   * Close the ring and unmap its memory. The kernel cancels what is pending, but in its own
-   * time: whoever needs to know that buffers are free waits for the completions before.
+   * Closes the ring and unmaps its memory. The kernel cancels pending operations asynchronously, so
+   * a caller that wants to reuse their buffers must wait for their completions first.
    */
   close(): void {
     if (this.#closed) return;

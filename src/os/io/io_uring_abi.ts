@@ -18,7 +18,7 @@ export const SETUP = {
   DEFER_TASKRUN: 1 << 13,
 } as const;
 
-/** Feature bits that the kernel answers with. */
+/** The feature bits that io_uring_setup(2) returns. */
 export const FEATURE = {
   SINGLE_MMAP: 1 << 0,
   NODROP: 1 << 1,
@@ -33,7 +33,7 @@ export const ENTER = { GETEVENTS: 1 << 0, EXT_ARG: 1 << 3 } as const;
 /** Bits of the submission ring's flags word. */
 export const SQ_FLAG = { CQ_OVERFLOW: 1 << 1, TASKRUN: 1 << 2 } as const;
 
-/** Where mmap(2) finds the rings and the array of submission entries. */
+/** The mmap(2) offsets of the rings and of the array of submission entries. */
 export const MAP_OFFSET = { RINGS: 0, SQES: 0x10000000 } as const;
 
 /** io_uring_register(2) operations. */
@@ -64,7 +64,7 @@ export const FSYNC_DATASYNC = 1;
 
 /** Word indexes (32 bit) of a submission queue entry of 64 bytes. */
 export const SQE = {
-  /** opcode, flags << 8, ioprio << 16 */
+  /** This word holds `opcode | flags << 8 | ioprio << 16`. */
   OP: 0,
   FD: 1,
   OFFSET: 2,

@@ -29,22 +29,32 @@ const MSG_NOSIGNAL = 0x4000;
 const F_SETFL = 4;
 const O_NONBLOCK = 0o4000;
 const POLLOUT = 4;
-/** Tag of cancel requests, whose own completions mean nothing. */
+/** The tag of cancel requests. Their completions are ignored. */
 const CANCEL_TAG = 0xffffffff;
 /**
- * A write into the page cache of up to so many bytes is done at once: most file systems refuse it
- * without blocking, so the kernel would pass it to a thread of its own, which costs more than the copy.
+ * Buffered writes up to this size are executed synchronously. Most file systems do not support
+ * non-blocking buffered writes, so io_uring would use a kernel thread, which costs more than the
+ * copy.
  */
 const CACHED_WRITE_MAX = 1024 * 1024;
-/** A read of up to so many bytes that the page cache holds is done at once: one system call less. */
+/**
+ * Reads up to this size are executed synchronously if the data is cached, which saves a system
+ * call.
+ */
 const CACHED_READ_MAX = 256 * 1024;
-/** Turns in which what is done already is reported before the kernel is asked for more. */
+/**
+ * The number of consecutive calls of `wait` that may report synchronous results without entering
+ * the ring.
+ */
 const TURNS_WITHOUT_KERNEL = 4;
-/** What one request takes. Where more is done between two sleeps, a longer sleep brings more at once. */
+/**
+ * The number of operations that one request needs. If more complete between two sleeps, the thread
+ * does not spin, because sleeping produces larger batches.
+ */
 const FEW = 4;
-/** A disk that has carried out nothing for so long may hang, milliseconds. */
+/** A disk that has completed nothing for this many milliseconds is suspected of hanging. */
 const QUIET_DISK = 1000;
-/** An operation that is interrupted so often without progress reports the interruption. */
+/** An operation fails with EINTR or EAGAIN after this many attempts without progress. */
 const MAX_RETRIES = 100;
 /** More than the disk operations that all volumes of a thread have in progress. */
 const KERNEL_THREADS = 65_536;
@@ -55,19 +65,27 @@ class IoUringEngine extends BaseEngine {
   readonly #ring: IoUring;
   readonly #entries: Entries;
   readonly sharesThread: boolean;
-  /** Slots to be handed to the kernel again at the next wait: what is left of a short transfer. */
+  /**
+   * The slots to submit in the next `wait`, such as those with the remainder of a short transfer.
+   */
   #again: number[] = [];
-  /** Slots of reads and writes that the page cache carries out at the next wait, after the sends. */
+  /**
+   * The slots of buffered reads and writes that the next `wait` executes synchronously, after the
+   * sends.
+   */
   readonly #cached: number[] = [];
-  /** Slots of receives of two pieces, to be tried at the next wait. */
+  /** The slots of two-buffer receives that the next `wait` tries synchronously. */
   readonly #twofold: number[] = [];
-  /** Disk operations under way. */
+  /** The number of disk operations in progress. */
   #atDisk = 0;
-  /** When the ring ended one last, or got the first of those that it has; milliseconds. */
+  /**
+   * The time in milliseconds at which the ring last completed a disk operation, or received one
+   * while it had none.
+   */
   #diskMovedAt = 0;
   readonly #spin = new SpinWait();
   #turnsWithoutKernel = 0;
-  /** `reported` before the last sleep. */
+  /** The value of `reported` before the last sleep. */
   #reportedBefore = 0;
   readonly #hasWork = () => this.#ring.hasWork;
   readonly #onCompletion = (tag: number, result: number) => {
@@ -108,9 +126,9 @@ class IoUringEngine extends BaseEngine {
   }
 
   /**
-   * The ring waits for the listener through an epoll instance, which keeps no file open. What it waits
-   * for itself outlives a killed process, by up to minutes on a busy machine: the next one would find the
-   * port in use.
+   * The ring polls the listener indirectly, through an epoll instance, which holds no reference to
+   * the socket. A socket that the ring references can outlive a killed process by minutes on a busy
+   * machine, so the restarted agent would find its port in use.
    */
   protected startAccept(descriptor: Descriptor, slot: number): void {
     descriptor.inFlight++;
@@ -172,7 +190,7 @@ class IoUringEngine extends BaseEngine {
   protected cancelAll(descriptor: Descriptor): void {
     const ops = this.ops;
     const { incoming, outgoing, lastSending } = descriptor;
-    // What only waits its turn ends here; the kernel never saw it.
+    // Operations that are only queued have not been submitted, so they can finish immediately.
     const firstIncoming = descriptor.receiving ? incoming.head : NO_SLOT;
     this.finishChain(incoming.cutAfter(ops, firstIncoming), -ERRNO.ECANCELED);
     this.finishChain(outgoing.cutAfter(ops, lastSending), -ERRNO.ECANCELED);
@@ -181,9 +199,10 @@ class IoUringEngine extends BaseEngine {
       if (ops.kind[slot] === 0 || ops.fd[slot] !== descriptor.fd) continue;
       if (ops.canceled[slot] === 1) continue;
       ops.canceled[slot] = 1;
-      // Of the sends that share a message, the kernel knows the first.
+      // Sends that share a message were submitted under the slot of the first one.
       if (ops.isSend(slot) && slot !== outgoing.head) continue;
-      // The entry stands in the ring before any later use of this slot, so it cannot hit that.
+      // This entry precedes any reuse of the slot in the ring, so it cannot cancel a later
+      // operation.
       this.#entries.prepare(OP.ASYNC_CANCEL, -1, 0, slot, 0, 0, CANCEL_TAG);
     }
   }
@@ -194,7 +213,8 @@ class IoUringEngine extends BaseEngine {
     this.#useCache();
     this.#startAgain();
     if (this.done.length > 0) {
-      // What follows from these may be done without the kernel as well.
+      // Report these results first, because the operations that they trigger may also complete
+      // synchronously.
       if (++this.#turnsWithoutKernel <= TURNS_WITHOUT_KERNEL) return;
       this.#enter(0, 0);
     } else if (ring.ready > 0 || timeoutMs === 0 || this.#sendsHeldBack()) {
@@ -207,10 +227,13 @@ class IoUringEngine extends BaseEngine {
   }
 
   protected forget(_descriptor: Descriptor): void {
-    // The ring knows operations only, and there are none.
+    // The ring keeps no state for a descriptor without operations.
   }
 
-  /** Nobody waits for company when there is nothing else to do. Has something left by now? */
+  /**
+   * Starts the deferred sends, because the thread is about to sleep. Returns true if any have
+   * completed.
+   */
   #sendsHeldBack(): boolean {
     this.startListedSends(true);
     return this.done.length > 0;
@@ -220,7 +243,8 @@ class IoUringEngine extends BaseEngine {
     const ring = this.#ring;
     const few = this.reported - this.#reportedBefore <= FEW;
     this.#reportedBefore = this.reported;
-    // A disk does not answer sooner for being looked at, and its driver or the host need the processor.
+    // Do not spin during disk I/O. It would not finish sooner, and the driver or hypervisor needs
+    // the processor.
     if (ring.saysWork && this.#spin.due(few && this.#atDisk === 0)) {
       if (ring.unsubmitted > 0) {
         this.#enter(0, 0);
@@ -237,7 +261,10 @@ class IoUringEngine extends BaseEngine {
     this.#ring.close();
   }
 
-  /** Can the page cache take or give it at once? */
+  /**
+   * Whether the operation is a buffered read or write that is small enough to execute
+   * synchronously.
+   */
   #quick(descriptor: Descriptor, slot: number): boolean {
     const { kind, length, flags } = this.ops;
     const most = kind[slot] === KIND.WRITE ? CACHED_WRITE_MAX : CACHED_READ_MAX;
@@ -245,7 +272,10 @@ class IoUringEngine extends BaseEngine {
       flags[slot] === 0 && (descriptor.cached ??= isCached(descriptor.fd));
   }
 
-  /** Whatever is out of the ordinary, and what would have to wait for the disk, is left to the ring. */
+  /**
+   * Executes the queued buffered I/O synchronously. An operation that fails, is incomplete or could
+   * block on the disk is submitted to the ring instead.
+   */
   #useCache(): void {
     const ops = this.ops;
     const slots = this.#cached;
@@ -276,14 +306,15 @@ class IoUringEngine extends BaseEngine {
   }
 
   /**
-   * Does the ring wait for a disk that does nothing? The page cache stops whoever writes to it when too much
-   * is still to reach the disk: a thread of the kernel's may be stopped, this one has others to serve.
+   * True if the ring has disk operations that are making no progress. The kernel blocks buffered
+   * writes when too many pages are dirty, so writes must then go to a kernel thread to keep this
+   * thread responsive.
    */
   get #diskMayHang(): boolean {
     return this.#atDisk > this.#cached.length && performance.now() - this.#diskMovedAt > QUIET_DISK;
   }
 
-  /** What the page cache has of it. */
+  /** Reads the cached part of the range without waiting for the disk. */
   #readNow(slot: number): number {
     const { ops, message } = this;
     message.set(0, ops.address[slot]!, ops.length[slot]!);
@@ -291,7 +322,10 @@ class IoUringEngine extends BaseEngine {
     return negErrno(libc.preadv2(ops.fd[slot]!, pieces, 1, ops.position[slot]!, RWF_NOWAIT));
   }
 
-  /** The first of `incoming`. One of two pieces is tried here first: the ring takes one piece only. */
+  /**
+   * Starts the receive at the head of `incoming`. A two-buffer receive is first tried
+   * synchronously, because the ring's RECV takes only one buffer.
+   */
   #startReceive(descriptor: Descriptor): void {
     const slot = descriptor.incoming.head;
     if (this.ops.lengthB[slot] === 0) return this.#issue(slot);
@@ -314,14 +348,14 @@ class IoUringEngine extends BaseEngine {
         this.#ended(slot, count);
         continue;
       }
-      // The ring waits for the rest of the first piece, or says what is wrong.
+      // Let the ring receive the rest of the first buffer, or report the error.
       if (count > 0) ops.done[slot] = count;
       this.#issue(slot);
     }
     empty(slots);
   }
 
-  /** Sends what the socket takes now. False: nothing. */
+  /** Sends as much as possible without blocking. Returns false if nothing was sent. */
   #sentAtOnce(descriptor: Descriptor, pieces: number): boolean {
     const flags = MSG_DONTWAIT | MSG_NOSIGNAL;
     const { fd } = descriptor;
@@ -335,7 +369,7 @@ class IoUringEngine extends BaseEngine {
     return true;
   }
 
-  /** Sends more of a file. False: the socket is full, and the ring says when it is not any more. */
+  /** Continues a file send. If the socket is full, polls it through the ring and returns false. */
   #fileGoesOn(descriptor: Descriptor): boolean {
     const { fd, outgoing } = descriptor;
     const sent = this.sendFileNow(descriptor);
@@ -352,7 +386,8 @@ class IoUringEngine extends BaseEngine {
   #enter(minComplete: number, timeoutMs: number): void {
     const result = this.#ring.submitAndWait(minComplete, timeoutMs);
     if (result >= 0) return;
-    // Time is up, a signal came, or completions must be read before more can be submitted.
+    // The call timed out or was interrupted, or completions must be read before more can be
+    // submitted.
     const { ETIME, EINTR, EBUSY, EAGAIN } = ERRNO;
     if (result === -ETIME || result === -EINTR || result === -EBUSY || result === -EAGAIN) return;
     throw new OsError("io_uring_enter", result);
@@ -372,12 +407,12 @@ class IoUringEngine extends BaseEngine {
     }
   }
 
-  /** The kernel is done with a slot, perhaps only with a part of its work. */
+  /** Handles a completion, which may cover only a part of the operation. */
   #completed(slot: number, result: number): void {
     const ops = this.ops;
     const kind = ops.kind[slot]!;
     if (ops.isSend(slot)) return this.#sendCompleted(slot, result);
-    // What only went to the page cache shows nothing.
+    // A buffered write does not prove that the disk is responding.
     const ofDisk = kind <= KIND.FALLOCATE && (kind !== KIND.WRITE || ops.flags[slot] !== 0);
     if (ofDisk) this.#diskMovedAt = performance.now();
     if (kind === KIND.ACCEPT && result >= 0) return this.#accept(slot);
@@ -395,7 +430,10 @@ class IoUringEngine extends BaseEngine {
     this.#again.push(slot);
   }
 
-  /** Somebody has connected, unless another accept was first or they have left again. */
+  /**
+   * Accepts a connection after the listener became readable. Polls again if the connection is no
+   * longer there.
+   */
   #accept(slot: number): void {
     const ops = this.ops;
     const accepted = negErrno(libc.accept4(ops.fd[slot]!, 0, 0, SOCK_CLOEXEC));
@@ -409,7 +447,7 @@ class IoUringEngine extends BaseEngine {
     descriptor.inFlight--;
     descriptor.lastSending = NO_SLOT;
     if (result > 0) {
-      // For a file it was only asked whether there is room.
+      // For a file send, this is the result of a poll and not a byte count.
       if (!ops.isFileDue(slot)) this.settleSends(descriptor, result);
       const head = descriptor.outgoing.head;
       if (head !== NO_SLOT && ops.canceled[head] === 1) {
@@ -430,7 +468,7 @@ class IoUringEngine extends BaseEngine {
     return ops.canceled[slot] === 0 && ++ops.retries[slot]! < MAX_RETRIES;
   }
 
-  /** The operation in this slot is over. */
+  /** Finishes an operation, and schedules the descriptor's next receive if this was one. */
   #ended(slot: number, result: number): void {
     const ops = this.ops;
     const kind = ops.kind[slot]!;
@@ -460,8 +498,8 @@ class IoUringEngine extends BaseEngine {
 }
 
 /**
- * Make an engine over io_uring; throws an OsError where the kernel has or allows none. `ladder`: see
- * the constructor of {@link IoUring}.
+ * Creates an io_uring engine, or throws an OsError if io_uring is unavailable. `ladder` lists the
+ * sets of setup flags to try.
  */
 export function createIoUringEngine(entries = 256, ladder?: readonly number[]): Engine {
   return new IoUringEngine(new IoUring(entries, ladder), false);

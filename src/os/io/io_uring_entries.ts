@@ -35,8 +35,8 @@ export class Entries {
   ): void {
     for (let attempt = 0; attempt < 1000; attempt++) {
       if (this.#ring.prepare(opcode, fd, position, address, length, opFlags, tag)) return;
-      // The kernel wants its completions read first. They go to the queue of results; nothing is
-      // started from there, so this does not come back here.
+      // The ring is full until completions are read. The callback only queues results and submits
+      // nothing, so this cannot recurse.
       this.#ring.forEachCompletion(this.#onCompletion);
     }
     throw new Error("io_uring: the kernel rejects submissions although completions were read");
@@ -58,7 +58,7 @@ export class Entries {
         return this.prepare(OP.WRITE | this.#diskFlags, fd, position, address, length, flags, slot);
       case KIND.FLUSH:
         return this.prepare(OP.FSYNC | this.#diskFlags, fd, 0, 0, 0, FSYNC_DATASYNC, slot);
-      case KIND.FALLOCATE: // the range's length stands in the address field, the mode in the length
+      case KIND.FALLOCATE: // The address field holds the length, and the length field holds the mode.
         return this.prepare(OP.FALLOCATE | this.#diskFlags, fd, position, length, flags, 0, slot);
       case KIND.RECV:
         return this.prepare(OP.RECV, fd, 0, address, length, 0, slot);
@@ -66,7 +66,7 @@ export class Entries {
         return this.prepare(OP.RECV, fd, 0, address, length, MSG_WAITALL, slot);
       case KIND.ACCEPT:
         return this.prepare(OP.POLL_ADD, descriptor.watch!.fd, 0, 0, 0, POLLIN, slot);
-      case KIND.CONNECT: // `position` is the length of the address, in the field of the offset
+      case KIND.CONNECT: // `position` holds the length of the socket address, which goes in the offset field.
         return this.prepare(OP.CONNECT, fd, position, address, 0, 0, slot);
       case KIND.POLL:
         return this.prepare(OP.POLL_ADD, fd, 0, 0, 0, POLLIN, slot);

@@ -8,11 +8,9 @@ import { libc, negErrno } from "../libc.ts";
 import { errnoText } from "../errno.ts";
 import { Slab } from "../memory.ts";
 
-/** What {@link probeIoUring} found. */
 export interface IoUringProbe {
-  /** Everything needed is there. */
   readonly usable: boolean;
-  /** For the log: what is missing, or which flags are in use. */
+  /** A text for the log that names the missing feature or the flags in use. */
   readonly reason: string;
   /** IORING_FEAT_* bits. */
   readonly features: number;

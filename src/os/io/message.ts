@@ -7,12 +7,12 @@
 import { Slab } from "../memory.ts";
 
 const TWO_32 = 4294967296;
-/** Byte offset of the pieces. */
+/** The byte offset of the `struct iovec` array. */
 const PIECES = 64;
-/** 32-bit words of a `struct iovec`. */
+/** The number of 32-bit words in a `struct iovec`. */
 const PIECE_WORDS = 4;
 
-/** Write piece number `index` of the array of `struct iovec` that begins at this word. */
+/** Sets element `index` of the `struct iovec` array that starts at word `first`. */
 export function setPiece(
   words: Uint32Array,
   first: number,
@@ -21,18 +21,18 @@ export function setPiece(
   length: number,
 ): void {
   const at = first + index * PIECE_WORDS;
-  // A store takes it modulo 2^32; `%` would be a call of fmod(3).
+  // The store truncates to 32 bits. An explicit `%` would call fmod(3).
   words[at] = address;
   words[at + 1] = address / TWO_32;
   words[at + 2] = length;
   words[at + 3] = 0;
 }
 
-/** A `struct msghdr` with two pieces, made once and filled for each call. */
+/** A reusable `struct msghdr` with two buffers. */
 export class Message {
-  /** Of the header. */
+  /** The address of the `struct msghdr`. */
   readonly address: number;
-  /** Of the first piece. */
+  /** The address of the `struct iovec` array. */
   readonly pieces: number;
   readonly #slab = Slab.allocate(PIECES + 2 * PIECE_WORDS * 4);
   readonly #words = new Uint32Array(this.#slab.bytes.buffer);
@@ -45,12 +45,11 @@ export class Message {
     this.#words[6] = 2;
   }
 
-  /** Names the memory of piece 0 or 1. */
+  /** Sets the first or the second buffer. */
   set(index: 0 | 1, address: number, length: number): void {
     setPiece(this.#words, PIECES / 4, index, address, length);
   }
 
-  /** Gives the memory back. */
   free(): void {
     this.#slab.free();
   }

@@ -5,7 +5,10 @@
  * @module
  */
 
-/** What an operation does; those of disks come first. */
+/**
+ * The kinds of operations. Disk operations must come first, because they are recognized by their
+ * range.
+ */
 export const KIND = {
   READ: 1,
   WRITE: 2,
@@ -17,48 +20,47 @@ export const KIND = {
   ACCEPT: 8,
   CONNECT: 9,
   POLL: 10,
-  /** As SEND; the second piece is a file's. */
+  /** Like SEND, but the second piece is a range of a file. */
   SEND_FILE: 11,
 } as const;
 
 /** Marks the end of a list of slots. */
 export const NO_SLOT = -1;
 
-/** Rows are slots, taken by {@link OpTable.acquire} and given back by {@link OpTable.release}. */
+/** Each row, called a slot, holds one operation. */
 export class OpTable {
-  /** One of KIND; 0 = free slot. */
+  /** A value of KIND, or 0 for a free slot. */
   kind = new Uint8Array(0);
   /** 1 when the operation was canceled and must not be started again. */
   canceled = new Uint8Array(0);
-  /** How often it was started again without progress. */
+  /** The number of retries since the operation last made progress. */
   retries = new Uint8Array(0);
   fd = new Int32Array(0);
   tag = new Int32Array(0);
-  /** RWF_* of a write, mode of a fallocate, the file of a SEND_FILE. */
+  /** The RWF_* flags of a write, the mode of a fallocate, or the file descriptor of a SEND_FILE. */
   flags = new Int32Array(0);
   /** Next slot in a FIFO or in the free list. */
   next = new Int32Array(0);
   address = new Float64Array(0);
-  /** Bytes of the first piece; for a fallocate, of the range. */
+  /** The length of the first buffer, or of the range of a fallocate. */
   length = new Float64Array(0);
-  /** The second piece of a send, or of a receive. */
+  /** The second buffer of a send or receive. */
   addressB = new Float64Array(0);
   lengthB = new Float64Array(0);
-  /** Bytes carried out so far. */
+  /** The number of bytes transferred so far. */
   done = new Float64Array(0);
   /** Byte position in the file. */
   position = new Float64Array(0);
 
-  /** Slots taken. */
+  /** The number of allocated slots. */
   inUse = 0;
   #free = NO_SLOT;
 
-  /** Number of rows. */
   get capacity(): number {
     return this.kind.length;
   }
 
-  /** Take a free slot; the table doubles when there is none. */
+  /** Allocates a slot, and doubles the table if it is full. */
   acquire(kind: number, fd: number, tag: number): number {
     if ((tag | 0) !== tag || tag < 0) {
       throw new RangeError(`tag ${tag} is not a whole number from 0 to 2^31 - 1`);
@@ -79,7 +81,6 @@ export class OpTable {
     return slot;
   }
 
-  /** Give a slot back. */
   release(slot: number): void {
     if (this.kind[slot] === 0) throw new Error(`operation slot ${slot} was released twice`);
     this.kind[slot] = 0;
@@ -88,12 +89,11 @@ export class OpTable {
     this.#free = slot;
   }
 
-  /** Is it one of those that leave in order? */
   isSend(slot: number): boolean {
     return this.kind[slot] === KIND.SEND || this.kind[slot] === KIND.SEND_FILE;
   }
 
-  /** Is it a file's turn in this send? */
+  /** True for a SEND_FILE whose header has been sent, so that the file data comes next. */
   isFileDue(slot: number): boolean {
     return this.kind[slot] === KIND.SEND_FILE && this.done[slot]! >= this.length[slot]!;
   }
@@ -141,13 +141,12 @@ export class OpTable {
   }
 }
 
-/** Slots in the order they came, linked through {@link OpTable.next}. */
+/** A queue of slots, linked through {@link OpTable.next}. */
 export class SlotFifo {
   /** First slot, or NO_SLOT. */
   head = NO_SLOT;
   #tail = NO_SLOT;
 
-  /** Append a slot. */
   push(ops: OpTable, slot: number): void {
     ops.next[slot] = NO_SLOT;
     if (this.head === NO_SLOT) this.head = slot;
@@ -155,14 +154,17 @@ export class SlotFifo {
     this.#tail = slot;
   }
 
-  /** Take the first slot, or NO_SLOT. */
+  /** Removes and returns the first slot, or returns NO_SLOT. */
   shift(ops: OpTable): number {
     const slot = this.head;
     if (slot !== NO_SLOT) this.head = ops.next[slot]!;
     return slot;
   }
 
-  /** Cut everything after `slot` off and return the first of it; NO_SLOT as `slot` cuts all. */
+  /**
+   * Detaches all slots after `slot` and returns the first of them. NO_SLOT detaches the whole
+   * queue.
+   */
   cutAfter(ops: OpTable, slot: number): number {
     let rest = this.head;
     if (slot === NO_SLOT) {
@@ -180,7 +182,6 @@ export class SlotFifo {
 export class DoneQueue {
   #pairs = new Int32Array(1024);
   #first = 0;
-  /** How many there are. */
   length = 0;
 
   /** Append a pair; the queue doubles when it is full. */
@@ -198,7 +199,10 @@ export class DoneQueue {
     this.length++;
   }
 
-  /** Hand out the pairs that are there now; one whose callback throws counts as handed out. */
+  /**
+   * Reports the results that are queued now. A result counts as reported even if the callback
+   * throws.
+   */
   drain(onDone: (tag: number, result: number) => void): number {
     const count = this.length;
     for (let i = 0; i < count; i++) {
@@ -213,7 +217,10 @@ export class DoneQueue {
   }
 }
 
-/** Unlike `length = 0`, this calls nothing of V8's runtime, and the list keeps its memory for the next turn. */
+/**
+ * Clears an array. Unlike `length = 0`, this avoids a call into V8's runtime and keeps the array's
+ * capacity.
+ */
 export function empty(list: unknown[]): void {
   while (list.length > 0) list.pop();
 }

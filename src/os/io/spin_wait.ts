@@ -13,33 +13,35 @@
 import { monotonicMs } from "../clock.ts";
 import { libc } from "../libc.ts";
 
-/** Longest look, milliseconds, as KVM's. A wait this short is worth being met awake. */
+/**
+ * The maximum duration of a spin, which is the same as in KVM. A wait below this counts as short.
+ */
 const LONGEST_MS = 0.2;
-/** Looks at the memory between two looks at the clock. */
+/** The number of polls between two readings of the clock. */
 const BURST = 64;
-/** After a look in vain so many short waits must pass, at most. */
+/** The maximum number of short waits that the thread sleeps through after an unsuccessful spin. */
 const MOST_PATIENCE = 1024;
-/** A look in vain costs as much patience as three that found work give back. */
+/** An unsuccessful spin multiplies the backoff by this factor, and a successful one halves it. */
 const DISAPPOINTMENT = 8;
 
-/** Decides how long a thread looks for work before it sleeps. */
+/** Decides whether a thread spins before it sleeps. */
 export class SpinWait {
-  /** Short waits still to be slept through before the next look. */
+  /** The number of short waits to sleep through before spinning again. */
   #sleeps = 1;
   #patience = 1;
   #sleptAt = 0;
   readonly #now: () => number;
   readonly #isAllowed: boolean;
 
-  /** `now`: milliseconds, of a clock that only goes forward. */
+  /** `now` is a monotonic clock in milliseconds. */
   constructor(now: () => number = monotonicMs, processors = navigator.hardwareConcurrency) {
     this.#isAllowed = processors > 1;
     this.#now = now;
   }
 
   /**
-   * Is a look worth while now? `eager`: somebody seems to wait for each answer. Otherwise {@linkcode slept}
-   * is to be called after the sleep.
+   * Whether the thread should spin now. `eager` means that a client appears to wait for each reply.
+   * If the result is false, the caller sleeps and then calls {@linkcode slept}.
    */
   due(eager: boolean): boolean {
     if (!this.#isAllowed) return false;
@@ -48,7 +50,10 @@ export class SpinWait {
     return false;
   }
 
-  /** Looks until `ready` says true, or in vain. Then {@linkcode slept} is to be called after the sleep. */
+  /**
+   * Polls `ready` for a limited time. If the result is false, the caller sleeps and then calls
+   * {@linkcode slept}.
+   */
   spin(ready: () => boolean): boolean {
     const began = this.#now();
     let now = began;
@@ -57,7 +62,7 @@ export class SpinWait {
       libc.sched_yield();
       now = this.#now();
     } while (now - began < LONGEST_MS);
-    // Whoever got the processor last may have brought the work.
+    // Another thread may have produced work during the last yield.
     if (ready()) return this.#found();
     this.#sleeps = this.#patience;
     this.#patience = Math.min(MOST_PATIENCE, this.#patience * DISAPPOINTMENT);
@@ -70,7 +75,7 @@ export class SpinWait {
     return true;
   }
 
-  /** The thread slept and has work again. */
+  /** Records the end of a sleep, whose duration influences when the thread spins again. */
   slept(): void {
     if (!this.#isAllowed) return;
     if (this.#now() - this.#sleptAt < LONGEST_MS) {

@@ -13,10 +13,10 @@ import { roundTrip } from "./tcp_info.ts";
 const IPPROTO_TCP = 6;
 const TCP_CONGESTION = 13;
 const NAME_BYTES = 16;
-/** Round trips below this are those of neighbours, microseconds. */
+/** A peer with a round-trip time below this many microseconds counts as local. */
 const NEAR = 2000;
 
-/** Name of the connection's congestion control, as `cubic`; "" if it cannot be told. */
+/** Returns the connection's algorithm, such as `cubic`, or an empty string if it is unknown. */
 export function congestionControl(fd: number): string {
   const name = new Uint8Array(NAME_BYTES);
   const length = new Uint32Array([name.length]);
@@ -24,13 +24,16 @@ export function congestionControl(fd: number): string {
   return new TextDecoder().decode(name).split("\0")[0]!;
 }
 
-/** Chooses another one; false if the kernel has or allows none of that name. */
+/** Returns false if the algorithm is unavailable or not permitted. */
 export function setCongestionControl(fd: number, name: string): boolean {
   const bytes = new TextEncoder().encode(name);
   return libc.setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, bytes, bytes.length) >= 0;
 }
 
-/** Does without BBR's timer on a connection to a neighbour. Whoever chose another one keeps it. */
+/**
+ * Replaces BBR on a connection to a local peer, to avoid its pacing timer. Other algorithms are
+ * left unchanged.
+ */
 export function doNotPace(fd: number): void {
   if (!congestionControl(fd).startsWith("bbr") || !(roundTrip(fd) < NEAR)) return;
   if (!setCongestionControl(fd, "cubic")) setCongestionControl(fd, "reno");

@@ -7,9 +7,7 @@
  */
 import { sameBytes } from "../../base/bytes.ts";
 
-/** EtherType of ARP. */
 export const ETHERTYPE_ARP = 0x0806;
-/** EtherType of IPv6. */
 export const ETHERTYPE_IPV6 = 0x86dd;
 
 const ARP_REQUEST = 1;
@@ -26,7 +24,7 @@ const NO_IPV4 = new Uint8Array(4);
 /** ff02::1, all nodes of the link. */
 const ALL_NODES = Uint8Array.of(0xff, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1);
 
-/** A frame's bytes, as the packet socket takes them. */
+/** A complete Ethernet frame. */
 export type Frame = Uint8Array<ArrayBuffer>;
 
 function ethernet(target: Uint8Array, source: Uint8Array, type: number, payload: number): Frame {
@@ -73,8 +71,8 @@ export function arpProbe(mac: Uint8Array, ip: Uint8Array): Frame {
 }
 
 /**
- * Who claims `ip` with this ARP packet: the sender of any packet that gives it as its own, or of
- * another probe for it (RFC 5227, 2.1.1). Undefined if nobody, or `ownMac` itself.
+ * Returns the sender's MAC address if this ARP packet claims `ip`, either by using it as its source
+ * or by probing for it (RFC 5227, 2.1.1). Packets from `ownMac` are ignored.
  */
 export function arpClaimant(
   frame: Uint8Array,
@@ -100,7 +98,8 @@ function icmpv6(
   message: Uint8Array,
 ): Frame {
   const frame = ethernet(targetMac, sourceMac, ETHERTYPE_IPV6, 40 + message.length);
-  // Version 6; payload length; next header; hop limit 255, which no router lets through.
+  // The IPv6 version, payload length, next header and hop limit. A limit of 255 proves that no
+  // router forwarded the packet.
   frame.set([0x60, 0, 0, 0, message.length >> 8, message.length & 0xff, ICMPV6, 255], 14);
   frame.set(source, 22);
   frame.set(target, 38);
@@ -138,9 +137,8 @@ function requireIpv6(ip: Uint8Array): void {
 }
 
 /**
- * Unsolicited neighbour advertisement (RFC 4861, 7.2.6) to all nodes: `ip` is at `mac`, override
- * what you knew. The solicited flag is clear. `router`: the sender is one; neighbours drop a router that
- * does not say so from their routes.
+ * Builds an unsolicited neighbour advertisement (RFC 4861, 7.2.6), which tells all nodes to map
+ * `ip` to `mac`. A router must set `router`, or its neighbours remove it from their routing tables.
  */
 export function neighbourAdvertisement(mac: Uint8Array, ip: Uint8Array, router = false): Frame {
   requireIpv6(ip);
@@ -149,7 +147,7 @@ export function neighbourAdvertisement(mac: Uint8Array, ip: Uint8Array, router =
   message[4] = OVERRIDE_FLAG | (router ? ROUTER_FLAG : 0);
   message.set(ip, 8);
   message[24] = TARGET_LINK_ADDRESS_OPTION;
-  message[25] = 1; // in units of 8 bytes
+  message[25] = 1; // The option's length, in units of 8 bytes.
   message.set(mac, 26);
   return icmpv6(multicastMac(ALL_NODES), mac, ip, ALL_NODES, message);
 }
@@ -168,15 +166,16 @@ export function duplicateAddressSolicitation(mac: Uint8Array, ip: Uint8Array): F
 }
 
 /**
- * Who claims `ip` with this frame: the sender of an advertisement for it, or of another duplicate
- * check for it. Undefined if nobody, or `ownMac` itself.
+ * Returns the sender's MAC address if this frame claims `ip`, either by advertising it or by
+ * running duplicate address detection for it. Frames from `ownMac` are ignored.
  */
 export function neighbourClaimant(
   frame: Uint8Array,
   ownMac: Uint8Array,
   ip: Uint8Array,
 ): Uint8Array | undefined {
-  // Ethernet 14, IPv6 40, message 24; hop limit 255 proves that it comes from this link.
+  // The Ethernet header, IPv6 header and message have 14, 40 and 24 bytes. A hop limit of 255
+  // proves that the sender is on this link.
   if (frame.length < 78 || frame[12] !== 0x86 || frame[13] !== 0xdd) return undefined;
   if (frame[20] !== ICMPV6 || frame[21] !== 255 || frame[55] !== 0) return undefined;
   if (!sameBytes(frame.subarray(62, 78), ip)) return undefined;

@@ -34,7 +34,7 @@ const IFLA = {
 /** The attributes of an interface that {@link listInterfaces} decodes. */
 const LISTED = Object.values(IFLA).filter((type) => type !== IFLA.AF_SPEC);
 const IFLA_INFO_KIND = 1;
-/** Within AF_SPEC, of IPv4: settings by their number, those of `net.ipv4.conf.INTERFACE`. */
+/** The attribute inside AF_SPEC that holds the settings of `net.ipv4.conf.INTERFACE`, by number. */
 const IFLA_INET_CONF = 1;
 const PROMOTE_SECONDARIES = 20;
 const IFA = {
@@ -60,9 +60,9 @@ export interface NetworkInterface {
   readonly mtu: number;
   /** IFF_* bits. */
   readonly flags: number;
-  /** Switched on by the administrator. */
+  /** True if the interface is administratively up. */
   readonly up: boolean;
-  /** Switched on and has a carrier. */
+  /** True if the interface is up and has a carrier. */
   readonly running: boolean;
   readonly loopback: boolean;
   /** The type of a virtual interface, such as `bridge` or `vlan`. */
@@ -79,12 +79,15 @@ export interface InterfaceAddress {
   readonly family: 4 | 6;
   readonly address: string;
   readonly prefix: number;
-  /** Seconds that are left, Infinity for ever. */
+  /** The remaining lifetimes in seconds, or Infinity for a permanent address. */
   readonly preferredLifetime: number;
   readonly validLifetime: number;
-  /** IPv4: the name that the address was given, by default the interface's. */
+  /** The label of an IPv4 address, which is the interface's name by default. */
   readonly label: string | undefined;
-  /** IPv4: another address of the same network came first, which connections go out from. */
+  /**
+   * True for an IPv4 address that was added after another one in the same subnet. Outgoing
+   * connections use the first one.
+   */
   readonly secondary: boolean;
   /** IPv6: duplicate address detection is not finished. */
   readonly tentative: boolean;
@@ -92,15 +95,17 @@ export interface InterfaceAddress {
   readonly duplicate: boolean;
 }
 
-/** What {@link addAddress} may be told. */
 export interface AddAddressOptions {
   /** Seconds after which the kernel removes the address; a whole number. Default: never. */
   readonly validLifetime?: number;
-  /** Seconds after which it starts no new connections. Default: validLifetime. */
+  /**
+   * The seconds after which the address is no longer used for new connections. The default is
+   * `validLifetime`.
+   */
   readonly preferredLifetime?: number;
   /** IPv6: let the kernel check for a duplicate first, during which the address is unusable. */
   readonly detectDuplicate?: boolean;
-  /** IPv4: at most 15 bytes, by custom `INTERFACE:NAME`. */
+  /** The label of an IPv4 address, conventionally `INTERFACE:NAME`. It has at most 15 bytes. */
   readonly label?: string | undefined;
   /** The metric of the route to its network. */
   readonly metric?: number | undefined;
@@ -210,8 +215,8 @@ function broadcastOf(ip: Uint8Array, prefix: number): Uint8Array {
 }
 
 /**
- * Put an address on an interface, or give the one that is there new lifetimes. An address with a
- * lifetime dies with the agent that no longer renews it. Throws an OsError.
+ * Adds an address to an interface, or updates its lifetimes if it exists. An address with a
+ * lifetime expires if the agent dies and stops renewing it. Throws an OsError.
  */
 export function addAddress(
   interfaceIndex: number,
@@ -244,14 +249,13 @@ export function addAddress(
   const what = `add address ${address}/${prefix} to interface ${interfaceIndex}`;
   const flags = NLM_F.CREATE | NLM_F.REPLACE;
   const { errno, text } = request(NETLINK.ROUTE, RTM.NEWADDR, flags, header, attributes, what);
-  // EEXIST in spite of REPLACE: it is there already, which is what was asked for.
+  // EEXIST can occur despite REPLACE. The address is present, so this counts as success.
   if (errno !== 0 && errno !== ERRNO.EEXIST) throw failure(what, errno, text);
 }
 
 /**
- * Let each IPv4 address of an interface go by itself (`net.ipv4.conf.*.promote_secondaries`): else Linux
- * removes the others of its network with the first one, also when the lifetime of that is over. Throws
- * an OsError.
+ * Enables `promote_secondaries` on an interface. Without it, Linux removes all IPv4 addresses of a
+ * subnet when the first one is deleted or expires. Throws an OsError.
  */
 export function promoteSecondaries(interfaceIndex: number): void {
   const header = new Uint8Array(16);
@@ -264,8 +268,8 @@ export function promoteSecondaries(interfaceIndex: number): void {
 }
 
 /**
- * Take an address from an interface. False when it, or the interface, was not there. Mind what
- * {@link promoteSecondaries} is for. Throws an OsError.
+ * Deletes an address, which can also delete others unless {@link promoteSecondaries} was called.
+ * Returns false if the address or the interface does not exist. Throws an OsError.
  */
 export function deleteAddress(interfaceIndex: number, address: string, prefix: number): boolean {
   const ip = ipBytes(address);
@@ -278,7 +282,7 @@ export function deleteAddress(interfaceIndex: number, address: string, prefix: n
   throw failure(what, errno, text);
 }
 
-/** The message that takes an address from an interface, for another process to send. */
+/** Builds the message that deletes an address, for another process to send. */
 export function addressDeletion(
   interfaceIndex: number,
   address: string,
@@ -301,10 +305,10 @@ export function sameNetwork(a: Uint8Array, b: Uint8Array, prefix: number): boole
 }
 
 /**
- * The interface that belongs to the network of `address`/`prefix`: one with another address in it, else one whose
- * own network it is in, the smallest first, as for an address with /32. If only `address` itself is there, its
- * interface. Interfaces that are up come first, then those with the same prefix length, then the lowest index.
- * Undefined if there is none.
+ * Chooses the interface for `address`/`prefix`, or returns undefined. In order of preference, it
+ * has another address in that subnet, has the address itself, or has the smallest subnet that
+ * contains the address (as needed for /32). Ties go to an interface that is up, then to an equal
+ * prefix length, and then to the lowest index.
  */
 export function findInterfaceFor(
   address: string,
@@ -329,7 +333,10 @@ export function findInterfaceFor(
   return best?.entry;
 }
 
-/** How well an interface with this address suits `ip`; Infinity: not at all. */
+/**
+ * Ranks an interface that has the address `other` as a place for `ip`. Lower is better, and
+ * Infinity means unsuitable.
+ */
 function rankOf(
   { up, loopback }: NetworkInterface,
   other: InterfaceAddress,
@@ -339,7 +346,8 @@ function rankOf(
   const its = ipBytes(other.address);
   const isItself = sameNetwork(its, ip, 8 * ip.length);
   if (sameNetwork(its, ip, prefix)) {
-    // On the loopback it may stand on every machine, as for direct routing.
+    // Rank the loopback interface last, because direct routing puts the address there on every
+    // machine.
     const last = isItself && loopback ? 1_000 : 0;
     return last + (isItself ? 4 : 0) + (up ? 0 : 2) + (other.prefix === prefix ? 0 : 1);
   }

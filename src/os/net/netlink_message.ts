@@ -19,25 +19,23 @@ export const NLM_F = {
 /** Message types of every netlink protocol. */
 export const NLMSG = { ERROR: 2, DONE: 3 } as const;
 
-/** Attribute of an extended acknowledgement: the kernel's own words. */
+/** The attribute of an extended acknowledgement that holds the kernel's error message. */
 const NLMSGERR_ATTR_MSG = 1;
 /** Flag of an acknowledgement: attributes follow. */
 const NLM_F_ACK_TLVS = 0x200;
-/** Flag of an acknowledgement: of the request, only the header is repeated. */
+/** Set in an acknowledgement that echoes only the header of the request. */
 const NLM_F_CAPPED = 0x100;
 const HEADER = 16;
-/** Nested and byte-order marks in an attribute's type. */
+/** Removes the nesting and byte-order flags from an attribute's type. */
 const NLA_TYPE_MASK = 0x3fff;
 
-/** An attribute to send. */
 export type Attribute = readonly [type: number, value: Uint8Array];
 
-/** One received message. */
 export interface NetlinkMessage {
   readonly type: number;
   readonly flags: number;
   readonly sequence: number;
-  /** What follows the header. */
+  /** The bytes after the netlink header. */
   readonly body: Uint8Array<ArrayBuffer>;
 }
 
@@ -59,12 +57,11 @@ export function u64(value: number): Uint8Array {
   return new Uint8Array(BigUint64Array.of(BigInt(value)).buffer);
 }
 
-/** The value of an attribute that holds further ones. */
+/** Encodes attributes as the value of a nested attribute. */
 export function nest(attributes: readonly Attribute[]): Uint8Array {
   return encodeMessage(0, 0, 0, new Uint8Array(0), attributes).subarray(HEADER);
 }
 
-/** Build a message. */
 export function encodeMessage(
   type: number,
   flags: number,
@@ -114,7 +111,7 @@ export function decodeMessages(datagram: Uint8Array<ArrayBuffer>): NetlinkMessag
 }
 
 /**
- * The attributes that follow a fixed part of this length; of equal types the last one counts.
+ * Decodes the attributes that follow the fixed part. If a type is repeated, the last value is used.
  *
  * @param only the types that are needed, by default all
  */
@@ -144,7 +141,10 @@ export function decodeString(value: Uint8Array): string {
   return decoder.decode(end < 0 ? value : value.subarray(0, end));
 }
 
-/** What an acknowledgement says: errno (0 = done) and, from newer kernels, words. */
+/**
+ * Returns the errno of an acknowledgement, which is 0 on success, and the error message that newer
+ * kernels add.
+ */
 export function decodeAcknowledgement(
   message: NetlinkMessage,
 ): { readonly errno: number; readonly text: string } {

@@ -16,7 +16,7 @@ import {
   NLMSG,
 } from "./netlink_message.ts";
 
-/** Protocols: whom in the kernel to ask. */
+/** The netlink protocols, each of which addresses one subsystem of the kernel. */
 export const NETLINK = { ROUTE: 0, SOCK_DIAG: 4, GENERIC: 16 } as const;
 
 const AF_NETLINK = 16;
@@ -40,14 +40,13 @@ const aside = Deno.dlopen("libc.so.6", {
 
 let lastSequence = 0;
 
-/** A socket of this protocol. */
 function open(protocol: number, what: string): number {
   const type = SOCK_RAW | SOCK_CLOEXEC;
   const fd = check(libc.socket(AF_NETLINK, type, protocol), "socket", "netlink");
   try {
     const timeout = new BigInt64Array([BigInt(RECEIVE_TIMEOUT_S), 0n]);
     check(libc.setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, timeout, 16), "setsockopt", what);
-    // Without it (before Linux 4.12) errors only lack their words.
+    // This fails before Linux 4.12, where errors then have no message.
     libc.setsockopt(fd, SOL_NETLINK, NETLINK_EXT_ACK, new Int32Array([1]), 4);
     return fd;
   } catch (error) {
@@ -71,7 +70,7 @@ function send(fd: number, request: Uint8Array<ArrayBuffer>, what: string): void 
 
 const datagram = new Uint8Array(65536);
 
-/** Messages of the next datagram that answer request `sequence`. */
+/** Receives one datagram and returns its messages that belong to the request `sequence`. */
 function receive(fd: number, sequence: number, what: string): NetlinkMessage[] {
   for (;;) {
     const got = libc.recvfrom(fd, datagram, datagram.length, 0, null, null);
@@ -83,24 +82,27 @@ function receive(fd: number, sequence: number, what: string): NetlinkMessage[] {
   }
 }
 
-/** An errno of the kernel's answer, with its words if it has any. */
+/** Creates the error for a rejected request, including the kernel's message if there is one. */
 export function failure(what: string, errno: number, text: string): OsError {
   return new OsError("netlink", errno, text === "" ? what : `${what}: ${text}`);
 }
 
-/** What follows the header of every message in a list of rtnetlink. Throws an OsError. */
+/** Requests an rtnetlink dump and returns the bodies of its messages. Throws an OsError. */
 export function dump(type: number, fixedLength: number, what: string): Uint8Array<ArrayBuffer>[] {
   return dumpOf(NETLINK.ROUTE, type, new Uint8Array(fixedLength), what);
 }
 
-/** What follows the header of every message in the list that `fixed` asks for. Throws an OsError. */
+/**
+ * Requests the dump that the header `fixed` describes, and returns the bodies of its messages.
+ * Throws an OsError.
+ */
 export function dumpOf(
   protocol: number,
   type: number,
   fixed: Uint8Array,
   what: string,
 ): Uint8Array<ArrayBuffer>[] {
-  // A change while the kernel lists shows as a flag; the list is then taken again.
+  // Retry if the kernel reports that the list changed during the dump.
   for (let attempt = 0; attempt < 10; attempt++) {
     const found = withSocket(protocol, what, (fd) => dumpOnce(fd, type, fixed, what));
     if (found !== undefined) return found;
@@ -133,7 +135,7 @@ function dumpOnce(
   throw new Error(`netlink ${what}: the reply is incomplete`);
 }
 
-/** What an acknowledgement says; errno 0: it was carried out. */
+/** The kernel's reply to a request. An errno of 0 means success. */
 export interface Acknowledgement {
   readonly errno: number;
   readonly text: string;
@@ -157,8 +159,8 @@ export function request(
 }
 
 /**
- * Sends a request that takes the kernel its time: it works while the request is being sent, and another
- * thread does that.
+ * Sends a slow request from another thread, because the kernel executes a request inside the send
+ * call.
  */
 export function requestAside(
   protocol: number,
@@ -170,7 +172,7 @@ export function requestAside(
   return withAnswer(protocol, type, NLM_F.ACK, fixed, attributes, what, acknowledgement);
 }
 
-/** Sends a request from another thread, and reads the answer, which is there by then. */
+/** Sends a request from another thread. The reply can then be read without blocking. */
 async function withAnswer<T>(
   protocol: number,
   type: number,
@@ -185,7 +187,7 @@ async function withAnswer<T>(
     const sequence = ++lastSequence;
     const message = encodeMessage(type, NLM_F.REQUEST | flags, sequence, fixed, attributes);
     const sent = await aside.symbols.sendto(fd, message, BigInt(message.length), 0, null, 0);
-    // errno stayed with the other thread.
+    // The errno is not available, because it belongs to the other thread.
     if (sent < 0) throw new Error(`netlink ${what}: the request could not be sent`);
     return read(fd, sequence, what);
   } finally {
@@ -203,8 +205,8 @@ function acknowledgement(fd: number, sequence: number, what: string): Acknowledg
 }
 
 /**
- * Sends a request and returns the body of its one answer. Rejects with an OsError. Another thread asks, for
- * generic netlink lets everybody wait until what it does for somebody else is done.
+ * Sends a query and returns the body of its single reply, or rejects with an OsError. It uses
+ * another thread, because generic netlink blocks a request while it executes others.
  */
 export function askAside(
   protocol: number,

@@ -50,7 +50,7 @@ function linkAddress(interfaceIndex: number, etherType: number): Uint8Array<Arra
   return sockaddr;
 }
 
-/** Sends on any interface and never listens. */
+/** A send-only socket that all interfaces share. */
 let sender: number | undefined;
 
 /** Send a whole frame, Ethernet header included. Throws an OsError (ENETDOWN, ENOBUFS, …). */
@@ -104,11 +104,12 @@ export class PacketSocket {
   readonly #fromLength = new Uint32Array(1);
   #closed = false;
 
-  /** Open it; throws an OsError (EPERM without CAP_NET_RAW). */
+  /** Throws an OsError, which is EPERM without CAP_NET_RAW. */
   constructor(networkInterface: NetworkInterface, etherType: number) {
     this.#interface = networkInterface;
     const { index, name } = networkInterface;
-    // It begins to listen when it is bound: before, it would hear every interface.
+    // The socket gets its protocol only when it is bound. Otherwise it would receive from all
+    // interfaces until then.
     this.#fd = openSocket(`packet on ${name}`);
     const sockaddr = linkAddress(index, etherType);
     // struct packet_mreq: index, type, and an address that "all multicast" does not need.
@@ -137,18 +138,19 @@ export class PacketSocket {
   }
 
   /**
-   * The next frame that came in, without those this machine sent; undefined when there is none.
-   * The bytes are good until the next call.
+   * Returns the next incoming frame, or undefined if none is waiting. Frames sent by this machine
+   * are skipped. The bytes are valid until the next call.
    */
   receive(): Uint8Array | undefined {
-    // Bounded: a flood of own frames must not hold the caller.
+    // The loop is bounded so that a flood of outgoing frames cannot block the caller.
     for (let i = 0; i < 1000; i++) {
       this.#fromLength[0] = this.#from.length;
       const { length } = this.#buffer;
       const got = libc.recvfrom(this.#fd, this.#buffer, length, 0, this.#from, this.#fromLength);
       if (got < 0) {
         const errno = lastErrno();
-        // ENETDOWN tells once that the interface went down; there is nothing to read then.
+        // ENETDOWN is reported once when the interface goes down, and means that there is nothing
+        // to read.
         if (errno === ERRNO.EAGAIN || errno === ERRNO.ENETDOWN) return undefined;
         if (errno === ERRNO.EINTR) continue;
         throwErrno("recvfrom", `packet on ${this.#interface.name}`);
@@ -158,20 +160,19 @@ export class PacketSocket {
     return undefined;
   }
 
-  /** Forget what came in so far. */
+  /** Discards the frames received so far. */
   drain(): void {
-    // Its buffer holds some hundreds; a flood goes on after any number.
+    // The socket buffer holds a few hundred frames. The bound only matters during a flood.
     for (let i = 0; i < 10_000 && this.receive() !== undefined; i++);
   }
 
-  /** Close the socket; twice does nothing. */
+  /** A second call does nothing. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
     closeQuietly(this.#fd);
   }
 
-  /** Close at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close();
   }
@@ -188,15 +189,15 @@ function isRouter({ name }: NetworkInterface): boolean {
   try {
     return Number(Deno.readTextFileSync(`/proc/sys/net/ipv6/conf/${name}/forwarding`)) !== 0;
   } catch {
-    return false; // It has no IPv6, or is gone.
+    return false; // The interface has no IPv6, or no longer exists.
   }
 }
 
 /**
- * Tell all neighbours, once, that `address` is at this interface: for IPv4 by gratuitous ARP in
- * request and in reply form, for IPv6 by an unsolicited neighbour advertisement, as a router's where
- * the interface forwards. Returns false, and sends nothing, on the loopback and on interfaces without
- * Ethernet addresses. Frames get lost: repeat it some times over the first seconds. Throws an OsError.
+ * Announces once that `address` is on this interface, with a gratuitous ARP request and reply for
+ * IPv4, or an unsolicited neighbour advertisement for IPv6. Frames can be lost, so the caller
+ * should repeat this for a few seconds. Returns false without sending if the interface is the
+ * loopback or has no Ethernet address. Throws an OsError.
  */
 export function announceAddress(networkInterface: NetworkInterface, address: string): boolean {
   if (!announceable(networkInterface)) return false;
@@ -215,7 +216,7 @@ export function announceAddress(networkInterface: NetworkInterface, address: str
   return true;
 }
 
-/** How long and how often {@link findDuplicate} asks. */
+/** The number and timing of the probes that {@link findDuplicate} sends. */
 export interface ProbeOptions {
   /** Number of probes, spread evenly over the time. Default 3. */
   readonly count?: number;
@@ -225,14 +226,14 @@ export interface ProbeOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Nothing wakes the event loop for a packet socket, so it is looked at so often. */
+/** The polling interval. A packet socket cannot wake the event loop. */
 const POLL_MS = 3;
 
 /**
- * Ask the network whether another machine has `address`: ARP probes (RFC 5227) or neighbour
- * solicitations of duplicate address detection (RFC 4862). Resolves with the Ethernet address
- * (`02:00:…`) of whoever claims it, as soon as it does, or with undefined when nobody did in time.
- * Silence is no proof: the other end may be cut off. The address should not be on this machine.
+ * Checks whether another machine uses `address`, with ARP probes (RFC 5227) or duplicate address
+ * detection (RFC 4862). Resolves to that machine's MAC address as soon as it responds, or to
+ * undefined after the timeout. A timeout proves nothing, because the machine may be unreachable.
+ * The address should not be configured locally.
  */
 export async function findDuplicate(
   networkInterface: NetworkInterface,

@@ -24,7 +24,7 @@ const ICMP6_FILTER = 1;
 const TOKEN_BYTES = 8;
 const MESSAGE_BYTES = 8 + TOKEN_BYTES + 4;
 
-/** Types of the two protocols. */
+/** The echo message types of ICMP and ICMPv6. */
 const TYPES = {
   4: { request: 8, reply: 0 },
   6: { request: 128, reply: 129 },
@@ -32,19 +32,22 @@ const TYPES = {
 
 const IP_HEADER = { 4: 20, 6: 40 } as const;
 
-/** Sends echo requests to addresses of one family and hears only the answers to them. */
+/**
+ * Sends echo requests to addresses of one family, and receives only the replies to its own
+ * requests.
+ */
 export class EchoSocket {
   readonly #family: 4 | 6;
   readonly #fd: number;
-  /** Raw IPv4 sockets give the IP header as well. */
+  /** True for a raw IPv4 socket, whose received packets include the IP header. */
   readonly #hasHeader: boolean;
   readonly #token: Uint8Array;
   readonly #buffer = new Uint8Array(2048);
   #closed = false;
 
   /**
-   * @param token eight bytes that tell the answers to this socket from all others
-   * @throws {OsError} EPERM or EACCES without the right to either kind of socket
+   * @param token eight bytes that identify the replies to this socket
+   * @throws {OsError} EPERM or EACCES if neither a raw socket nor a ping socket is permitted
    */
   constructor(family: 4 | 6, token: Uint8Array) {
     if (token.length !== TOKEN_BYTES) throw new RangeError(`a token has ${TOKEN_BYTES} bytes`);
@@ -61,10 +64,11 @@ export class EchoSocket {
   }
 
   /**
-   * Sends one request. Gives false when it could not leave (no route, no room): as good as lost.
+   * Sends one request. Returns false if it cannot be sent, for example without a route, which
+   * callers can treat as a loss.
    *
-   * @param number comes back with the answer; 0 to 2^32 - 1
-   * @param packet bytes of the whole IP packet, if it is to be longer than needed; the answer is as long
+   * @param number a value from 0 to 2^32 - 1 that the reply echoes
+   * @param packet the size to which the IP packet, and therefore the reply, is padded
    */
   send(host: string, number: number, packet = 0): boolean {
     const length = Math.max(MESSAGE_BYTES, packet - IP_HEADER[this.#family]);
@@ -73,7 +77,7 @@ export class EchoSocket {
     return libc.sendto(this.#fd, message, message.length, 0, sockaddr, sockaddr.length) >= 0;
   }
 
-  /** The number of the next request that was answered; undefined: no more have come. */
+  /** Returns the request number in the next reply, or undefined if none is waiting. */
   receive(): number | undefined {
     for (;;) {
       const size = libc.recvfrom(this.#fd, this.#buffer, this.#buffer.length, 0, null, null);
@@ -81,9 +85,9 @@ export class EchoSocket {
         const errno = lastErrno();
         if (errno === ERRNO.EAGAIN) return undefined;
         if (errno === ERRNO.EINTR) continue;
-        // An ICMP error that a ping socket reports is an answer that will not come.
+        // A ping socket also reports ICMP errors. They only mean that a reply will not arrive.
         if (errno === ERRNO.EHOSTUNREACH || errno === ERRNO.ECONNREFUSED) continue;
-        // A router wants shorter packets.
+        // A router has reported that a request exceeded the path MTU.
         if (errno === ERRNO.EMSGSIZE) continue;
         throwErrno("recvfrom", "ICMP");
       }
@@ -94,7 +98,7 @@ export class EchoSocket {
     }
   }
 
-  /** Closes it; later calls of `close` do nothing. */
+  /** A second call does nothing. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -102,19 +106,22 @@ export class EchoSocket {
   }
 }
 
-/** 4 or 6, for an address that the configuration has checked. */
+/** Returns the IP version of an address that has already been validated. */
 export function familyOf(host: string): 4 | 6 {
   return ipBytes(host).length === 4 ? 4 : 6;
 }
 
-/** A whole message. The kernel puts in the checksum of ICMPv6, and the identifier of a ping socket. */
+/**
+ * Encodes an echo request. The kernel fills in the ICMPv6 checksum and, for a ping socket, the
+ * identifier.
+ */
 export function encodeEchoRequest(
   family: 4 | 6,
   number: number,
   token: Uint8Array,
   length = MESSAGE_BYTES,
 ): Uint8Array<ArrayBuffer> {
-  // The sum is made over whole words.
+  // The length must be even, because the checksum is computed over 16-bit words.
   const message = new Uint8Array(length - length % 2);
   const view = new DataView(message.buffer);
   message[0] = TYPES[family].request;
@@ -125,7 +132,10 @@ export function encodeEchoRequest(
   return message;
 }
 
-/** The number in an answer to a request with this token; undefined for anything else. */
+/**
+ * Returns the request number if the message is an echo reply with this token, and otherwise
+ * undefined.
+ */
 export function decodeEchoReply(
   family: 4 | 6,
   message: Uint8Array,
@@ -137,7 +147,7 @@ export function decodeEchoReply(
   return view.getUint32(8 + TOKEN_BYTES);
 }
 
-/** RFC 1071, over an even number of bytes. */
+/** Computes the RFC 1071 checksum of an even number of bytes. */
 export function internetChecksum(bytes: Uint8Array): number {
   let sum = 0;
   for (let i = 0; i < bytes.length; i += 2) sum += (bytes[i]! << 8) | bytes[i + 1]!;
@@ -145,7 +155,7 @@ export function internetChecksum(bytes: Uint8Array): number {
   return ~sum & 0xffff;
 }
 
-/** A raw socket would get every ICMP message of the machine otherwise. */
+/** Installs a filter, without which a raw socket receives all of the machine's ICMP messages. */
 function passRepliesOnly(fd: number, family: 4 | 6): void {
   const { reply } = TYPES[family];
   if (family === 4) {

@@ -27,7 +27,7 @@ const TCP_KEEPINTVL = 5;
 const TCP_KEEPCNT = 6;
 const TCP_USER_TIMEOUT = 18;
 const TCP_RTO_MAX_MS = 44;
-/** The least that the kernel takes for the longest time between two attempts, milliseconds. */
+/** The smallest maximum retransmission timeout that the kernel accepts, in milliseconds. */
 const LEAST_RTO_MAX = 1000;
 const IPPROTO_IPV6 = 41;
 const IPV6_V6ONLY = 26;
@@ -112,18 +112,24 @@ function setOption(fd: number, level: number, option: number, value: number, wha
 /** How a TCP connection notices that its other end is gone. All times in milliseconds. */
 export interface TcpTuning {
   /**
-   * Give up when sent data is not acknowledged for so long (TCP_USER_TIMEOUT). Until then it is sent again
-   * every second, where the kernel can (6.15): by its own rule, each pause twice the last, a cable that
-   * was out for 7 s stops a connection for 13.
+   * The connection fails if sent data stays unacknowledged for this long (TCP_USER_TIMEOUT). On
+   * Linux 6.15 and later, retransmissions are also kept at most a second apart. With the usual
+   * exponential backoff, an outage of 7 s stalls a connection for 13 s.
    */
   readonly userTimeout?: number;
-  /** First keepalive after so much silence, rounded up to seconds; three unanswered end it. */
+  /**
+   * The idle time before keepalive probes and between them, rounded up to seconds. Three unanswered
+   * probes end the connection.
+   */
   readonly keepalive?: number;
-  /** Longest segment, to be sent and asked for, bytes (TCP_MAXSEG). Before the socket is connected. */
+  /**
+   * The maximum segment size in both directions, in bytes (TCP_MAXSEG). It must be set before
+   * connecting.
+   */
   readonly segment?: number;
 }
 
-/** Send at once (TCP_NODELAY), and notice a dead peer as told. */
+/** Sets TCP_NODELAY and applies the given options. */
 export function tuneTcp(fd: number, tuning: TcpTuning = {}): void {
   setOption(fd, IPPROTO_TCP, TCP_NODELAY, 1, "TCP_NODELAY");
   if (tuning.segment !== undefined) {
@@ -142,9 +148,9 @@ export function tuneTcp(fd: number, tuning: TcpTuning = {}): void {
   }
 }
 
-/** Let a stream socket take so many bytes before its other end has read them, as far as is allowed. */
+/** Sets the size of a socket's send buffer, within the system's limit. */
 export function widenSends(fd: number, bytes: number): void {
-  // The kernel doubles it, and counts what it needs itself.
+  // The kernel doubles the value to allow for its own overhead.
   setOption(fd, SOL_SOCKET, SO_SNDBUF, bytes, "SO_SNDBUF");
 }
 
@@ -160,7 +166,7 @@ function withSocket(family: number, what: string, prepare: (fd: number) => void)
   return fd;
 }
 
-/** An unconnected TCP socket for {@link Engine.connect} to this encoded address, tuned. */
+/** Creates a tuned, unconnected TCP socket for the family of this address. */
 export function tcpSocket(sockaddr: Uint8Array, tuning: TcpTuning = {}): number {
   return withSocket(sockaddr[0]!, "tcp", (fd) => tuneTcp(fd, tuning));
 }
@@ -170,10 +176,12 @@ export function unixSocket(): number {
   return withSocket(AF_UNIX, "unix", () => {});
 }
 
-/** How {@link listenTcp} listens. */
 export interface TcpListening {
   readonly backlog?: number;
-  /** Also on an address that this machine does not have yet (IP_FREEBIND): a group's comes later. */
+  /**
+   * Allows an address that the machine does not have yet (IP_FREEBIND), such as a virtual IP
+   * address.
+   */
   readonly foreign?: boolean;
 }
 
@@ -215,25 +223,24 @@ function bindTcp(host: string, port: number, foreign: boolean, backlog: number |
 }
 
 /**
- * Listen on a unix socket that only this user may connect to (mode 0600).
+ * Listens on a Unix socket that only this user may connect to (mode 0600).
  *
- * Its directory is made if it is missing: /run is empty after a boot, or cleaned by somebody.
- * A socket left behind by a dead process is removed; a live listener, or a file that is no socket,
- * is left alone and the call throws an OsError (EADDRINUSE). Two processes that do this at once
- * are kept apart by the lock on the state directory, not here.
+ * A missing directory is created, because /run is empty after a boot. A socket left by a dead
+ * process is removed. If the path is a live socket or another kind of file, an OsError (EADDRINUSE)
+ * is thrown. The lock on the state directory prevents two processes from racing here.
  */
 export function listenUnix(path: string, backlog = 128): number {
   const sockaddr = encodeUnixSockaddr(path);
   try {
     Deno.mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
   } catch {
-    // The bind says what is wrong.
+    // bind(2) will report the problem.
   }
   removeStaleSocket(path, sockaddr);
   return withSocket(AF_UNIX, path, (fd) => {
     check(libc.bind(fd, sockaddr, sockaddr.length), "bind", path);
     try {
-      // Nobody can connect before listen(), so the mode has no gap.
+      // There is no race, because clients cannot connect before listen(2).
       check(libc.chmod(cString(path), 0o600), "chmod", path);
       check(libc.listen(fd, backlog), "listen", path);
     } catch (error) {
@@ -276,27 +283,30 @@ export function socketPair(): [number, number] {
   return [pair[0]!, pair[1]!];
 }
 
-/** Send no more: the other end reads what was sent, then the end of the stream. */
+/** Shuts down the sending direction. The peer reads the remaining data and then EOF. */
 export function endSending(fd: number): void {
-  // A connection that is gone needs no end.
+  // Errors are ignored, because the connection may already be closed.
   libc.shutdown(fd, SHUT_WR);
 }
 
-/** End a connection for whoever has a descriptor of it; who waits for it waits no more. */
+/**
+ * Shuts down a connection for all holders of its descriptor, and wakes any that are blocked on it.
+ */
 export function endConnection(fd: number): void {
   libc.shutdown(fd, SHUT_RDWR);
 }
 
-/** Has the other end closed this connection, or somebody ended it? Does not wait. */
+/** Checks without blocking whether the connection has been closed by the peer or shut down. */
 export function hasHungUp(fd: number): boolean {
-  // struct pollfd: descriptor, then 16 bits of what is asked and 16 of what is; a hang-up is always told.
+  // struct pollfd: the descriptor, then 16 bits each of requested and returned events. POLLHUP need
+  // not be requested.
   const polled = Int32Array.of(fd, 0);
   return libc.poll(polled, 1, 0) > 0 && ((polled[1]! >> 16) & POLLHUP) !== 0;
 }
 
-/** Has a TCP connection end with a reset when it is closed: its client hears of it, even if it reads nothing. */
+/** Makes close(2) send a TCP reset, which reaches even a client that is not reading. */
 export function resetAtClose(fd: number): void {
-  // struct linger: on, for no time. A unix socket has nothing to reset.
+  // Enable lingering with a timeout of zero. This has no effect on a Unix socket.
   libc.setsockopt(fd, SOL_SOCKET, SO_LINGER, Int32Array.of(1, 0), 8);
 }
 
@@ -305,7 +315,10 @@ export function duplicate(fd: number): number {
   return check(libc.fcntl(fd, F_DUPFD_CLOEXEC, 0), "fcntl", `descriptor ${fd}`);
 }
 
-/** Switch O_NONBLOCK of a descriptor. Not for descriptors of an engine, which does it itself. */
+/**
+ * Sets or clears O_NONBLOCK. Do not use this on a descriptor of an engine, which manages the flag
+ * itself.
+ */
 export function setNonblocking(fd: number, on: boolean): void {
   const flags = check(libc.fcntl(fd, F_GETFL, 0), "fcntl", `descriptor ${fd}`);
   const wanted = on ? flags | O_NONBLOCK : flags & ~O_NONBLOCK;

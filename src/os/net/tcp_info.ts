@@ -7,17 +7,17 @@ import { libc } from "../libc.ts";
 
 const IPPROTO_TCP = 6;
 const TCP_INFO = 11;
-/** `tcpi_retransmits`. */
+/** The offset of `tcpi_retransmits`. */
 const RETRANSMITS = 2;
-/** `tcpi_last_data_recv`, milliseconds. */
+/** The offset of `tcpi_last_data_recv`, which is in milliseconds. */
 const LAST_DATA = 52;
-/** `tcpi_pmtu`. */
+/** The offset of `tcpi_pmtu`. */
 const PATH_MTU = 60;
-/** `tcpi_rtt`, microseconds. */
+/** The offset of `tcpi_rtt`, which is in microseconds. */
 const RTT = 68;
 const BYTES = 104;
 
-/** The first bytes of the structure; null if the kernel does not give them. */
+/** Returns the beginning of `struct tcp_info`, or null if it is unavailable. */
 function tcpInfo(fd: number): DataView | null {
   const info = new DataView(new ArrayBuffer(BYTES));
   const length = new Uint32Array([BYTES]);
@@ -25,22 +25,22 @@ function tcpInfo(fd: number): DataView | null {
   return result < 0 || length[0]! < RTT + 4 ? null : info;
 }
 
-/** Round trip of a TCP connection that stands, microseconds; NaN if it cannot be told. */
+/** The round-trip time of an established connection in microseconds, or NaN if it is unknown. */
 export function roundTrip(fd: number): number {
   return tcpInfo(fd)?.getUint32(RTT, true) ?? NaN;
 }
 
-/** For how long nothing has come over a TCP connection, milliseconds; 0 if it cannot be told. */
+/** The milliseconds since the connection last received data, or 0 if that is unknown. */
 export function silence(fd: number): number {
   return tcpInfo(fd)?.getUint32(LAST_DATA, true) ?? 0;
 }
 
-/** The longest packet that the kernel takes the path of a TCP connection for, bytes; 0 if it cannot be told. */
+/** The kernel's estimate of the connection's path MTU in bytes, or 0 if it is unknown. */
 export function pathMtu(fd: number): number {
   return tcpInfo(fd)?.getUint32(PATH_MTU, true) ?? 0;
 }
 
-/** How often in a row a TCP connection has sent the same again because no answer came. */
+/** The number of consecutive retransmissions that the peer has not acknowledged. */
 export function retransmissions(fd: number): number {
   return tcpInfo(fd)?.getUint8(RETRANSMITS) ?? 0;
 }

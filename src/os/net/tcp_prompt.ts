@@ -21,7 +21,7 @@ const IPPROTO_TCP = 6;
 const HEADER_BYTES = 20;
 const ACK = 0x10;
 
-/** A segment from the local end, without data, that acknowledges nothing that was ever sent. */
+/** Builds a "tickle ACK", an empty segment whose sequence and acknowledgement numbers are zero. */
 export function strayAcknowledgement({ local, peer }: ConnectionEnds): Uint8Array<ArrayBuffer> {
   const segment = new Uint8Array(HEADER_BYTES);
   const view = new DataView(segment.buffer);
@@ -35,8 +35,8 @@ export function strayAcknowledgement({ local, peer }: ConnectionEnds): Uint8Arra
 }
 
 /**
- * Prompts the other end. False: the local address is not on this machine. Throws an OsError, EPERM without
- * CAP_NET_RAW.
+ * Sends a tickle ACK to the peer. Returns false if the local address is not on this machine. Throws
+ * an OsError, which is EPERM without CAP_NET_RAW.
  */
 export function promptPeer(ends: ConnectionEnds): boolean {
   const { local, peer } = ends;
@@ -50,7 +50,7 @@ export function promptPeer(ends: ConnectionEnds): boolean {
     }
     const segment = strayAcknowledgement(ends);
     const to = encodeInetSockaddr(peer.host, 0);
-    // Whoever cannot be reached now may be the next time.
+    // Errors are ignored, because an unreachable peer may be reachable on the next attempt.
     libc.sendto(fd, segment, segment.length, 0, to, to.length);
     return true;
   } finally {

@@ -12,13 +12,14 @@ const AF_UNIX = 1;
 const ALL_STATES = 0xffffffff;
 const UDIAG_SHOW_VFS = 2;
 const UNIX_DIAG_VFS = 1;
-/** Bytes of `struct unix_diag_msg`. */
+/** The size of `struct unix_diag_msg`. */
 const ANSWER_BYTES = 16;
 const MINOR_BITS = 20;
 
 /**
- * MAJOR:MINOR of the file system, as the mount table has it, by the inode of each socket of this network
- * namespace that has a file. Throws an OsError; a kernel without `unix_diag` may also know of none.
+ * Maps the inode of each path-bound Unix socket in this network namespace to the MAJOR:MINOR of its
+ * file system, as in the mount table. Without the module `unix_diag`, it throws an OsError or
+ * returns an empty map.
  */
 export function socketDevices(): Map<number, string> {
   // struct unix_diag_req: family, states, inode, what to show, cookie.

@@ -7,30 +7,35 @@ import { readTextOrEmpty } from "../best_effort.ts";
 
 /** A control group. */
 export interface Cgroup {
-  /** As /proc names it. */
+  /** The path as it appears in /proc/PID/cgroup. */
   readonly name: string;
   readonly directory: string;
 }
 
-/** The name of a process's cgroup; empty where it has none, or that is the root. */
+/**
+ * Returns the name of a process's cgroup, or an empty string if it has none or is in the root
+ * cgroup.
+ */
 export function cgroupNameOf(pid: number | "self"): string {
   return /^0::(.*?)\/?$/m.exec(readTextOrEmpty(`/proc/${pid}/cgroup`))?.[1] ?? "";
 }
 
-/** Where a cgroup is, or would be; null: no mount shows it. */
+/** Returns the directory of a cgroup, which need not exist, or null if no mount exposes it. */
 export function cgroupDirectory(name: string): string | null {
   for (const line of readTextOrEmpty("/proc/self/mountinfo").split("\n").toReversed()) {
     if (!line.includes(" - cgroup2 ")) continue;
     const [, , , shown = "", point = ""] = line.split(" ");
     const root = shown.replace(/\/$/, "");
-    // Another mount may cover it.
+    // Reading cgroup.stat confirms that the mount is not hidden by a later one.
     if (!name.startsWith(`${root}/`) || readTextOrEmpty(`${point}/cgroup.stat`) === "") continue;
     return point + name.slice(root.length);
   }
   return null;
 }
 
-/** Makes one below this process's own, whose limits hold for it. Throws with the reason. */
+/**
+ * Creates a child of this process's cgroup, whose limits therefore apply to it. Throws on failure.
+ */
 export function makeCgroup(last: string): Cgroup {
   const name = `${cgroupNameOf("self")}/${last}`;
   const directory = cgroupDirectory(name);
@@ -39,7 +44,7 @@ export function makeCgroup(last: string): Cgroup {
   return { name, directory };
 }
 
-/** Freezes or thaws all that is in it, if it is there and the kernel can. */
+/** Freezes or thaws a cgroup. Does nothing if it does not exist or the kernel lacks the freezer. */
 export function freezeCgroup(directory: string, on: boolean): void {
   tell(`${directory}/cgroup.freeze`, on ? "1" : "0");
 }
@@ -94,7 +99,10 @@ function pidsIn(directory: string): string[] {
   return readTextOrEmpty(`${directory}/cgroup.procs`).match(/[1-9]\d*/g) ?? [];
 }
 
-/** Takes it away with all below it, and gives whether it is gone. Its processes go to `heir`. */
+/**
+ * Removes a cgroup and its descendants after moving their processes to `heir`. Returns true if it
+ * no longer exists.
+ */
 export function removeCgroup(directory: string, heir = `${directory}/..`): boolean {
   try {
     for (const { name, isDirectory } of [...Deno.readDirSync(directory)]) {

@@ -21,12 +21,13 @@ const calls = Deno.dlopen("libc.so.6", {
 }).symbols;
 
 /**
- * Becomes the program in `path`, with no descriptor but 0 to 2, and ordinary scheduling. Throws
- * an OsError when it cannot, or a RangeError for a zero byte in a word; this program can then go on as it was.
+ * Executes the program at `path`, with ordinary scheduling and only descriptors 0 to 2. Throws an
+ * OsError on failure, or a RangeError if a string contains NUL. The current program can then
+ * continue.
  *
- * @param words its command line, beginning with its name
- * @param environment all of it
- * @param deferred signals that wait for its {@linkcode admitSignals}; no others are blocked
+ * @param words the command line, beginning with the program's name
+ * @param environment the complete environment
+ * @param deferred the signals that stay blocked until {@linkcode admitSignals} is called
  */
 export function replaceProcess(
   path: string,
@@ -44,7 +45,7 @@ export function replaceProcess(
   const priority = new Int32Array(1);
   calls.sched_getparam(0, priority);
   if (libc.sched_setscheduler(0, SCHED_OTHER, new Int32Array(1)) < 0) {
-    // Only CAP_SYS_NICE may take this flag away.
+    // Clearing SCHED_RESET_ON_FORK requires CAP_SYS_NICE, so retry with the flag set.
     libc.sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, new Int32Array(1));
   }
   const blocked = new Uint8Array(SIGSET_BYTES);
@@ -58,12 +59,18 @@ export function replaceProcess(
   throw new OsError("execve", errno, path);
 }
 
-/** Lets deferred signals in. To be called when they are listened for, and before any child is started. */
+/**
+ * Unblocks the deferred signals. Call this after installing their handlers and before starting any
+ * child.
+ */
 export function admitSignals(): void {
   calls.pthread_sigmask(SIG_SETMASK, new Uint8Array(SIGSET_BYTES), null);
 }
 
-/** Pointers, a null one, and behind them the strings: in one buffer, so that none is collected early. */
+/**
+ * Builds a null-terminated array of C strings. Pointers and strings share one buffer, so that no
+ * string is garbage-collected early.
+ */
 function stringArray(texts: readonly string[]): Uint8Array<ArrayBuffer> {
   const strings = texts.map(cString);
   let at = 8 * (strings.length + 1);

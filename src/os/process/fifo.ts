@@ -10,7 +10,10 @@ const O_RDWR = 2;
 const O_NONBLOCK = 0o4000;
 const O_CLOEXEC = 0o2000000;
 const F_SETPIPE_SZ = 1031;
-/** Bytes that a writer gets rid of while nobody reads: the most that the kernel gives to anybody. */
+/**
+ * The capacity of the pipe in bytes, which is the maximum that the kernel allows without
+ * privileges.
+ */
 const ROOM = 1024 * 1024;
 
 const { mkfifo } = Deno.dlopen("libc.so.6", {
@@ -19,7 +22,6 @@ const { mkfifo } = Deno.dlopen("libc.so.6", {
 
 /** One end of a named pipe. */
 export class Fifo {
-  /** Its descriptor. */
   readonly fd: number;
 
   private constructor(path: string, flags: number) {
@@ -27,8 +29,9 @@ export class Fifo {
   }
 
   /**
-   * Makes one, and gives the end for its writer. That end could read, too, so a write never raises SIGPIPE.
-   * Any account may open it again as /dev/stdout: its directory has to keep strangers out. Throws an OsError.
+   * Creates a named pipe and returns its writing end. That end is also open for reading, so writes
+   * never raise SIGPIPE. The pipe is world-writable so that any account can reopen it as
+   * /dev/stdout. Its directory must therefore restrict access. Throws an OsError.
    */
   static create(path: string): Fifo {
     check(mkfifo(cString(path), 0o600), "mkfifo", path);
@@ -38,19 +41,21 @@ export class Fifo {
     return fifo;
   }
 
-  /** The end for its reader. Throws an OsError. */
+  /** Opens the reading end. Throws an OsError. */
   static open(path: string): Fifo {
     return new Fifo(path, O_NONBLOCK);
   }
 
-  /** Never waits. How many bytes there were; null: no writer is left. */
+  /**
+   * Reads without blocking. Returns the number of bytes, or null if all writers have closed the
+   * pipe.
+   */
   read(into: Uint8Array<ArrayBuffer>): number | null {
     const count = negErrno(libc.read(this.fd, into, into.length));
     if (count === -ERRNO.EAGAIN || count === -ERRNO.EINTR) return 0;
     return count > 0 ? count : null;
   }
 
-  /** Closes this end. */
   close(): void {
     closeQuietly(this.fd);
   }

@@ -11,13 +11,13 @@ import { WriteAside } from "./write_aside.ts";
 
 const POLLOUT = 4;
 const SEEK_CUR = 1;
-/** What poll(2) calls ready takes so many bytes at once, pipe(7). */
+/** A pipe that poll(2) reports as writable accepts this many bytes without blocking (pipe(7)). */
 const PIPE_BUF = 4096;
-/** Bytes that are kept for a slow reader. */
+/** The maximum number of bytes buffered for a slow reader. */
 const MOST = 256 * 1024;
-/** How often it is asked again, milliseconds. */
+/** The interval between attempts to write, in milliseconds. */
 const RETRY = 20;
-/** How long the last words wait for it, milliseconds. */
+/** How long `close` waits for the reader, in milliseconds. */
 const LAST_WAIT = 500;
 
 /** Whether the other end of a pipe or a terminal has gone. */
@@ -25,24 +25,28 @@ export function hasLostReader(fd: number): boolean {
   return libc.poll(new Int32Array([fd, 0]), 1, 0) > 0;
 }
 
-/** Lines to a descriptor. Beyond {@link MOST} bytes in waiting they are dropped, and counted. */
+/**
+ * Writes lines to a descriptor. While the buffer is full, further lines are dropped and counted.
+ */
 export class LogOutput {
   readonly #fd: number;
   readonly #waiting: Uint8Array<ArrayBuffer>[] = [];
-  /** A file is always ready, says poll(2), also when its disk hangs. */
+  /**
+   * Files need background writes, because poll(2) reports them as writable even if the disk hangs.
+   */
   readonly #isFile: boolean;
   #aside: WriteAside | null = null;
   #size = 0;
   #lost = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  /** `fd` stays its owner's. */
+  /** The caller remains responsible for closing `fd`. */
   constructor(fd: number) {
     this.#fd = fd;
     this.#isFile = libc.lseek(fd, 0, SEEK_CUR) >= 0;
   }
 
-  /** Writes a line, which ends with its line feed, now or when the reader gets on. */
+  /** Writes a line, or buffers it until the reader catches up. The line must end with a newline. */
   write(line: string): void {
     const bytes = new TextEncoder().encode(line);
     if (this.#size + bytes.length > MOST) {
@@ -53,7 +57,7 @@ export class LogOutput {
     if (this.#timer === undefined) this.#flush(0);
   }
 
-  /** Waits a moment for the reader to take the rest, which is then forgotten. */
+  /** Waits briefly for the reader, and then discards any remaining output. */
   close(): void {
     clearTimeout(this.#timer);
     this.#flush(LAST_WAIT);
@@ -67,7 +71,7 @@ export class LogOutput {
     this.#size += bytes.length;
   }
 
-  /** Writes what the reader takes within `patience` milliseconds. */
+  /** Writes as much as the reader accepts within the given number of milliseconds. */
   #flush(patience: number): void {
     this.#timer = undefined;
     const end = performance.now() + patience;
@@ -84,7 +88,7 @@ export class LogOutput {
         Deno.unrefTimer(this.#timer);
         return;
       }
-      // What nobody takes any more is gone.
+      // After a write error, the data is discarded.
       const done = written < 0 ? first.length : written;
       this.#size -= done;
       if (done < first.length) this.#waiting[0] = first.subarray(done);
@@ -100,13 +104,16 @@ export class LogOutput {
     view.setInt32(0, this.#fd, true);
     view.setInt16(4, POLLOUT, true);
     const wait = Math.max(0, Math.ceil(end - performance.now()));
-    // An error counts as ready: the write tells it.
+    // If poll(2) reports an error, the write below returns it.
     if (libc.poll(polled, 1, wait) === 0) return -ERRNO.EAGAIN;
     const written = negErrno(libc.write(this.#fd, bytes, bytes.length));
     return written === -ERRNO.EINTR ? 0 : written;
   }
 
-  /** Tries to write to a file until `end`; a write that is not over is asked for again with the same bytes. */
+  /**
+   * Writes to a file in the background and waits until `end`. After -EAGAIN, the write is still in
+   * progress, and the next call must pass the same bytes.
+   */
   #tryAside(bytes: Uint8Array, end: number): number {
     this.#aside ??= new WriteAside(this.#fd, bytes);
     const written = this.#aside.result(end - performance.now());

@@ -11,7 +11,10 @@ const SOCK_CLOEXEC = 0o2000000;
 const MSG_NOSIGNAL = 0x4000;
 const MSG_DONTWAIT = 0x40;
 
-/** What a service manager tells only one process, by its environment (sd_notify(3), sd_listen_fds(3)). */
+/**
+ * The environment variables that the service manager intends for the main process only
+ * (sd_notify(3), sd_listen_fds(3)).
+ */
 const OWN_VARIABLES = [
   "NOTIFY_SOCKET",
   "WATCHDOG_PID",
@@ -33,8 +36,8 @@ export interface ServiceManager {
 }
 
 /**
- * Takes what the service manager wants of this process out of the environment. What is started later would
- * inherit it, and speak for this process: a service that says STOPPING=1, or gives READY=1 in its own name.
+ * Reads the service manager's variables and removes them from the environment. Otherwise a child
+ * would inherit them, and could send READY=1 or STOPPING=1 on behalf of this process.
  */
 export function takeServiceManager(): ServiceManager {
   const socketPath = Deno.env.get("NOTIFY_SOCKET") ?? "";
@@ -45,9 +48,8 @@ export function takeServiceManager(): ServiceManager {
 }
 
 /**
- * Send variable assignments, one per line: `READY=1`, `STATUS=…`, `STOPPING=1`, `WATCHDOG=1`.
- * Returns false when no service manager listens ($NOTIFY_SOCKET is not set). Throws an OsError when
- * it should but the datagram cannot be delivered.
+ * Sends assignments such as `READY=1`, one per line. Returns false if $NOTIFY_SOCKET is not set.
+ * Throws an OsError if the datagram cannot be delivered.
  */
 export function sdNotify(state: string, socketPath = Deno.env.get("NOTIFY_SOCKET")): boolean {
   if (socketPath === undefined || socketPath === "") return false;
@@ -73,8 +75,8 @@ export function sdNotify(state: string, socketPath = Deno.env.get("NOTIFY_SOCKET
 }
 
 /**
- * How often systemd wants `WATCHDOG=1` from this process, milliseconds (sd_watchdog_enabled(3)); send
- * it twice as often. Undefined when it does not.
+ * Returns systemd's watchdog timeout for this process in milliseconds, or undefined if it has none
+ * (sd_watchdog_enabled(3)). Send `WATCHDOG=1` at half this interval.
  */
 export function watchdogInterval(): number | undefined {
   const microseconds = Number(Deno.env.get("WATCHDOG_USEC"));

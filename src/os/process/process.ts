@@ -27,32 +27,31 @@ export const SIGNAL = {
   SIGSTOP: 19,
 } as const;
 
-/** A signal of these by name, or any by number. */
+/** A name from {@link SIGNAL}, or any signal number. */
 export type Signal = keyof typeof SIGNAL | number;
 
-/** Names one process for ever: pids are used again, this is not. */
+/** Identifies a process uniquely, even after its pid has been reused. */
 export interface ProcessIdentity {
   readonly pid: number;
   /** Clock ticks between the boot and the start of the process. */
   readonly startTime: string;
-  /** Of the boot in which it was started. */
   readonly bootId: string;
 }
 
 /**
- * When memory runs out, this child may be ended as any other process, though the agent is spared
- * (OOMScoreAdjust= of its service): it would inherit that.
+ * Removes the protection from the OOM killer that a child inherits from the agent (OOMScoreAdjust=
+ * in its unit).
  */
 export function endAsAnyOther(pid: number): void {
   const file = (whose: number | "self") => `/proc/${whose}/oom_score_adj`;
   try {
     if (Number(Deno.readTextFileSync(file("self"))) < 0) Deno.writeTextFileSync(file(pid), "0");
   } catch {
-    // It has ended already, or the system does not let anybody choose.
+    // The child has already exited, or the system does not allow the change.
   }
 }
 
-/** The parent of a process; 0: it has none, or has ended. */
+/** Returns the parent's pid, or 0 if the process has no parent or does not exist. */
 export function parentOf(pid: number): number {
   return statOf(pid)?.parent ?? 0;
 }
@@ -76,7 +75,7 @@ export function statOf(pid: number): ProcessStat | undefined {
   try {
     text = Deno.readTextFileSync(`/proc/${pid}/stat`);
   } catch (error) {
-    // ESRCH when it ends between open and read.
+    // ESRCH occurs if the process exits between open and read.
     if (error instanceof Deno.errors.NotFound || hasCode(error, "ESRCH")) return undefined;
     throw error;
   }
@@ -94,7 +93,10 @@ export function statOf(pid: number): ProcessStat | undefined {
   };
 }
 
-/** Whether the runtime failed with this errno: it gives only some a `code`, and all their number in words. */
+/**
+ * Whether a runtime error has this errno. It checks the message, because only some errors have a
+ * `code`.
+ */
 export function hasCode(error: unknown, code: ErrnoName): boolean {
   return error instanceof Error && error.message.includes(`(os error ${ERRNO[code]})`);
 }
@@ -105,14 +107,14 @@ export function identityOf(pid: number): ProcessIdentity | undefined {
   return stat && { pid, startTime: stat.startTime, bootId: bootId() };
 }
 
-/** Does this very process still run? A zombie, which only waits to be reaped, does not. */
+/** Whether the identified process is still running. A zombie does not count. */
 export function isRunning(identity: ProcessIdentity): boolean {
   const stat = statOf(identity.pid);
   return stat !== undefined && stat.startTime === identity.startTime &&
     !isDead(stat) && identity.bootId === bootId();
 }
 
-/** Does this very process still have its pid, if only as a zombie? */
+/** Whether the identified process still exists, possibly as a zombie. */
 export function isThere(identity: ProcessIdentity): boolean {
   const stat = statOf(identity.pid);
   return stat !== undefined && stat.startTime === identity.startTime &&
@@ -125,7 +127,7 @@ export function zombieStatus(identity: ProcessIdentity): number | undefined {
   return stat?.startTime === identity.startTime && isDead(stat) ? stat.exitStatus : undefined;
 }
 
-/** Pids of a process's children, zombies too. */
+/** Returns the pids of a process's children, including zombies. */
 export function childrenOf(parent: number): number[] {
   return allPids().filter((pid) => parentOf(pid) === parent);
 }
@@ -140,7 +142,7 @@ function isDead(stat: ProcessStat): boolean {
   return (stat.state === "Z" || stat.state === "X") && stat.threads <= 1;
 }
 
-/** Whether a process leads its own process group; one that has ended counts as well. */
+/** True if the process is a process group leader or has exited. */
 export function leadsGroup(pid: number): boolean {
   const stat = statOf(pid);
   return stat === undefined || isDead(stat) || stat.group === pid;
@@ -151,8 +153,9 @@ function numberOf(signal: Signal): number {
 }
 
 /**
- * Send a signal to all processes of a group. False when the group has none; true may also mean
- * zombies that their parent has not reaped (see {@link groupMembers}). Throws an OsError (EPERM), and a RangeError for group numbers that would mean "everybody" or the caller's own.
+ * Sends a signal to a process group. Returns false if the group is empty, where unreaped zombies
+ * count as members (see {@link groupMembers}). Throws an OsError (EPERM), or a RangeError for a
+ * number that would address all processes or the caller's own group.
  */
 export function killGroup(group: number, signal: Signal): boolean {
   if (!Number.isInteger(group) || group <= 1) {
@@ -163,7 +166,9 @@ export function killGroup(group: number, signal: Signal): boolean {
   throw new OsError("kill", lastErrno(), `process group ${group} with signal ${signal}`);
 }
 
-/** Send a signal to this process only, if it still is the one that is meant. */
+/**
+ * Sends a signal to one process. Returns false if it has exited, even if its pid has been reused.
+ */
 export function killProcess(identity: ProcessIdentity, signal: Signal): boolean {
   if (!isRunning(identity)) return false;
   const result = libc.kill(identity.pid, numberOf(signal));
@@ -186,7 +191,7 @@ export function isGroupGone(group: number): boolean {
   return group > 1 && libc.kill(-group, 0) < 0 && lastErrno() === ERRNO.ESRCH;
 }
 
-/** Pids of the group's processes that still run, zombies left out. */
+/** Returns the pids of the processes in a group, excluding zombies. */
 export function groupMembers(group: number): number[] {
   if (isGroupGone(group)) return [];
   return allPids().filter((pid) => {

@@ -18,7 +18,10 @@ import {
 const SYS_PIDFD_OPEN = 434;
 const POLLIN = 1;
 const WNOHANG = 1;
-/** One thread waits for all. After so many milliseconds it takes up newcomers, and those without a pidfd. */
+/**
+ * The timeout of the shared poll, in milliseconds. After each poll, new watches are added and
+ * processes without a pidfd are checked.
+ */
 const ROUND = 250;
 
 const calls = Deno.dlopen("libc.so.6", {
@@ -26,31 +29,37 @@ const calls = Deno.dlopen("libc.so.6", {
   waitpid: { parameters: ["i32", "buffer", "i32"], result: "i32" },
 }).symbols;
 
-/** How a process ended; null: only its parent knows, which is another. */
+/** The exit status of a process, or null if it is unknown because another parent has reaped it. */
 export type ProcessEnd = { readonly code: number } | { readonly signal: number } | null;
 
 interface Watch extends PromiseWithResolvers<ProcessEnd> {
   readonly identity: ProcessIdentity;
-  /** Negative: the kernel is older than 5.3, or refuses. */
+  /** The pidfd. It is negative if the kernel is older than 5.3 or refused the call. */
   readonly fd: number;
 }
 
 const watches = new Map<string, Watch>();
 
-/** Resolves when it has ended. Not for what `Deno.Command` has started: the runtime waits for that. */
+/**
+ * Resolves when the process has exited. Do not use it for children of `Deno.Command`, which the
+ * runtime reaps.
+ */
 export function endOf(identity: ProcessIdentity): Promise<ProcessEnd> {
   const key = `${identity.pid} ${identity.startTime}`;
   const known = watches.get(key);
   if (known !== undefined) return known.promise;
   const fd = libc.syscall(SYS_PIDFD_OPEN, identity.pid, 0, 0, 0, 0, 0);
   const watch = { identity, fd, ...Promise.withResolvers<ProcessEnd>() };
-  // Only now is it certain whose descriptor that is.
+  // Check the identity after opening the pidfd, because the pid could have been reused before.
   if (!isThere(identity) || hasEnded(watch)) finish(watch);
   else if (watches.set(key, watch).size === 1) void watchAll();
   return watch.promise;
 }
 
-/** Lets no child of the program before this one stay a zombie. To be called before anything is started. */
+/**
+ * Reaps the children inherited through a restart in place when they exit. Call this before starting
+ * any child.
+ */
 export function reapInherited(): void {
   for (const pid of childrenOf(Deno.pid)) {
     const identity = identityOf(pid);

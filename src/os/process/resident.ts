@@ -10,12 +10,15 @@ import { IS_X86_64, lastErrno, libc } from "../libc.ts";
 
 const SYS_MLOCK2 = IS_X86_64 ? 325 : 284;
 const MLOCK_ONFAULT = 1;
-/** Last but for what must never end, as in config/bascule.service. */
+/**
+ * The same value as in config/bascule.service. Only essential system processes are protected more.
+ */
 const OOM_SCORE_ADJUST = -900;
 
 /**
- * Keeps the pages of this program and its libraries in memory once they were used. Not the heap: V8 gives pages
- * back with madvise(2), which the kernel refuses for locked ones. Gives null, or the name of the error.
+ * Locks the pages of the executable and its libraries in memory as they are used. The heap is
+ * excluded, because V8 frees pages with madvise(2), which fails for locked pages. Returns null, or
+ * the name of the errno.
  */
 export function lockProgramText(): string | null {
   const maps = Deno.readTextFileSync("/proc/self/maps");
@@ -28,7 +31,10 @@ export function lockProgramText(): string | null {
   return null;
 }
 
-/** Lets others be ended first when memory runs out, unless somebody has chosen. Whether that is permitted. */
+/**
+ * Makes the OOM killer prefer other processes, unless an adjustment is already set. Returns false
+ * if that is not permitted.
+ */
 export function beEndedLast(): boolean {
   const file = "/proc/self/oom_score_adj";
   try {

@@ -10,9 +10,11 @@ import { closeQuietly, lastErrno, libc } from "../libc.ts";
 
 const SCHED_OTHER = 0;
 const SCHED_RR = 2;
-/** Threads and children that are started later are ordinary ones. */
+/** With this flag, new threads and children do not inherit the real-time policy. */
 const SCHED_RESET_ON_FORK = 0x40000000;
-/** Above all ordinary processes, below whatever has a higher real-time priority for good reasons. */
+/**
+ * A low real-time priority, which preempts ordinary processes but not more urgent real-time tasks.
+ */
 const PRIORITY = 10;
 
 let isRealTime = false;
@@ -42,7 +44,7 @@ export function runInRealTime(): string | null {
     // A process that relies on RLIMIT_RTPRIO instead of CAP_SYS_NICE cannot clear this flag.
     if (schedule(thread, SCHED_RR | SCHED_RESET_ON_FORK, PRIORITY)) continue;
     const errno = errnoName(lastErrno());
-    // A thread that ended meanwhile needs nothing.
+    // Ignore a thread that has exited in the meantime.
     if (errno !== "ESRCH") return errno;
   }
   isRealTime = true;

@@ -12,21 +12,24 @@ import { libc, negErrno } from "../libc.ts";
 const F_GETFL = 3;
 const F_SETFL = 4;
 const O_APPEND = 0o2000;
-/** All writes together are given so many milliseconds in a second. */
+/** The total number of milliseconds per second for which new writes may block the thread. */
 const MOMENT = 20;
 
-/** Their memory is in use until they are seen to be over, also if their owner has given up. */
+/**
+ * Keeps unfinished writes from being garbage-collected, because libc uses their memory even if the
+ * caller has abandoned them.
+ */
 const underWay = new Set<WriteAside>();
 let moment = { since: -Infinity, left: 0 };
 
-/** One write. */
+/** A single background write. */
 export class WriteAside {
-  /** The request, and behind it the bytes. */
+  /** The `struct aiocb`, followed by the data. */
   readonly #block: Uint8Array<ArrayBuffer>;
   readonly #address: bigint;
   #result: number | null = null;
 
-  /** Begins it. The descriptor appends from now on. */
+  /** Starts the write. This sets O_APPEND on the descriptor permanently. */
   constructor(fd: number, bytes: Uint8Array) {
     libc.fcntl(fd, F_SETFL, libc.fcntl(fd, F_GETFL, 0) | O_APPEND);
     this.#block = new Uint8Array(new ArrayBuffer(AIOCB.bytes + bytes.length));
@@ -46,7 +49,10 @@ export class WriteAside {
     moment.left -= performance.now() - now;
   }
 
-  /** How many bytes were written, or a negative error number; null: not yet, after so many milliseconds. */
+  /**
+   * Waits up to the given number of milliseconds. Returns the number of bytes written, a negated
+   * errno, or null if the write is still in progress.
+   */
   result(patience = 0): number | null {
     const end = performance.now() + patience;
     while (this.#result === null) {

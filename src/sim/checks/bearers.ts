@@ -14,32 +14,40 @@ import type { Observed } from "./observed.ts";
 /** Checks the disks of all replicas that an in-sync set names. */
 export class Bearers {
   readonly #world: Observed;
-  /** By group: the record that was looked at. */
+  /** The last checked record of each group. */
   readonly #seen = new Map<string, GroupRecord>();
-  /** By volume: the set as it was before the newest epoch. */
+  /** The in-sync set of each volume as it was before the newest epoch. */
   readonly #former = new Map<
     string,
     { readonly epoch: number; readonly upToDate: readonly string[] }
   >();
 
-  /** Backups that have taken the place of a disk, and when, until they join a set. */
+  /**
+   * The disks that were restored from a backup and have not joined an in-sync set since, with the
+   * time of the restore.
+   */
   readonly #restored = new Map<Disk, number>();
 
   constructor(world: Observed) {
     this.#world = world;
   }
 
-  /** A backup has taken the place of a replica's disk. */
+  /** Records that a replica's disk has been replaced with an older backup. */
   restored(disk: Disk): void {
     this.#restored.set(disk, this.#world.now);
   }
 
-  /** Whether a disk is a backup that has joined no set, and came at that time or later. */
+  /**
+   * Whether the disk was restored at or after `since`, and has not joined an in-sync set since
+   * then.
+   */
   isRestored(disk: Disk, since = 0): boolean {
     return (this.#restored.get(disk) ?? -1) >= since;
   }
 
-  /** A voter made something durable: what was chosen by that is looked at. */
+  /**
+   * Checks any newly chosen group records. It is called whenever a voter has persisted a record.
+   */
   look(): void {
     const { groupNames, registers } = this.#world;
     for (const name of groupNames) {
@@ -57,15 +65,16 @@ export class Bearers {
   }
 
   /**
-   * A replica became Primary. What it lost with its power is lost only where every other member may
-   * have lost it, too: one that certainly kept it was to be waited for.
+   * Checks a new Primary. It may lack writes after a power loss only if every other member may have
+   * lost them too. If a member certainly kept them, the cluster should have waited for that member.
    */
   promoted({ volume, disk, machine }: OpenReplica, epoch: number): void {
     const { options, machines } = this.#world;
     const former = this.#former.get(volume);
     if (options.afterPowerLoss === "go" || options.protocol === "A") return;
     if (former?.epoch !== epoch) return;
-    // Once: a later run goes on in the same epoch under its mark, as the only member.
+    // Check only the first promotion. A restarted agent can continue the same epoch as the sole
+    // replica.
     this.#former.delete(volume);
     const history = this.#world.history(volume);
     const others = machines.flatMap(({ disks }) => disks.get(volume) ?? []).filter((each) =>
@@ -96,7 +105,8 @@ export class Bearers {
       if (disk === undefined || !upToDate.includes(disk.replicaId)) continue;
       const { superblock } = newestSuperblock(disk.metadata);
       const isNew = !earlier.includes(disk.replicaId);
-      // No writer of a record can know what was put in the place of a member's disk; its readers have to.
+      // A proposer cannot know that a member's disk was replaced with a backup. The nodes that use
+      // the record must detect it.
       if (!isNew && this.#restored.has(disk)) continue;
       this.#restored.delete(disk);
       const why = superblock === undefined

@@ -6,7 +6,6 @@ import type { OrderWatch } from "./order_watch.ts";
 import { type RegisterClients, RegisterObserver } from "./register_clients.ts";
 import type { Judged } from "./survivors.ts";
 
-/** One for a world. */
 export class ConsensusWatch implements ConsensusObserver {
   readonly #world: Judged;
   readonly #clients: RegisterClients;
@@ -21,7 +20,8 @@ export class ConsensusWatch implements ConsensusObserver {
   }
 
   /**
-   * What a core takes for chosen has to be so, and its operations have to fit those of all others.
+   * Returns the observer of a node's registers. It checks that each record that the node believes
+   * to be chosen really is, and that its operations are consistent with those of the other nodes.
    */
   follow(node: string): ShowRegisters {
     const world = this.#world;
@@ -41,7 +41,9 @@ export class ConsensusWatch implements ConsensusObserver {
     this.#world.registers.sent(body);
   }
 
-  /** The registers come first: the others ask them what is chosen now. */
+  /**
+   * Updates the register checker first, because the other checkers ask it which records are chosen.
+   */
   persisted(voterId: string, record: VoterLogRecord): void {
     this.#world.registers.persisted(voterId, record);
     if (this.#world.survivors === null) this.#bearers.look();

@@ -12,7 +12,7 @@ export function clusterOf({ registers }: Observed): ClusterRecord | undefined {
   return registers.newest("cluster") as ClusterRecord | undefined;
 }
 
-/** Versions of an era begin above its number times this. */
+/** The versions of era n begin above n times this constant. */
 const ERA_VERSIONS = 2 ** 28;
 
 /** The newest chosen record of a group; undefined: it has none in the present era. */
@@ -33,7 +33,10 @@ export function areInContact({ network }: Observed, one: Machine, other: Machine
   return reaches(one, other) && reaches(other, one);
 }
 
-/** Whether a majority of the voters answers this machine, and `counts`. In a pair, that is both nodes. */
+/**
+ * Whether this machine is in contact with a majority of voters that satisfy `counts`. In a pair,
+ * that is both nodes.
+ */
 export function hasMajority(
   world: Observed,
   machine: Machine,

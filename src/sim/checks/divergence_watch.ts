@@ -8,7 +8,6 @@ import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
 import { discardsChanges, type Judged } from "./survivors.ts";
 
-/** One for a world. */
 export class DivergenceWatch {
   readonly #world: Judged;
   /** By volume: the values of writes that were acknowledged, and of those that a Secondary received. */
@@ -21,7 +20,7 @@ export class DivergenceWatch {
     this.#world = world;
   }
 
-  /** A client's write of this value was acknowledged. */
+  /** Records that a client's write of this value was acknowledged. */
   acknowledged(volume: string, value: number): void {
     this.#valuesOf(volume).acknowledged.add(value);
   }

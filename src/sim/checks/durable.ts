@@ -14,7 +14,9 @@ import type { Machine } from "../machine/machine.ts";
 import type { Bearers } from "./bearers.ts";
 import type { Judged } from "./survivors.ts";
 
-/** Throws a `Violation` of P5 if anything that is durable now would not do. */
+/**
+ * Throws a `Violation` of P5 if the state on disk would not allow recovery from a power loss now.
+ */
 export function checkDurable(world: Judged, bearers: Bearers): void {
   for (const volume of world.config.volumes) {
     const found: Replica[] = [];
@@ -45,7 +47,10 @@ function reload({ name }: Machine, volume: VolumeConfig, disk: Disk): Metadata {
   }
 }
 
-/** A report says what is durable: a reload must not say less. */
+/**
+ * Checks that the superblock on disk is at least as recent as what the volume has reported as
+ * durable.
+ */
 function compare(
   node: string,
   volume: string,
@@ -70,20 +75,22 @@ interface Replica {
   readonly machine: Machine;
   readonly disk: Disk;
   readonly metadata: Metadata;
-  /** A backup that has joined no set since. */
+  /** True if the disk was restored from a backup and has not joined an in-sync set since. */
   readonly isRestored: boolean;
 }
 
-/** Every block that differs stands in a log or bitmap of one of both. */
+/**
+ * Checks that every block that differs is marked in the activity log or a bitmap of either replica.
+ */
 function checkNamed(
   volume: string,
   one: Replica,
   other: Replica,
   blocks: Iterable<number>,
 ): void {
-  // Content that means nothing yet is copied as a whole.
+  // A blank replica gets a full resync, so it needs no dirty blocks.
   if (one.metadata.superblock.blank !== "no" || other.metadata.superblock.blank !== "no") return;
-  // So is an old copy of a disk, by the marks.
+  // An old copy of a disk, which the superblocks' `mark` counters reveal, also gets a full resync.
   const ahead = (one.metadata.superblock.mark ?? 0) - (other.metadata.superblock.mark ?? 0);
   if (Math.abs(ahead) > 1) return;
   if (isBackupFromBeforeBits(one, other) || isBackupFromBeforeBits(other, one)) return;
@@ -99,7 +106,10 @@ function checkNamed(
   }
 }
 
-/** With few writes its marks are nearly the other's: its generation has it copied as a whole. */
+/**
+ * Whether a restored backup predates the other replica's bitmap. Its generation then causes a full
+ * resync, even if the `mark` counters are too close to reveal it.
+ */
 function isBackupFromBeforeBits({ isRestored, metadata }: Replica, other: Replica): boolean {
   const { current, bitmap } = other.metadata.superblock.generations;
   return isRestored &&

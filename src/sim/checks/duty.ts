@@ -129,7 +129,7 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (own === undefined || !group.candidates.includes(machine.name) || record.stopped) return false;
   if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
   if (costOfChecks(machine, group) === Infinity) return false;
-  // A failure without a cause is no excuse.
+  // A group that failed on a node without any injected fault is still required to run.
   if (own.failed !== null && world.harmed.has(machine.name)) return false;
   // In maintenance nothing is started, but what runs must go on.
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;

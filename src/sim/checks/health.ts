@@ -9,7 +9,10 @@ import type { Machine } from "../machine/machine.ts";
 import { membersOf, type Observed } from "./observed.ts";
 import type { Judged } from "./survivors.ts";
 
-/** The machine that runs a group, in its core's opinion and with all of it up; null: none. */
+/**
+ * Returns the machine whose core reports the group as running and that really runs all of it, or
+ * null.
+ */
 export function ownerOf(world: Observed, group: string): Machine | null {
   for (const machine of world.machines) {
     const state = machine.agent?.state.groups.get(group);
@@ -22,7 +25,8 @@ export function ownerOf(world: Observed, group: string): Machine | null {
 }
 
 /**
- * Index of the plainest variant with the nodes of the one that operators have pushed, or mean to.
+ * Returns the index of the configuration on which the cluster should settle. It is the first
+ * variant with the set of nodes that the administrator has pushed or is about to push.
  */
 export function settledVariant(world: Observed): number {
   const { registers, machines, config, variants, options } = world;
@@ -47,7 +51,7 @@ export function isRetired({ options, config, file }: Observed, { name }: Machine
   return options.layout !== "" && names(config, name) && !names(file, name);
 }
 
-/** What keeps the cluster from being well, in words; null: nothing. */
+/** Describes the first reason why the cluster is not healthy, or returns null. */
 export function complaint(world: Judged): string | null {
   for (const machine of world.machines) {
     if (machine.agent === null && !isRetired(world, machine)) return `${machine.name} is down`;
@@ -66,7 +70,7 @@ export function complaint(world: Judged): string | null {
     if (why !== null) return why;
   }
   for (const plane of planesOf(world)) {
-    // What has parted stays so without a person's word.
+    // Diverged replicas stay disconnected until an administrator resolves the split brain.
     if (world.survivors?.isApart(plane.volume)) continue;
     const { name } = plane.machine;
     const { role, disk, unclean, peers, size } = plane.state;
@@ -84,7 +88,7 @@ export function complaint(world: Judged): string | null {
   return null;
 }
 
-/** The voters are those of the configuration that was pushed. */
+/** Checks that every node of the pushed configuration is a voter. */
 function complaintAboutVoters(world: Judged, cluster: ClusterRecord | undefined): string | null {
   const pushed = world.variants.find(({ hash }) => hash === cluster?.config);
   const missing = pushed?.nodes.find(({ name }) =>
@@ -93,7 +97,10 @@ function complaintAboutVoters(world: Judged, cluster: ClusterRecord | undefined)
   return missing === undefined ? null : `${missing.name} is not a voter`;
 }
 
-/** Each node of a pair can go on without the other, and neither does. */
+/**
+ * Checks that neither node of a two-node cluster is solo, and that each could continue without the
+ * other.
+ */
 function complaintAboutPair(world: Judged, cluster: ClusterRecord | undefined): string | null {
   if (world.options.mode === "majority") return null;
   if (cluster?.solo !== undefined) return `${cluster.solo} is running the cluster alone`;
@@ -134,7 +141,7 @@ function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
   return null;
 }
 
-/** All volumes that are open. */
+/** Returns the data planes of all open replicas. */
 export function planesOf(world: Observed): DataPlane[] {
   const planes: DataPlane[] = [];
   for (const { agent } of world.machines) {
@@ -143,7 +150,10 @@ export function planesOf(world: Observed): DataPlane[] {
   return planes;
 }
 
-/** Both replicas of each volume are the same. Only when all is well and nothing is under way. */
+/**
+ * Checks that both replicas of each volume are identical. The cluster must be healthy and have no
+ * I/O in flight.
+ */
 export function checkIdentical(world: Observed): void {
   for (const { name } of world.file.volumes) {
     const [one, other] = world.machines.flatMap(({ disks }) => disks.get(name) ?? []);
@@ -162,15 +172,15 @@ function checkSame(volume: string, one: Disk, other: Disk): void {
   }
 }
 
-/** Whether all is well, and no fault lasts. */
+/** Whether the cluster is healthy and no fault is active. */
 export function isUntroubled(world: Judged): boolean {
   const { machines, network, now } = world;
   const { survivors, config: { volumes } } = world;
   if (volumes.some(({ name }) => survivors?.isApart(name))) return false;
-  // A Primary may not know yet that its connection is gone, and has not met what is there now.
+  // Check both ends, because a Primary may not have noticed yet that its old connection is gone.
   const isApart = ({ state: { peers } }: DataPlane) =>
     peers.some(({ connection }) => connection !== "Connected");
-  // One that is not open yet has not said whether it lost writes with its power.
+  // A replica that is not open yet has not reported whether it lost writes in a power failure.
   const isOpen = ({ agent }: Machine) =>
     [...agent?.volumes.values() ?? []].every(({ plane }) => plane !== null);
   return complaint(world) === null && machines.every(isOpen) && !planesOf(world).some(isApart) &&
