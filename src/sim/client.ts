@@ -16,7 +16,7 @@ export class Client {
   readonly #chance: SeededRandom;
   readonly #name: string;
   readonly #volume: string;
-  /** Shared by all clients of the volume. */
+  /** The blocks to access. All clients of the volume share this array. */
   readonly #blocks: number[];
   #underWay = 0;
   #stopped = false;
@@ -35,18 +35,18 @@ export class Client {
     this.#blocks = blocks;
   }
 
-  /** Begins to ask. */
+  /** Starts sending requests. */
   start(): void {
     this.#stopped = false;
     for (let i = 0; i < this.#world.options.depth; i++) this.#next();
   }
 
-  /** Asks nothing new. */
+  /** Stops sending new requests. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** Nothing is awaited any more. */
+  /** True if no request is outstanding. */
   get idle(): boolean {
     return this.#underWay === 0;
   }
@@ -70,15 +70,18 @@ export class Client {
         ? RequestKind.Read
         : RequestKind.Flush;
       const block = this.#chance.pick(this.#blocks);
-      // One that was passed over may not have grown.
+      // A deposed Primary may still have the volume's old, smaller size.
       if (block * BLOCK_BYTES >= plane.state.size) return this.#next();
       this.#ask(plane, kind, block, () => this.#next());
     });
   }
 
-  /** The volume has so many bytes, and had `before` when this was asked: what is new is used from now on. */
+  /**
+   * Records the volume's size, which was `before` when the request began. If it has grown, the
+   * clients also use the new range.
+   */
   #sees(size: number, before: number, where: string): void {
-    // Of two that serve, one may not have heard yet that the volume has grown.
+    // During a split brain, one Primary may not know yet that the volume has grown.
     if (size < before && this.#world.survivors?.doubled.has(this.#volume)) return;
     const history = this.#world.history(this.#volume);
     const { size: known } = history;
@@ -86,7 +89,10 @@ export class Client {
     if (known > 0 && known < size) this.#blocks.push(known / BLOCK_BYTES, size / BLOCK_BYTES - 1);
   }
 
-  /** A machine whose export is open: where there are several, a client does not know better. */
+  /**
+   * Picks a data plane that serves the volume. If several do, the choice is random, because a
+   * client cannot tell which is current.
+   */
   #serving(): DataPlane | null {
     const planes: DataPlane[] = [];
     for (const { agent } of this.#world.machines) {
@@ -129,7 +135,8 @@ export class Client {
         value,
         fua,
         answered: (errno, values) => {
-          // Whoever stood still without knowing may answer a read out of an old time, never a write.
+          // A machine whose clock was stopped may return stale data, so its reads are ignored. Its
+          // writes must still be correct.
           if (errno === 0 && !(what === "read" && plane.machine.stale)) {
             this.#sees(plane.state.size, sizeBefore, where);
             if (what === "read") operation.value = values[0]!;
@@ -145,7 +152,7 @@ export class Client {
               `${fua ? " FUA" : ""} ${errno === 0 ? "done" : `errno ${errno}`}, asked ` +
               `${operation.began.toFixed(1)}`,
           );
-          // The client goes on in a turn of its own.
+          // Continue in a separate task, outside the volume's callback.
           world.schedule.after(0, () => end(errno === 0));
         },
       });

@@ -14,20 +14,24 @@ import type { DataPlane } from "./machine/data_plane.ts";
 import type { Machine } from "./machine/machine.ts";
 import type { World } from "./world.ts";
 
-/** A takeover may take so many times keepalive longer than the death is noticed. */
+/** The number of keepalive intervals that a failover may take after the failure is detected. */
 const TAKEOVER = 1;
-/** And so many more where voters have to be asked again. */
+/** The corresponding allowance if the request to the voters has to be repeated. */
 const ASKED_AGAIN = 4;
 
 type Ending = (world: World, owner: Machine) => void;
 
 const ENDINGS: readonly Ending[] = [dies, dies, isIsolated, isDeaf, losesAllOthers];
-/** A pair without a witness has nobody who could tell an isolated node from a dead one. */
+/**
+ * A two-node cluster cannot distinguish an isolated node from a dead one, so it has fewer endings.
+ */
 const ENDINGS_OF_PAIRS: readonly Ending[] = [dies, losesAllOthers];
-/** Drawn from a stream of their own, so that the other worlds end as they did. */
+/** These endings use a separate random stream, so that most existing seeds keep their ending. */
 const LATER_ENDINGS: readonly Ending[] = [losesLongFrames, diesAmongSlowVoters, restartsAlone];
 
-/** Something ends for the owner of the first group. */
+/**
+ * Applies a random final failure to the active node of the first group, and checks the recovery.
+ */
 export function endWorld(world: World): void {
   const { seed, mode } = world.options;
   const endings = mode === "majority" ? ENDINGS : ENDINGS_OF_PAIRS;
@@ -42,12 +46,12 @@ export function endWorld(world: World): void {
   (isDisk ? losesItsDisk : ending)(world, ownerOf(world, world.config.groups[0]!.name)!);
 }
 
-/** So many times deadtime a node may need that is heard again, is brought the newest data, and serves. */
+/** The number of deadtimes that a restarted node may take to rejoin, resync and serve. */
 const RETURN = 12;
 
 /**
- * Who takes over cannot start the services, but has the newest data from then on. The owner comes back, and is
- * the only one that can run them.
+ * The active node crashes. The node that takes over gets the newest data but cannot start the
+ * services. The original node then returns and must run them.
  */
 function returnsAlone(world: World, owner: Machine): void {
   const { schedule, options: { deadtime } } = world;
@@ -74,10 +78,13 @@ function dies(world: World, owner: Machine): void {
   others(world, null, "it crashed", limit);
 }
 
-/** So many votes, one after the other, a takeover may wait for: reads, rivals and other groups have theirs. */
+/**
+ * The number of consecutive votes that a failover may wait for, including those for reads,
+ * competing proposers and other groups.
+ */
 const VOTES = 20;
 
-/** The witnesses keep their state on SD cards, and a takeover needs their votes. */
+/** The active node crashes while the witnesses persist their votes slowly, as on SD cards. */
 function diesAmongSlowVoters(world: World, owner: Machine): void {
   const { seed, deadtime } = world.options;
   const vote = deadtime * SeededRandom.named(seed, "the last votes").between(0.3, 1.4);
@@ -87,10 +94,16 @@ function diesAmongSlowVoters(world: World, owner: Machine): void {
   others(world, null, `it crashed, and witnesses take ${vote.toFixed(0)} ms to vote`, limit);
 }
 
-/** So many timeouts of its volume a write may wait for a replica that connects and takes nothing. */
+/**
+ * The number of volume timeouts that a write may wait for a replica that connects but receives no
+ * data.
+ */
 const NARROW = 5;
 
-/** Replicas connect and greet, and no data pass: writes have to go on without the other one. */
+/**
+ * The replication path drops long frames, so the handshake succeeds but no data arrives. Writes
+ * must continue without the Secondary.
+ */
 function losesLongFrames(world: World, owner: Machine): void {
   const { schedule, network } = world;
   const [volume] = owner.agent!.volumes.values();
@@ -100,7 +113,7 @@ function losesLongFrames(world: World, owner: Machine): void {
   let isAnswered = false;
   const answered = (errno: number) => void (isAnswered = errno === 0);
   const write = { kind: RequestKind.Write, first: 0, blocks: 1, fua: true, answered };
-  // The same value again: what the checkers know of the block stays true.
+  // Rewrite the current value, so that the checkers' history of the block stays valid.
   plane.turn(() => plane.submit({ ...write, value: plane.disk.cache[0]! }));
   schedule.run(schedule.now + slow(world, NARROW * volume!.config.timeout), () => isAnswered);
   if (isAnswered) return;
@@ -110,12 +123,16 @@ function losesLongFrames(world: World, owner: Machine): void {
   );
 }
 
-/** So many times deadtime a group may need to leave a dead disk, beside the timeouts of its volume. */
+/**
+ * The number of deadtimes, in addition to the volume's timeouts, that a group may take to move away
+ * from a failed disk.
+ */
 const DEAD_DISK = 4;
 
 /**
- * Its disk fails or hangs permanently, and later the replicas disconnect. The other replica holds
- * everything, so a client that tries again has to be answered, through it or by it.
+ * The active node's disk fails or hangs permanently, and later the replicas disconnect. The other
+ * replica has all data, so a retried write must succeed, either through that replica or after a
+ * failover.
  */
 function losesItsDisk(world: World, owner: Machine): void {
   const { schedule, network, options: { seed, deadtime, diskTimeout } } = world;
@@ -138,10 +155,16 @@ function losesItsDisk(world: World, owner: Machine): void {
   demand(`${owner.name} has no disk and cannot reach the other replica`);
 }
 
-/** So many times deadtime a group waits for those that it stands `after`, beside their timeouts on each node. */
+/**
+ * The number of deadtimes that a group waits for the groups in its `after` list, in addition to
+ * their timeouts on each node.
+ */
 const EARLIER = 10;
 
-/** What the first group stands after may be up for a resync that cannot end: it is waited for to the limit. */
+/**
+ * How long the first group may wait for its dependencies. It can use the full time, because one of
+ * them may be stuck in a resync that cannot finish.
+ */
 function waitForEarlier({ config: { groups, volumes }, options: { deadtime } }: World): number {
   const times = groups.filter(({ name }) => groups[0]!.after?.includes(name))
     .flatMap(({ candidates, resources }) =>
@@ -150,7 +173,10 @@ function waitForEarlier({ config: { groups, volumes }, options: { deadtime } }: 
   return times.length === 0 ? 0 : times.reduce((sum, time) => sum + time, EARLIER * deadtime);
 }
 
-/** Writes the value that the first block has already, wherever the volume is served, until that succeeds. */
+/**
+ * Retries a write to block 0 on whichever node serves the volume. Returns whether it succeeded
+ * within the limit.
+ */
 function isWritten(world: World, volume: string, value: number, limit: number): boolean {
   const { schedule, options: { keepalive } } = world;
   let isAnswered = false;
@@ -167,7 +193,10 @@ function isWritten(world: World, volume: string, value: number, limit: number): 
   return isAnswered;
 }
 
-/** The other replica's machine is away, and the owner's agent is restarted: it has nobody to wait for. */
+/**
+ * The Secondary's node is shut down, and the active node's agent restarts. As the sole replica, it
+ * must start its groups without waiting.
+ */
 function restartsAlone(world: World, owner: Machine): void {
   const { schedule, options: { deadtime, mode }, config } = world;
   if (mode !== "majority") return dies(world, owner);
@@ -188,7 +217,10 @@ function isIsolated(world: World, owner: Machine): void {
   others(world, owner, "it was isolated", slow(world, deadtime) + TAKEOVER * keepalive);
 }
 
-/** It hears nobody, and only the witnesses hear it: who cannot hear must not hold others off. */
+/**
+ * The active node receives nothing, and only the witnesses hear it. Its heartbeats must not prevent
+ * a failover.
+ */
 function isDeaf(world: World, owner: Machine): void {
   const { deadtime, keepalive } = world.options;
   const data = world.machines.filter((each) => each !== owner && !each.witness);
@@ -204,8 +236,8 @@ function isDeaf(world: World, owner: Machine): void {
 }
 
 /**
- * The other replica's machine is stopped for repair, then all the others fail: nobody wrote meanwhile, and yet it has to go on,
- * as the only one that is up to date.
+ * The Secondary's node is shut down, and then all other nodes crash. The active node must continue
+ * as the sole replica, even though no client wrote in between.
  */
 function losesAllOthers(world: World, owner: Machine): void {
   const { schedule, options: { deadtime } } = world;
@@ -231,7 +263,7 @@ function stopInOrder({ schedule, options: { deadtime } }: World, machines: Machi
   schedule.run(schedule.now + 2 * deadtime);
 }
 
-/** Those that can all run on so many machines. */
+/** The groups that can run at the same time on this number of machines. */
 function groupsWithRoom({ config }: World, machines: number): Config["groups"] {
   return config.groups.filter(({ neverWith }) => neverWith === undefined || machines > 1);
 }
@@ -241,23 +273,26 @@ function groupsWithVolume(config: Config): string[] {
     .map(({ name }) => name);
 }
 
-/** Until its peer is off, a node of a fencing pair takes nothing: its turn, and the device's time. */
+/**
+ * The time that fencing adds to a failover, which is the fence delay plus the response time of the
+ * device.
+ */
 function fencing(world: World): number {
   const { options: { mode, deadtime }, config } = world;
   return mode === "fencing" ? slow(world, config.cluster.fenceDelay) + 0.5 * deadtime : 0;
 }
 
-/** By the slowest clock. */
+/** Converts a duration on the slowest possible clock to simulated time. */
 function slow({ options: { drift } }: World, milliseconds: number): number {
   return milliseconds / (1 - drift);
 }
 
-/** Every group has to run on another node in time. */
+/** Checks that every group runs on a node other than `but` within the time limit. */
 function others(world: World, but: Machine | null, what: string, limit: number): void {
   const { schedule } = world;
   const began = schedule.now;
   const names = groupsWithRoom(world, world.options.runners - 1).map(({ name }) => name);
-  // Tied groups come one after the other.
+  // Groups with constraints start one after another.
   const turns = world.options.ties === "" ? 1 : world.config.groups.length;
   const dark = () =>
     names.find((name) => {

@@ -8,24 +8,24 @@ import type { TimedFault } from "./faults/faults.ts";
 import type { Options } from "./ground/options.ts";
 import { type Run, simulate } from "./simulation.ts";
 
-/** What is left. */
+/** The result of minimizing a list of faults. */
 export interface Shrunk {
-  /** None of these can be left out by itself. */
+  /** Omitting any single one of these faults makes the violation disappear. */
   readonly faults: readonly TimedFault[];
   readonly violation: string;
-  /** Worlds that were run for it. */
+  /** The number of simulations that were run. */
   readonly runs: number;
 }
 
-/** Short name of the promise that a violation is about, such as `P3`. */
+/** Extracts the name of the guarantee, such as `P3`, from a violation's message. */
 export function promiseOf(violation: string): string {
   return violation.slice(0, violation.indexOf(":"));
 }
 
 /**
- * Shrinks a list that breaks a promise in its world.
+ * Minimizes a list of faults that violates a guarantee.
  *
- * @param progress called with the length of the list whenever it became shorter
+ * @param progress called with the length of the list whenever it becomes shorter
  */
 export function shrink(
   options: Options,
@@ -45,7 +45,7 @@ export function shrink(
     found = outcome.violation;
     return true;
   };
-  /** Takes a shorter list if it breaks the promise as well. */
+  /** Adopts a shorter list if it violates the same guarantee. */
   const take = (list: readonly TimedFault[]): boolean => {
     if (!breaks(list)) return false;
     best = list;

@@ -34,6 +34,7 @@
  */
 import type { Slab } from "../memory.ts";
 
+/** The kernel interfaces on which an engine can be built. */
 export type EngineName = "io_uring" | "epoll";
 
 /** Called once per finished operation; it may start new ones, but must not call `wait`. */

@@ -15,7 +15,10 @@
 
 import { Violation } from "../ground/violation.ts";
 
-/** A request as its client saw it. Times in milliseconds of the world; `ended` Infinity: no answer. */
+/**
+ * A request as its client saw it. Times are simulated milliseconds, and `ended` is Infinity until
+ * it is answered.
+ */
 export interface Operation {
   readonly what: "write" | "read" | "flush";
   readonly block: number;
@@ -24,17 +27,17 @@ export interface Operation {
   ended: number;
   readonly fua: boolean;
   readonly where: string;
-  /** Which run of a volume was asked. */
+  /** Identifies the data plane that received the request. It changes when the agent restarts. */
   readonly run: unknown;
 }
 
-/** Operations that are about one value. */
+/** The time interval spanned by the write and the reads of one value. */
 interface Zone {
   readonly value: number;
-  /** Earliest end and latest beginning of its operations. */
+  /** The earliest end and the latest start of those operations. */
   firstEnd: number;
   lastBegin: number;
-  /** What stands at these two, for the message. */
+  /** The operations that determine these two times, for error messages. */
   first: Operation | null;
   last: Operation | null;
 }
@@ -42,7 +45,7 @@ interface Zone {
 /** All reads and writes of one volume's clients, checked as one register per block. */
 export class History {
   readonly #operations: Operation[] = [];
-  /** By value: values are counted from 1 on. */
+  /** The writes, indexed by their unique values, which start at 1. */
   readonly #writes: Operation[] = [];
   /** By block: the writes, in the order of their acknowledgements. */
   readonly #acknowledged = new Map<number, Operation[]>();
@@ -50,12 +53,15 @@ export class History {
   readonly #promotions: { readonly at: number; readonly run: unknown }[] = [];
   readonly #forgives: "nothing" | "power" | "takeover";
   #value = 0;
-  /** Bytes of the volume that some client has seen. */
+  /** The largest size of the volume that any client has seen, in bytes. */
   size = 0;
   /** When the write that was acknowledged last began. */
   lastWrite = -Infinity;
 
-  /** `power`: what stood unflushed in a cache may be lost with it; `takeover`: by each takeover too. */
+  /**
+   * The argument says which events may lose unflushed writes: none, a power failure, or also every
+   * failover.
+   */
   constructor(forgives: "nothing" | "power" | "takeover") {
     this.#forgives = forgives;
   }
@@ -70,7 +76,7 @@ export class History {
     return this.#operations.reduce((sum, { ended }) => sum + (ended < Infinity ? 1 : 0), 0);
   }
 
-  /** A client asks. The answer sets `ended`, and `value` of a read. */
+  /** Records the start of a request. The reply later sets `ended` and, for a read, `value`. */
   begin(
     what: Operation["what"],
     block: number,
@@ -86,12 +92,12 @@ export class History {
     return operation;
   }
 
-  /** Name of the machine that was asked to write this value; undefined: nobody was. */
+  /** Returns the name of the machine that received the write of this value, if there was one. */
   askedAt(value: number): string | undefined {
     return this.#writes[value]?.where;
   }
 
-  /** A client has its answer. */
+  /** Records that a request has succeeded. */
   end(operation: Operation, now: number): void {
     operation.ended = now;
     if (operation.what !== "write") return;
@@ -101,7 +107,10 @@ export class History {
     this.lastWrite = operation.began;
   }
 
-  /** A client finds the volume to have so many bytes, and found `before` when it asked. */
+  /**
+   * Records the volume size that a client saw. Throws if it is below `before`, the size known when
+   * the request began.
+   */
   sized(size: number, before: number, where: string): void {
     if (size < before) {
       throw new Violation("P2", `the volume shrank from ${before} to ${size} bytes ${where}`);
@@ -115,8 +124,8 @@ export class History {
   }
 
   /**
-   * Throws if `value`, found where every acknowledged write has to be, is certainly older than one of
-   * them. Says nothing where losses are forgiven.
+   * Throws if a replica that must have all acknowledged writes holds an older value. Does nothing
+   * if the world permits losses.
    */
   checkHeld(block: number, value: number, where: string): void {
     if (this.#forgives !== "nothing") return;
@@ -124,7 +133,10 @@ export class History {
     if (missed !== null) throw this.lost(missed, value, where);
   }
 
-  /** The acknowledged write that `value` of this block is certainly older than; null: there is none. */
+  /**
+   * Returns the block's last acknowledged write if `value` is certainly older than it, and
+   * otherwise null.
+   */
   missed(block: number, value: number): Operation | null {
     const newest = this.#acknowledged.get(block)?.at(-1);
     if (newest === undefined || newest.value === value) return null;
@@ -149,7 +161,7 @@ export class History {
     throw new Violation("S3", `${where} is missing an earlier write: ${describe(last)}`);
   }
 
-  /** That a write is missing somewhere. */
+  /** Creates the violation for a lost write. */
   lost(missed: Operation, value: number, where: string): Violation {
     return new Violation(
       "P1",
@@ -159,7 +171,7 @@ export class History {
     );
   }
 
-  /** A replica whose machine has lost its power since it joined becomes Primary. */
+  /** Records that a replica that may have lost writes in a power failure is becoming Primary. */
   storageLost(now: number): void {
     if (this.#forgives !== "nothing") this.#losses.push(now);
   }
@@ -170,7 +182,7 @@ export class History {
     if (this.#forgives === "takeover") this.#losses.push(now);
   }
 
-  /** Throws a {@linkcode Violation} if no single disk could have answered so. */
+  /** Throws a {@linkcode Violation} if no single disk could have produced this history. */
   check(): void {
     const blocks = new Map<number, Operation[]>();
     const flushes: Operation[] = [];
@@ -179,7 +191,7 @@ export class History {
         if (operation.ended < Infinity) flushes.push(operation);
         continue;
       }
-      // A read without an answer says nothing.
+      // An unanswered read does not constrain the history.
       if (operation.what === "read" && operation.ended === Infinity) continue;
       const list = blocks.get(operation.block);
       if (list === undefined) blocks.set(operation.block, [operation]);
@@ -216,7 +228,8 @@ export class History {
       const zone = zoneOf(operation.value, own ? -1 : segment);
       extend(zone, operation);
       if (own && write !== undefined) extend(zone, this.#settled(write));
-      // After a loss the value came back at some time since then.
+      // A permitted loss can bring an old value back, so treat the value as written again at the
+      // loss.
       if (!own && zone.lastBegin < this.#losses[segment - 1]!) {
         zone.lastBegin = this.#losses[segment - 1]!;
       }
@@ -224,14 +237,20 @@ export class History {
     checkZones([...zones.values()]);
   }
 
-  /** Under protocol A a Primary that does not know of its fall answers writes, which are lost with it. */
+  /**
+   * Whether the write went to a deposed Primary. Under protocol A, it can be acknowledged there and
+   * then be lost.
+   */
   #isStray({ began, run }: Operation): boolean {
     if (this.#forgives !== "takeover") return false;
     const primary = this.#promotions.findLast(({ at }) => at <= began);
     return primary !== undefined && primary.run !== run;
   }
 
-  /** A write as it ended, or was ended by another one's becoming Primary. */
+  /**
+   * Returns the write, with its end moved back to the promotion of another Primary if that came
+   * first.
+   */
   #settled(write: Operation): Operation {
     for (const { at, run } of this.#promotions) {
       if (at >= write.ended) break;
@@ -240,7 +259,7 @@ export class History {
     return write;
   }
 
-  /** How many losses came before. */
+  /** Returns the number of permitted losses up to this time. */
   #segment(time: number): number {
     let low = 0;
     let high = this.#losses.length;
@@ -252,21 +271,21 @@ export class History {
     return low;
   }
 
-  /** No read finds a value that is older than what was flushed before the read began. */
+  /** Checks that no read returns a value older than one that was flushed before the read began. */
   #checkFlushed(operations: readonly Operation[], flushes: readonly Operation[]): void {
     if (this.#losses.length === 0) return;
     const writes = writesOf(operations);
-    // Steps of (from when, the latest beginning of a write that is safe from then on).
+    // Each entry is a write and the time from which it is durable.
     const steps: { at: number; write: Operation }[] = [];
     for (const write of writes.values()) {
       if (write.ended === Infinity) continue;
       let at = write.fua ? write.ended : Infinity;
-      // A flush covers what is there: not what a loss before its end may have taken.
+      // A flush does not cover a write if a permitted loss occurred between the two.
       const segment = this.#segment(write.ended);
       for (const flush of flushes) {
-        // Of what happened at one moment nobody knows the order.
+        // If the flush began at the same instant as the write ended, their order is unknown.
         if (flush.began <= write.ended || flush.ended >= at) continue;
-        // A Primary that does not know of its fall answers writes that no other one's flush can cover.
+        // A flush on the new Primary does not cover a write that a deposed Primary acknowledged.
         if (this.#forgives === "takeover" && flush.run !== write.run) continue;
         if (this.#segment(flush.ended) === segment) at = flush.ended;
       }
@@ -314,7 +333,10 @@ function extend(zone: Zone, operation: Operation): void {
   }
 }
 
-/** Forward zones must not overlap, and none may hold a backward zone within it. */
+/**
+ * Applies the criterion of Gibbons and Korach. A forward zone, in which one operation ends before
+ * another begins, must not overlap another forward zone or contain any other zone.
+ */
 function checkZones(zones: readonly Zone[]): void {
   const forward = zones.filter((zone) => zone.firstEnd < zone.lastBegin)
     .sort((a, b) => a.firstEnd - b.firstEnd);

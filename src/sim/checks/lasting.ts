@@ -12,9 +12,15 @@ import { ableToRun, mustLeave, type Watched } from "./duty.ts";
 import { isRetired, ownerOf } from "./health.ts";
 import { attachedVolumes, isPrimaryGroup } from "../../config/ties/shared.ts";
 
-/** Deadtimes that a group may be down while it could run: `initdead`, a fence and timeouts add up. */
+/**
+ * The number of deadtimes for which a group that could run may be down. It covers `initdead`,
+ * fencing and timeouts.
+ */
 const PATIENCE = 25;
-/** A group that stands `after` others also waits for their timeouts on each node. */
+/**
+ * The allowance for a group that is ordered `after` others, which also waits for their timeouts on
+ * each node.
+ */
 const PATIENCE_IN_ORDER = 100;
 /** The cluster is at rest when nothing has changed for so many deadtimes. */
 const REST = 6;
@@ -23,7 +29,10 @@ const MOST_STARTS = 5;
 /** Deadtimes after which faults that were meant to end have ended, and the cluster must be at rest. */
 const LIMIT = 200;
 
-/** Lets time pass until the cluster is at rest. Throws a `Violation` if it does not behave meanwhile. */
+/**
+ * Runs the simulation until the cluster is stable. Throws a `Violation` if liveness is violated
+ * meanwhile.
+ */
 export function checkUnderLastingFaults(world: Watched): void {
   const { schedule, options: { deadtime } } = world;
   const began = world.now;
@@ -56,11 +65,11 @@ function describeFaults(world: Watched): string {
   ]));
 }
 
-/** Follows one group. */
+/** Checks the liveness of one group. */
 class GroupWatch {
   readonly #world: Watched;
   readonly #group: GroupConfig;
-  /** Since when it has been down although it could run. */
+  /** The time since which the group has been down although it could run. */
   #downSince: number | null = null;
   /** Since when it has had its place, under the present faults. */
   #placedAt = 0;
@@ -157,7 +166,7 @@ function checkQuorumClaims(world: Watched): void {
   for (const machine of world.machines) {
     const { agent, name, now } = machine;
     if (agent === null || hasMajority(world, machine) || clusterOf(world)?.solo === name) continue;
-    // Nobody tells a node that has been removed from the file about the new voters.
+    // A node that was removed from the configuration is not told about the new voters.
     if (isRetired(world, machine)) continue;
     const { have, votes, expected } = view(agent.state, now).quorum;
     if (!have) continue;

@@ -8,18 +8,17 @@ import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
 
-/** One for a world. */
 export class LineageWatch {
-  /** By volume: the lineages under which it has been served. */
+  /** The lineages under which each volume has been served. */
   readonly #served = new Map<string, Set<string>>();
   readonly #before = new WeakMap<OpenReplica, string>();
 
-  /** A replica is ordered to become Primary. */
+  /** Remembers a replica's lineage when its promotion begins. */
   promoting(replica: OpenReplica): void {
     this.#before.set(replica, lineageOn(replica.disk));
   }
 
-  /** It has become that. */
+  /** Checks the lineage when the promotion has completed. */
   promoted(replica: OpenReplica): void {
     const { volume, disk, machine } = replica;
     const served = this.#served.get(volume) ?? new Set();

@@ -23,14 +23,13 @@ export interface Observed extends Environment {
   readonly groupNames: ReadonlySet<string>;
   readonly network: Network;
   readonly registers: RegisterWatch;
-  /** The machine of this name. */
   machine(name: string): Machine;
   /** What the clients of a volume saw. */
   history(volume: string): History;
 }
 
 /**
- * The newest chosen record of the group that a volume is in; undefined: none is. If the volume has been
+ * Returns the newest chosen record of the volume's group, if there is one. If the volume has been
  * in several groups, the one that was taken last has the highest epoch.
  */
 export function recordOf(world: Observed, volume: string): GroupRecord | undefined {

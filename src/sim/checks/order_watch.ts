@@ -7,19 +7,24 @@ import { Violation } from "../ground/violation.ts";
 import type { GroupAgent, OrderObserver } from "../machine/group_shell.ts";
 import type { Judged } from "./survivors.ts";
 
-/** One for a world. */
 export class OrderWatch implements OrderObserver {
   readonly #world: Judged;
-  /** Groups that were released while they were stopped, and are stopped still. */
+  /** The groups that an administrator has stopped and that their node has released. */
   readonly #resting = new Set<string>();
-  /** Every group can run and all who are left hear each other: nothing excuses a start out of order. */
+  /**
+   * Set when every group can run and all remaining nodes are connected. Only then is the start
+   * order enforced.
+   */
   isCalm = false;
 
   constructor(world: Judged) {
     this.#world = world;
   }
 
-  /** All of a group is about to be started, with nothing to adopt. */
+  /**
+   * Checks `never_with` and `after` when a whole group is about to start without adopting
+   * resources.
+   */
   starts({ machine, groups, state: { config } }: GroupAgent, group: string): void {
     const { after = [], neverWith = [] } = config.groups.find(({ name }) => name === group)!;
     for (const { name, neverWith: its } of config.groups) {
@@ -36,7 +41,7 @@ export class OrderWatch implements OrderObserver {
     }
   }
 
-  /** A group is about to be stopped in order. */
+  /** Checks that a group does not begin a clean stop while a dependent group is still stopping. */
   stops({ machine, groups, state }: GroupAgent, group: string): void {
     if (state.groups.get(group)!.failed !== null) return;
     for (const { name, after } of state.config.groups) {
@@ -45,7 +50,7 @@ export class OrderWatch implements OrderObserver {
     }
   }
 
-  /** What has been stopped stays so. */
+  /** Checks that no node runs a group that an administrator has stopped. */
   look(): void {
     const { groupNames, registers, machines, survivors } = this.#world;
     if (survivors !== null) return;

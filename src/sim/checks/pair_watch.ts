@@ -17,20 +17,22 @@ interface Departure {
   readonly heir: Agent;
 }
 
-/** One for a world. */
 export class PairWatch {
   readonly #world: Judged;
-  /** Runs that have read every record together with their peer, whatever they believe now. */
+  /** The agent processes that have at some point read every record together with their peer. */
   readonly #joint = new WeakSet<Agent>();
   #departure: Departure | null = null;
-  /** When something last was slow, or an agent began. A race for the fence is not fair soon after that. */
+  /**
+   * The last time at which something was slow, a fence failed or a node became joint. Fencing races
+   * are not checked soon afterwards.
+   */
   #unsettledAt = 0;
 
   constructor(world: Judged) {
     this.#world = world;
   }
 
-  /** A core has noted something. */
+  /** Handles an event that a node has logged. */
   noted(who: string, { rule }: Note): void {
     const world = this.#world;
     const machine = world.machine(who);
@@ -58,7 +60,10 @@ export class PairWatch {
     return inherits || this.isJoint(machine);
   }
 
-  /** A stop that is disturbed before its end promises nothing. */
+  /**
+   * A planned stop that is disturbed before it completes does not guarantee that the peer can
+   * continue.
+   */
   #forgetDeparture(): void {
     if (!this.#departure?.leaver.endedInOrder) this.#departure = null;
   }

@@ -23,27 +23,30 @@ import type {
 } from "../../protocol/messages.ts";
 import { Violation } from "../ground/violation.ts";
 
-/** Who accepted a value at a ballot. */
+/** The voters that accepted a value at one ballot. */
 export interface Holders {
   readonly count: number;
   readonly holds: (voter: Voter) => boolean;
-  /** Version of the voters that a voter held when it accepted; undefined: it did not accept. */
+  /**
+   * Returns the version of the voter list that a voter held when it accepted, or undefined if it
+   * did not accept.
+   */
   readonly under: (voter: Voter) => number | undefined;
-  /** Of a group's record. */
+  /** The era, if the value is a group record. */
   readonly era: number;
 }
 
-/** Knows the cluster's records that are chosen, by era. */
+/** Tracks the chosen cluster records of each era, which define the quorums. */
 export class Quorums {
   readonly #first: number;
-  /** The newest. */
+  /** The newest chosen cluster record of each era. */
   readonly #records = new Map<number, ClusterRecord>();
-  /** One of each version of the voters. */
+  /** For each era, one cluster record for each version of the voter list. */
   readonly #lists = new Map<number, Map<number, ClusterRecord>>();
-  /** By era that has not begun. */
+  /** The callbacks that wait for an era to begin. */
   readonly #ahead = new Map<number, (() => void)[]>();
 
-  /** @param first how many voters there are before there is a record */
+  /** @param first the number of voters before the first cluster record is chosen */
   constructor(first: number) {
     this.#first = first;
   }
@@ -69,20 +72,21 @@ export class Quorums {
       );
     }
     if (cluster.solo === ballot.node && alone(ballot.node)) return true;
-    // A lost id never answers again: of those that do, every majority before meets every one after.
+    // If only voter IDs change, the old ID never answers again, so every new majority intersects
+    // every old one that is still possible.
     return (blocks(record, holds) || sameNodes(record, cluster)) && majority(cluster, holds);
   }
 
   /**
-   * What the only voter of an era makes durable before the record of the cluster that begins it is chosen
-   * with that one: then it is told.
+   * Registers a callback for the start of an era that has not begun. Records that the era's only
+   * voter persisted in advance become chosen together with its first cluster record.
    */
   whenBegun(era: number, tell: () => void): void {
     if (era === 0 || this.#records.has(era)) return;
     this.#ahead.set(era, [...this.#ahead.get(era) ?? [], tell]);
   }
 
-  /** This record of the cluster is chosen. Its voters have a version of their own. */
+  /** Registers a chosen cluster record, and checks that its voter list has a unique version. */
   chosen(record: ClusterRecord): void {
     const era = record.era ?? 0;
     for (const tell of this.#ahead.get(era) ?? []) tell();
@@ -95,7 +99,7 @@ export class Quorums {
     }
     const { voters, votersVersion } = record;
     const same = lists.get(votersVersion);
-    // Else nothing keeps a quorum of the one list from the other.
+    // If two lists had the same version, their quorums could not be distinguished.
     if (same !== undefined && !sameVoters(same.voters, voters)) {
       throw new Violation(
         "register",
@@ -113,16 +117,16 @@ function sameVoters(one: readonly Voter[], other: readonly Voter[]): boolean {
     );
 }
 
-/** Whether voters only got other ids. */
+/** Whether two records list the same nodes, possibly with different voter IDs. */
 function sameNodes({ voters }: ClusterRecord, other: ClusterRecord): boolean {
   return voters.length === other.voters.length &&
     voters.every(({ node }) => other.voters.some((voter) => voter.node === node));
 }
 
 /**
- * Whether no majority of these voters is without one that holds the value. With an even number of them
- * half are enough: where two become three, the third and one of the two decide it, since under the
- * two nothing happens without that one.
+ * Whether every majority of these voters includes one that holds the value. For an even number,
+ * half are enough. When two voters become three, the new voter and one old voter can therefore
+ * decide the change.
  */
 function blocks({ voters }: ClusterRecord, holds: (voter: Voter) => boolean): boolean {
   return 2 * voters.filter(holds).length >= voters.length;

@@ -11,23 +11,22 @@ import { Violation } from "../ground/violation.ts";
 export interface RegisterOperation {
   readonly register: string;
   readonly began: number;
-  /** The version that had been shown when it began. */
+  /** The highest version that any operation had returned when this one began. */
   readonly least: number;
 }
 
-/** Checks reads and changes of the registers as operations of clients. */
+/** Checks that reads and changes of the registers are linearizable. */
 export class RegisterClients {
-  /** By register: the highest version that an operation showed. */
+  /** The highest version that an operation has returned, for each register. */
   readonly #shown = new Map<string, number>();
-  /** Operations that ended and said what is chosen. */
+  /** The number of operations that have completed successfully. */
   ended = 0;
 
-  /** An operation begins. */
   begin(register: string, now: number): RegisterOperation {
     return { register, began: now, least: this.#shown.get(register) ?? 0 };
   }
 
-  /** It ends and says what is chosen; 0: nothing. */
+  /** Completes an operation that found this version to be chosen, or 0 if none is. */
   end(
     { register, began, least }: RegisterOperation,
     version: number,
@@ -46,7 +45,7 @@ export class RegisterClients {
   }
 }
 
-/** Looks at the registers of one run of a core after each of its steps. */
+/** Derives register operations from the state of one agent's core after each step. */
 export class RegisterObserver {
   readonly #clients: RegisterClients;
   readonly #who: string;
@@ -54,7 +53,10 @@ export class RegisterObserver {
     string,
     { readonly attempt: Attempt; readonly operation: RegisterOperation }
   >();
-  /** Those that the core has settled, with the version that each shows. */
+  /**
+   * The operations that the core has finished, with their resulting versions, until their effects
+   * are carried out.
+   */
   readonly #settled: { readonly operation: RegisterOperation; readonly version: number }[] = [];
 
   constructor(clients: RegisterClients, who: string) {
@@ -63,8 +65,9 @@ export class RegisterObserver {
   }
 
   /**
-   * A step was made. An operation begins with it, since voters may answer while a later vote is on its way
-   * to the disk. It ends only once all effects are `carriedOut`: until then nothing follows from its result.
+   * Examines the registers after a step. An operation begins immediately, because voters can answer
+   * while a later vote is still being persisted. It ends only when all effects are `carriedOut`,
+   * because its result is not visible before then.
    */
   look(registers: Iterable<Register>, now: number, carriedOut = true): void {
     const begun: Register[] = [];
@@ -75,7 +78,7 @@ export class RegisterObserver {
       if (attempt !== null) begun.push(register);
       if (before === undefined) continue;
       this.#running.delete(name);
-      // Only an operation that said what is chosen moves this on, to its own beginning.
+      // Skip a failed attempt. Only a successful one advances `confirmedAt` to its own start time.
       if (register.confirmedAt !== before.attempt.startedAt) continue;
       const version = register.known?.record?.version ?? 0;
       this.#settled.push({ operation: before.operation, version });

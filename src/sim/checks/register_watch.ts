@@ -18,23 +18,32 @@ type Value = Proposal["value"];
 interface Accepted {
   readonly value: Value;
   readonly text: string;
-  /** Voters, by the id of their state, that made it durable; which version of the voters they held. */
+  /**
+   * Maps the ID of each voter that has persisted the value to the version of the voter list that it
+   * held.
+   */
   readonly by: Map<string, number>;
 }
 
-/** Checks what voters accept: one value a ballot, one chain of chosen values a register. */
+/**
+ * Checks that each ballot has one value, and that the chosen values of each register form one
+ * chain.
+ */
 export class RegisterWatch {
   readonly #quorums: Quorums;
-  /** Survivors decide apart: nothing is promised but that a ballot carries one value. */
+  /**
+   * True in `survivor` mode, where nodes may decide independently. The only guarantee is then that
+   * each ballot has one value.
+   */
   readonly #apart: boolean;
-  /** By register and ballot. */
+  /** The accepted values, keyed by register and ballot. */
   readonly #accepted = new Map<string, Accepted>();
-  /** By voter and register: what it accepted last. */
+  /** The last accepted value, keyed by voter and register. */
   readonly #held = new Map<string, Accepted>();
-  /** By register: version → value as text. */
+  /** The serialized chosen values, keyed by register and then by version. */
   readonly #chosen = new Map<string, Map<number, string>>();
   readonly #newest = new Map<string, Value>();
-  /** By register and ballot. */
+  /** The proposals that were sent, keyed by register and ballot. */
   readonly #proposed = new Map<string, Proposal>();
 
   /**
@@ -51,12 +60,12 @@ export class RegisterWatch {
     return this.#newest.values();
   }
 
-  /** The newest chosen record of a register; undefined: none is. */
+  /** Returns the newest chosen record of a register, if there is one. */
   newest(register: string): Value | undefined {
     return this.#newest.get(register);
   }
 
-  /** A voter made this durable. */
+  /** Handles a log record that a voter has persisted. */
   persisted(voterId: string, record: VoterLogRecord): void {
     if (record.kind !== "accept") return;
     const { value } = record.proposal;
@@ -87,7 +96,8 @@ export class RegisterWatch {
       return;
     }
     if ("voters" in value) {
-      // The lent vote stands for what the own voter holds, too: no quorum was without that one.
+      // When a node becomes solo, the lent vote also chooses the value that the node accepted
+      // before, because every quorum included that node.
       const lent = value.solo === record.ballot.node && by.size === 1 &&
         before !== undefined && before.value.version === value.version - 1;
       if (lent) this.#choose(record.register, before.value, before.text);
@@ -96,7 +106,7 @@ export class RegisterWatch {
     this.#choose(record.register, value, text);
   }
 
-  /** A message leaves: an ACCEPT's value stays the same whatever crashes in between. */
+  /** Checks that all ACCEPT messages of a ballot carry the same value, even across crashes. */
   sent(body: Message): void {
     if (body.type !== "ACCEPT") return;
     const key = place(body.register, body.ballot);
@@ -107,7 +117,7 @@ export class RegisterWatch {
     }
   }
 
-  /** A node takes a record for chosen. */
+  /** Checks that a record that a node treats as chosen really is. */
   claimed(register: string, record: GroupRecord | ClusterRecord): void {
     if (this.#apart) return;
     const text = this.#chosen.get(register)?.get(record.version);
@@ -119,7 +129,10 @@ export class RegisterWatch {
     );
   }
 
-  /** Where two decide apart, also in an era that is over, the newest version that any of them holds. */
+  /**
+   * Keeps the highest version. Versions can arrive out of order from an old era, or from nodes that
+   * decide independently.
+   */
   #follow(register: string, value: Value): void {
     const before = this.#newest.get(register);
     if (before === undefined || before.version < value.version) this.#newest.set(register, value);
@@ -148,7 +161,7 @@ export class RegisterWatch {
   }
 }
 
-/** A text that equal values share, whatever codecs did to the order of their keys. */
+/** Serializes a value with sorted keys, because the codecs may reorder them. */
 function asText(value: unknown): string {
   return JSON.stringify(
     value,

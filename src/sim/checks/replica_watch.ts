@@ -11,7 +11,6 @@ import { membersOf, recordOf } from "./observed.ts";
 import type { Judged } from "./survivors.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
 
-/** One for a world. */
 export class ReplicaWatch implements ReplicaObserver {
   readonly #world: Judged;
   readonly #bearers: Bearers;
@@ -19,9 +18,12 @@ export class ReplicaWatch implements ReplicaObserver {
   readonly #lineages = new LineageWatch();
   /** Null where it would be wrong: protocol A may lose writes, and copied disks bypass replication. */
   readonly #divergence: DivergenceWatch | null;
-  /** By volume: the in-sync set whose members were looked at as a whole. */
+  /** For each volume, the last in-sync set whose members were checked in all written blocks. */
   readonly #checkedMembers = new Map<string, readonly string[]>();
-  /** An operation of some disk failed: what cannot be read counts as different. */
+  /**
+   * True once any disk operation has failed. A verify may then find differences, because it counts
+   * unreadable blocks.
+   */
   #diskFailed = false;
 
   constructor(world: Judged, bearers: Bearers, sharing: SharingWatch) {
@@ -33,7 +35,8 @@ export class ReplicaWatch implements ReplicaObserver {
   }
 
   /**
-   * What a loss of power took shows when its replica is served. It may be killed on the way there.
+   * Writes lost in a power failure become visible when the replica is promoted. The loss is
+   * recorded when the promotion begins, because the agent may be killed before it completes.
    */
   promoting(replica: OpenReplica): void {
     const { volume, disk } = replica;
@@ -54,7 +57,7 @@ export class ReplicaWatch implements ReplicaObserver {
     this.#bearers.promoted(replica, epoch);
   }
 
-  /** A client's write of this value was acknowledged, which `began` then. */
+  /** Checks the replicas after a write that started at `began` has been acknowledged. */
   acknowledged(plane: DataPlane, block: number, value: number, began: number): void {
     const { survivors } = this.#world;
     this.#divergence?.acknowledged(plane.volume, value);
@@ -74,8 +77,8 @@ export class ReplicaWatch implements ReplicaObserver {
   }
 
   /**
-   * A verify of two replicas that are both up to date finds no difference, unless a disk is to
-   * blame.
+   * Checks that a verify finds no differences, unless a disk has failed or a split brain is
+   * permitted.
    */
   reported(node: string, { verified }: VolumeReport): void {
     const differing = verified?.differing ?? 0;
@@ -87,9 +90,9 @@ export class ReplicaWatch implements ReplicaObserver {
   }
 
   /**
-   * A disk has failed a flush, and may forget what another member of the in-sync set holds. Only
-   * where caches may be lost at any time: when the other's disk fails too, nobody knows which of
-   * them has it.
+   * After a failed flush, lets the disk lose unflushed blocks that another in-sync replica holds.
+   * This is limited to worlds in which caches can be lost at any time, because if the other disk
+   * fails too, the cluster cannot know which one has the data.
    */
   #forgetUnflushed({ volume, disk }: OpenReplica): void {
     const world = this.#world;
@@ -102,9 +105,9 @@ export class ReplicaWatch implements ReplicaObserver {
   }
 
   /**
-   * Every member of the in-sync set holds what was acknowledged: in this block now, and in all
-   * blocks when the set has changed. While machines may lose power, what a member holds shows only
-   * when it comes back.
+   * Checks that every in-sync replica has the acknowledged writes to this block, or to all blocks
+   * if the set has changed. Worlds with power failures are skipped, because a replica's losses
+   * become known only when it returns.
    */
   #checkMembers(volume: string, block: number, began: number): void {
     const world = this.#world;
@@ -117,7 +120,7 @@ export class ReplicaWatch implements ReplicaObserver {
       for (const { name, disks } of world.machines) {
         const disk = disks.get(volume);
         if (disk?.replicaId !== id) continue;
-        // The answer of the disk that it has replaced was on its way.
+        // The disk was restored from a backup while the acknowledgement was in flight.
         if (this.#bearers.isRestored(disk, began)) continue;
         for (const each of blocks) history.checkHeld(each, disk.cache[each]!, `member ${name}`);
       }
@@ -125,8 +128,8 @@ export class ReplicaWatch implements ReplicaObserver {
   }
 
   /**
-   * A new Primary holds everything that was acknowledged. One that comes late, when a newer epoch
-   * is chosen, will never be thawed: it need not.
+   * Checks that a new Primary has all acknowledged writes. It is exempt if a newer epoch is already
+   * chosen, because it then stays frozen.
    */
   #checkPromoted({ machine: { name }, disk, volume }: OpenReplica, epoch: number): void {
     if ((recordOf(this.#world, volume)?.epoch ?? 0) > epoch) return;

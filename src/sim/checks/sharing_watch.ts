@@ -15,13 +15,13 @@ import { Violation } from "../ground/violation.ts";
 interface VolumeState {
   /** The highest epoch in which a replica has become Primary. */
   epoch: number;
-  /** By value. */
+  /** The writes, keyed by their unique values. */
   readonly writes: Map<number, { readonly mount: Mount; isAnswered: boolean }>;
   /** By group: the highest epoch that has received an answer. */
   readonly served: Map<string, number>;
 }
 
-/** One for a world. After a forced promotion two Primaries may serve, and nothing is checked. */
+/** Nothing is checked after a forced promotion, because two Primaries may then serve. */
 export class SharingWatch implements SharingObserver {
   readonly mounts = new Set<Mount>();
   /** The mounts that another instance has declared dead. */

@@ -35,11 +35,10 @@ interface Pending {
   disk: number;
 }
 
-/** One for a world. */
 export class SnapshotWatch implements SnapshotObserver {
   readonly #world: Watched;
   readonly #stores = new Map<StoreDisk, { readonly watch: StoreWatch; readonly disk: Disk }>();
-  /** By volume. */
+  /** The expected content of the snapshots of each volume. */
   readonly #images = new Map<string, Map<string, Image>>();
   /** By the id of the snapshot. */
   readonly #orders = new Map<string, Order>();

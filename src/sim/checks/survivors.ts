@@ -13,31 +13,45 @@ import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
 import type { Observed } from "./observed.ts";
 
-/** So many times deadtime two may go on to serve after everything is calm. */
+/**
+ * The number of deadtimes for which two nodes may both keep serving after all faults have ended.
+ */
 const PATIENCE = 3;
 
-/** What is observed, and how much is promised of it. */
+/** The observed world, together with the guarantees that apply to it. */
 export interface Judged extends Observed {
-  /** What is still promised where two may serve; null: everything is. */
+  /**
+   * The checker of the weaker guarantees if a split brain is permitted, or null if all guarantees
+   * apply.
+   */
   readonly survivors: Survivors | null;
 }
 
-/** Checks two nodes in `survivor` mode, whose records may part. */
+/**
+ * Checks a cluster whose records and data may diverge, in `survivor` mode or after a forced
+ * promotion.
+ */
 export class Survivors {
   readonly #world: Observed;
-  /** By group: since when two have served in calm. */
+  /** For each group, the time since which two nodes have served it although no fault is active. */
   readonly #since = new Map<string, number>();
-  /** By volume: the highest epoch in which a replica became Primary, and where. */
+  /** For each volume, the highest epoch in which a replica became Primary, and its machine. */
   readonly #newest = new Map<string, { readonly epoch: number; readonly machine: string }>();
   /** Volumes in which the machine of the highest epoch has acknowledged a write. */
   readonly #written = new Set<string>();
-  /** By parted volume: the machine of the earlier epoch, and the generation under which it wrote. */
+  /**
+   * For each diverged volume, the machine of the earlier epoch and the generation under which it
+   * wrote.
+   */
   readonly #earlier = new Map<string, { readonly machine: string; readonly generation: string }>();
-  /** Volumes that two served at a time: reads may be old. */
+  /** The volumes that two nodes have served at the same time, so that reads may have been stale. */
   readonly doubled = new Set<string>();
-  /** A person forced a promotion: epochs are counted in each lineage by itself. */
+  /** True after a forced promotion. Each lineage then counts its epochs separately. */
   forced = false;
-  /** A person gives up one side of whatever has parted: nothing is excused any more. */
+  /**
+   * True once the administrator has begun to discard one side of each split brain. The replicas
+   * must then converge.
+   */
   decided = false;
   /** Volumes in which a write was acknowledged that the newer epoch does not hold. */
   readonly parted = new Set<string>();
@@ -46,7 +60,7 @@ export class Survivors {
     this.#world = world;
   }
 
-  /** Two machines answer for the address of a group. */
+  /** Records that two machines serve a group, and throws if that lasts too long without a fault. */
   double(group: string): void {
     const { now, options: { deadtime } } = this.#world;
     if (!this.#isCalm()) {
@@ -59,17 +73,21 @@ export class Survivors {
     throw new Violation("P3", `two nodes keep serving ${group} although they can reach each other`);
   }
 
-  /** One machine does, or none. */
+  /** Records that at most one machine serves a group. */
   single(group: string): void {
     this.#since.delete(group);
-    // An owner that wins a reunion moves on to a later epoch without a promotion.
+    // An owner that keeps its group when partitions merge continues in a later epoch without a
+    // promotion.
     for (const [volume, { machine }] of this.#earlier) {
       const plane = this.#world.machine(machine).agent?.volumes.get(volume)?.plane;
       if (plane?.serving) this.#raise(plane, plane.state.epoch);
     }
   }
 
-  /** Nothing has parted if the writer of the earlier epoch overtakes a machine that wrote nothing. */
+  /**
+   * Records a higher epoch. The data has not diverged if the writer of the earlier epoch overtakes
+   * a machine that wrote nothing.
+   */
   #raise({ volume, disk, machine: { name } }: OpenReplica, epoch: number): void {
     const before = this.#newest.get(volume);
     if (before !== undefined && before.epoch >= epoch) return;
@@ -85,17 +103,23 @@ export class Survivors {
     this.doubled.add(volume);
   }
 
-  /** Whether two served a volume once: what was written and read then is no one history. */
+  /**
+   * Whether the volume has ever had a split brain, in which case its reads and writes need not form
+   * one history.
+   */
   wasApart(volume: string): boolean {
     return this.parted.has(volume) || this.doubled.has(volume);
   }
 
-  /** Whether there may be two states of its data now. */
+  /** Whether the volume may have an unresolved split brain. */
   isApart(volume: string): boolean {
     return !this.decided && this.wasApart(volume);
   }
 
-  /** Both nodes changed the record of a group alone: the generations of its volumes have parted. */
+  /**
+   * Records that both nodes changed a group's record independently, so that the generations of its
+   * volumes have diverged.
+   */
   reunited(group: string): void {
     const { resources } = this.#world.config.groups.find(({ name }) => name === group)!;
     for (const each of resources) if (each.kind === "volume") this.doubled.add(each.volume);
@@ -119,7 +143,10 @@ export class Survivors {
     this.#raise(plane, epoch);
   }
 
-  /** Whether another replica was Primary of an epoch that this one does not follow, if only for a moment. */
+  /**
+   * Whether the other replica has a generation that this one does not descend from, because it was
+   * Primary, however briefly.
+   */
   #wasPassedOver({ disk, volume }: OpenReplica): boolean {
     const { current, bitmap, history } = generationsOf(disk);
     const past = [current, bitmap, ...history];
@@ -139,9 +166,10 @@ export class Survivors {
     if (newest === undefined || newest.epoch <= epoch || newest.machine === machine.name) return;
     const found = this.#world.machine(newest.machine).disks.get(volume)?.cache[block] ?? 0;
     if (found === value) return;
-    // Where the newer one has written since, it may have had this before.
+    // If the newer Primary has overwritten the block, it may have had this write before.
     const since = this.#world.history(volume).askedAt(found) === newest.machine;
-    // Protocol A answers before its peer does: what a takeover finds in flight is lost, as it says.
+    // Protocol A acknowledges a write before the peer has it, so a failover is allowed to lose
+    // writes in flight.
     const inFlight = this.#world.options.protocol === "A" && membersFor(this.#world, plane) > 1;
     if (!since && !inFlight && !this.parted.has(volume)) {
       const generation = generationsOf(plane.disk).current;
@@ -150,9 +178,11 @@ export class Survivors {
     (since || inFlight ? this.doubled : this.parted).add(volume);
   }
 
-  /** When all is well again: what has parted is still two, unless a person has decided. */
+  /**
+   * Checks at the end that diverged replicas were not merged without an administrator's decision.
+   */
   check(): void {
-    // A policy is the decision of a person, made in advance.
+    // An `after_split_brain` policy counts as the administrator's decision.
     if (this.decided || discardsChanges(this.#world.options)) return;
     for (const volume of this.parted) {
       const members = [...this.#world.registers.records()].flatMap((record) =>
@@ -184,7 +214,7 @@ function generationsOf({ metadata }: Disk): Generations {
   return newestSuperblock(metadata).superblock!.generations;
 }
 
-/** How many replicas the machine of a Primary knows to be in the in-sync set. */
+/** The size of the in-sync set, as far as the Primary's node knows. */
 function membersFor({ config }: Observed, { machine: { agent }, volume }: OpenReplica): number {
   const { name } = config.groups.find(({ resources }) =>
     resources.some((each) => each.kind === "volume" && each.volume === volume)

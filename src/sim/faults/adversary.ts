@@ -10,7 +10,9 @@ import type { World } from "../world.ts";
 import { drawFaults, type Later } from "./drawn_faults.ts";
 import type { Injector } from "./injector.ts";
 
-/** Moments at which something is decided: there a fault does most harm. */
+/**
+ * The logged events that mark critical moments, at which a fault is most likely to reveal a bug.
+ */
 const MOMENTS = new Set([
   "take",
   "start",
@@ -33,7 +35,7 @@ const MOMENTS = new Set([
   "snapshot-dropped",
   "store-failed",
 ]);
-/** What may happen then. */
+/** The faults that can be injected at a critical moment. Such a fault is called an ambush. */
 const AMBUSHES: readonly FaultName[] = [
   "kill",
   "fuse",
@@ -58,8 +60,9 @@ const AMBUSHES: readonly FaultName[] = [
 ];
 
 /**
- * Everybody who draws a world's faults: one draws what seeds have always drawn, and one each kind of fault
- * that came later (`LATER_FAULTS`). What one of them draws does not change what the others do.
+ * The random fault generators of a world. One covers the original kinds of fault, and each of the
+ * `LATER_FAULTS` has its own. They use separate random streams, so they do not affect each other's
+ * draws.
  */
 export class Adversaries {
   readonly #world: World;
@@ -77,7 +80,6 @@ export class Adversaries {
     ];
   }
 
-  /** Begins. */
   start(): void {
     const world = this.#world;
     for (const one of this.#all) one.start();
@@ -90,18 +92,17 @@ export class Adversaries {
     };
   }
 
-  /** Draws nothing more. */
   stop(): void {
     for (const one of this.#all) one.stop();
   }
 }
 
-/** Draws faults of some kinds. */
+/** Generates random faults of the given kinds. */
 class Adversary {
   readonly #world: World;
   readonly #chance: SeededRandom;
   readonly #injector: Injector;
-  /** Of those kinds that happen in this world. */
+  /** The weights of the kinds that are enabled in this world. */
   readonly #weights: ReadonlyMap<FaultName, number>;
   readonly #total: number;
   /** Mean time between two of its faults. */
@@ -116,23 +117,21 @@ class Adversary {
     const those = names.filter((name) => weights[name] > 0);
     this.#weights = new Map(those.map((name) => [name, weights[name]]));
     this.#total = sumOf(those.map((name) => weights[name]));
-    // Each kind of fault has its share of the time, whoever draws it.
+    // A generator for a single kind runs at that kind's share of the overall fault rate.
     const isLater = names.every((name) => LATER_FAULTS.includes(name));
     const share = isLater ? this.#total / sumOf(Object.values(weights)) : 1;
     this.#interval = faultInterval / share;
   }
 
-  /** Begins. */
   start(): void {
     if (this.#total > 0) this.#next();
   }
 
-  /** Draws nothing more. */
   stop(): void {
     this.#over = true;
   }
 
-  /** Something was decided. */
+  /** Randomly injects a fault just after a node has logged a critical event. */
   ambush(machine: Machine, rule: string): void {
     const { options, machines } = this.#world;
     const chance = this.#chance;
@@ -141,18 +140,23 @@ class Adversary {
     if (!MOMENTS.has(rule) || !chance.is(options.ambush)) return;
     const allowed = AMBUSHES.filter((name) => this.#weights.has(name));
     if (allowed.length === 0) return;
-    // Who was thought dead is heard again, between the question and the vote.
+    // Sometimes heal the network, so that a node presumed dead returns while its group is being
+    // taken.
     const returns = rule === "take" && this.#weights.has("heal") && chance.is(0.3);
     const name = returns ? "heal" : chance.pick(allowed);
     const target = chance.is(0.7) ? machine : chance.pick(machines);
-    // Never at the very moment of anything else: a list of faults is replayed by its times.
+    // The delay is never zero, because faults are replayed by time and simultaneous events could
+    // change their order.
     const delay = chance.is(0.3) ? chance.between(1e-6, 1e-3) : chance.around(5);
     this.#world.schedule.after(delay, () => {
       if (!this.#over && !this.#injector.waits) this.#inject(name, target);
     });
   }
 
-  /** Whoever is asked for its vote forgets, by a quick restart, whom it granted what. */
+  /**
+   * Quickly restarts a voter while a group is being taken, so that it forgets which leases it has
+   * granted.
+   */
   #killVoter(taker: Machine): void {
     const { machines, options: { deadtime } } = this.#world;
     const others = machines.filter((each) => each !== taker);
@@ -166,7 +170,10 @@ class Adversary {
     });
   }
 
-  /** An operation on a register begins: a crash between the effects of its ACCEPT is rare by chance. */
+  /**
+   * Randomly schedules a crash just after a PREPARE. Otherwise crashes would rarely fall between
+   * the effects of an ACCEPT.
+   */
   ambushAccept({ name: node }: Machine): void {
     const { ambush, deadtime } = this.#world.options;
     const chance = this.#chance;
@@ -181,7 +188,8 @@ class Adversary {
   #next(): void {
     this.#world.schedule.after(this.#chance.around(this.#interval), () => {
       if (this.#over) return;
-      // All is not well while a group has failed somewhere: what services did is cleaned up.
+      // The injector is waiting for a healthy cluster, which requires a cleanup of any failed
+      // group.
       if (!this.#injector.waits) this.#inject(this.#draw());
       else if (this.#chance.is(0.3)) this.#injector.inject({ fault: "pardon" });
       this.#next();

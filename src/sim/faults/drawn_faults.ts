@@ -16,28 +16,32 @@ import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
 
-/** What a fault is aimed at, and what its particulars are drawn from. */
+/** The target of a fault, and the context for choosing its details. */
 interface Aim {
   readonly world: World;
   readonly chance: SeededRandom;
   readonly machine: Machine;
-  /** Name of the machine. */
   readonly node: string;
-  /** Any machine, perhaps the same. */
+  /** The name of a random machine, which may be the target itself. */
   readonly other: string;
-  /** One that the machine has a replica of. */
+  /** A random volume that has a replica on the machine. */
   readonly volume: string | undefined;
-  /** Milliseconds; least and most are times deadtime. */
+  /** Returns a random duration in milliseconds. The bounds are multiples of deadtime. */
   readonly during: (least?: number, most?: number) => number;
   readonly later: Later;
 }
 
-/** Has a fault happen after so many milliseconds, if anything goes wrong by then. */
+/**
+ * Schedules a fault after a delay in milliseconds. It is skipped if the fault phase has ended by
+ * then.
+ */
 export type Later = (delay: number, fault: Fault) => void;
 
 type Draw<Target = Aim> = (aim: Target) => readonly Fault[];
 
-/** The faults that stand behind a name; none where it has no place in this world. */
+/**
+ * Generates the concrete faults for a kind of fault. The list is empty if the kind does not apply.
+ */
 export function drawFaults(
   name: FaultName,
   machine: Machine,
@@ -54,7 +58,7 @@ export function drawFaults(
 
 const DRAWS: Readonly<Record<FaultName, Draw>> = {
   kill: ({ node, during }) => [{ fault: "kill", node, down: during(0, 4) }],
-  // Some new programs are broken, or hang at their start.
+  // The long delays model a new executable that is broken or hangs at startup.
   restart: ({ node, chance }) => [
     { fault: "restart", node, down: chance.between(0, chance.pick([1000, 1000, 3000, 8000])) },
   ],
@@ -108,7 +112,7 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   },
 
   isolate: ({ node, during }) => [{ fault: "cut", routes: [`${node}-*`], for: during() }],
-  // Both are heard by the others, so that these have to choose.
+  // The other voters still reach both nodes, and must choose between them.
   pairCut: ({ node, other, during }) =>
     other === node ? [] : [{ fault: "cut", routes: [`${node}-${other}`], for: during() }],
   split: ({ world, chance, during }) => {
@@ -175,7 +179,8 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
     const [clone, down] = [chance.is(0.5), during(0, 3)];
     return [{ fault: "diskCopy", node, volume, clone, down, steps }];
   }),
-  // Marks are made every half minute while clients write.
+  // The backup must be more than two marks old to be recognized. Marks advance every 30 s while
+  // clients write.
   diskRestore: ofReplica(({ node, volume, chance, during, later }) => {
     later(chance.between(62_000, 150_000), {
       fault: "diskRestore",
@@ -267,7 +272,7 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   forcePromotion,
 };
 
-/** Has no place on a machine without replicas. */
+/** Wraps a generator so that it produces nothing for a machine without replicas. */
 function ofReplica(draw: Draw<Aim & { readonly volume: string }>): Draw {
   return ({ volume, ...aim }) => volume === undefined ? [] : draw({ ...aim, volume });
 }
@@ -309,7 +314,8 @@ function ailment(how: "fails" | "hangs" | "lies"): Draw {
 function configure({ world, chance, node, later }: Aim): readonly Fault[] {
   const { machines, variants, options } = world;
   const settled = settledVariant(world);
-  // Whoever has left the voters is not taken back without new state.
+  // Never return to an earlier set of nodes, because a removed voter can rejoin only with new
+  // state.
   const variant = settled +
     chance.below(settled === 0 ? variants.length : variants.length - settled);
   const command = { type: "push", hash: variants[variant]!.hash } as const;
@@ -322,7 +328,10 @@ function configure({ world, chance, node, later }: Aim): readonly Fault[] {
   }));
 }
 
-/** An operator enlarges a volume in the files of its nodes, in the second one later. */
+/**
+ * An administrator increases a volume's size in the configuration of one node, and later of the
+ * other.
+ */
 function grow(
   { world, chance, volume, later }: Aim & { readonly volume: string },
 ): readonly Fault[] {
@@ -335,12 +344,12 @@ function grow(
   return [{ ...last, node: first!.name }];
 }
 
-/** Between the machine and another one, or all others. */
+/** Returns a route pattern between the target and either one other machine or all of them. */
 function drawEnds({ node, other, chance }: Aim): string {
   return chance.is(0.5) || other === node ? `${node}-*` : `${node}-${other}`;
 }
 
-/** A link, or the replication's own network. */
+/** Picks a heartbeat link or the replication path. */
 function drawPath({ world, chance }: Aim): string {
   const { links } = world.network.places;
   const path = chance.below(links + 1);

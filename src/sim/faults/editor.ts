@@ -135,7 +135,8 @@ export function planEdits(world: World, later: Later): void {
     const rollsBack = left < edits && chance.is(0.4);
     const next = {
       ...(rollsBack ? before : edited(current, chance, choices())),
-      // A former voter is not taken back without new state.
+      // Replacing the witness is never rolled back, because a removed voter can rejoin only with
+      // new state.
       spare: current.spare || (spare && left === 1),
     };
     const at = duration - left * EDIT_TIME * deadtime + chance.between(0, deadtime);

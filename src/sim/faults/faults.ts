@@ -10,27 +10,31 @@
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { Readings } from "../machine/sensors.ts";
 
-/** How long something lasts, milliseconds; null: until something else ends it. */
+/** A duration in milliseconds, or null if the fault lasts until it is explicitly repaired. */
 export type Duration = number | null;
 
 /**
- * One direction or more on one path or more: `a>b/0` (from a to b on link 0), `a-b` (both directions,
- * all paths), `a-*\/r` (all replication of a). `*` is any machine, or any path.
+ * A pattern that selects network routes, such as `a>b/0` (from a to b on link 0), `a-b` (both
+ * directions on all paths) or `a-*\/r` (all replication traffic of a). `*` matches any machine or
+ * path.
  */
 export type RoutePattern = string;
 
 /** Schedules the end of a fault, unless everything has been repaired by then. */
 export type Undo = (after: Duration, action: () => void) => void;
 
-/** What happens. */
+/** A fault, a repair or an administrator's action. */
 export type Fault =
-  /** The agent is killed; `power`: the machine loses power. Started again after `down`. */
+  /** The agent is killed, or the machine loses power. The agent restarts after `down`. */
   | { readonly fault: "kill" | "power"; readonly node: string; readonly down: Duration }
-  /** A restart in place is asked for; the new program runs after `down`. */
+  /** The agent restarts in place, and the new program starts after `down`. */
   | { readonly fault: "restart"; readonly node: string; readonly down: number }
   /** A machine's agent is started, if none runs. */
   | { readonly fault: "start"; readonly node: string }
-  /** Killed between two effects, after so many of them; `power`: and the machine, where that may be. */
+  /**
+   * The agent is killed after this number of further effects. With `power`, the machine also loses
+   * power if the world allows that.
+   */
   | {
     readonly fault: "fuse";
     readonly node: string;
@@ -38,7 +42,7 @@ export type Fault =
     readonly power: boolean;
     readonly down: number;
   }
-  /** Ended in order, and started again; `reboot`: with the machine. */
+  /** The agent shuts down cleanly and restarts after `down`, optionally with a reboot. */
   | {
     readonly fault: "shutdown";
     readonly node: string;
@@ -46,13 +50,13 @@ export type Fault =
     readonly reboot: boolean;
   }
   | { readonly fault: "cut"; readonly routes: readonly RoutePattern[]; readonly for: Duration }
-  /** Ends cuts of exactly these routes, whoever made them; no routes: all cuts. */
+  /** Repairs all cuts of these routes, or of all routes if the list is empty. */
   | { readonly fault: "heal"; readonly routes: readonly RoutePattern[] }
-  /** Only what is short passes on these routes: the cards' packets are longer than the path takes. */
+  /** These routes drop long packets, as when the MTU of the interfaces exceeds that of the path. */
   | { readonly fault: "narrow"; readonly routes: readonly RoutePattern[]; readonly for: Duration }
   /** The replication connection of a volume breaks. */
   | { readonly fault: "reset"; readonly node: string; readonly volume: string }
-  /** Packets on these routes get lost, doubled, delayed and so reordered. */
+  /** Packets on these routes are lost, duplicated or delayed, which also reorders them. */
   | {
     readonly fault: "weather";
     readonly routes: readonly RoutePattern[];
@@ -70,25 +74,28 @@ export type Fault =
   }
   /** Ends every pause of a machine. */
   | { readonly fault: "resume"; readonly node: string }
-  /** The whole machine stands still, and its clock with it: a paused virtual machine. */
+  /** The whole machine stops, including its clock, like a paused virtual machine. */
   | { readonly fault: "freeze"; readonly node: string; readonly for: number }
   | {
     readonly fault: "slowDisk";
     readonly node: string;
     readonly volume: string;
-    /** Least and most milliseconds that an operation takes. */
+    /** The minimum and maximum duration of an operation, in milliseconds. */
     readonly latency: readonly [number, number];
     readonly for: Duration;
   }
-  /** Votes take long to become durable: a voter on an SD card, or a disk that others keep busy. */
+  /** The voter persists its votes slowly, as on an SD card or a busy disk. */
   | {
     readonly fault: "slowVotes";
     readonly node: string;
-    /** Least and most milliseconds that the votes written together take. */
+    /** The minimum and maximum time to persist a batch of votes, in milliseconds. */
     readonly latency: readonly [number, number];
     readonly for: Duration;
   }
-  /** Operations fail: 5 (EIO) all of them, or reads only; 28 (ENOSPC) those that write. */
+  /**
+   * Disk operations fail. EIO affects all operations, or only reads if `reads` is set. ENOSPC
+   * affects only writes.
+   */
   | {
     readonly fault: "diskError";
     readonly node: string;
@@ -97,7 +104,7 @@ export type Fault =
     readonly reads?: true;
     readonly for: Duration;
   }
-  /** Nothing that the disk is asked for ends, until it answers again. */
+  /** The disk completes no operation until the fault ends. */
   | {
     readonly fault: "diskHang";
     readonly node: string;
@@ -110,22 +117,31 @@ export type Fault =
     readonly node: string;
     readonly volume: string;
     readonly how: "slow" | "hung" | "broken" | "damaged" | "absent";
-    /** Below 1. `slow`: the deadtimes that an operation takes. `damaged`: the place of the damage. */
+    /**
+     * A value below 1. For `slow`, it is the latency in deadtimes. For `damaged`, it is the
+     * relative position of the damage.
+     */
     readonly amount: number;
     readonly for: Duration;
   }
-  /** An operator asks the agent of `node`, or the first that runs. */
+  /**
+   * An administrator sends a command to the agent on `node`, or by default to the first running
+   * agent.
+   */
   | { readonly fault: "command"; readonly node?: string; readonly command: OperatorCommand }
-  /** The file of a node is replaced by the n-th variant of the configuration; nobody pushes it yet. */
+  /** A node's configuration file is replaced with this variant, but is not pushed yet. */
   | { readonly fault: "file"; readonly node: string; readonly variant: number }
-  /** A file with this layout is copied to these nodes; nobody pushes it yet. */
+  /** A configuration file with this layout is copied to these nodes, but is not pushed yet. */
   | { readonly fault: "edit"; readonly nodes: readonly string[]; readonly layout: string }
   /** Ping targets stop answering a node, or it becomes unfit or unready. */
   | (
     & { readonly fault: "readings"; readonly node: string; readonly for: Duration }
     & Partial<Readings>
   )
-  /** A running group fails beyond its restarts; after `for`, what it lacked is there again. */
+  /**
+   * A running group fails and exhausts its restarts. After `for`, its missing prerequisite is
+   * restored.
+   */
   | {
     readonly fault: "groupFails";
     readonly node: string;
@@ -139,14 +155,18 @@ export type Fault =
     readonly group: string;
     readonly down: number;
   }
-  /** The file of a node gives a volume more bytes, and is in force there at once. */
+  /**
+   * A volume's size is increased in one node's configuration, with immediate effect on that node.
+   */
   | {
     readonly fault: "enlarge";
     readonly node: string;
     readonly volume: string;
     readonly size: number;
   }
-  /** The program of a node is replaced: its agent ends in order, the next run speaks more versions. */
+  /**
+   * The agent shuts down cleanly and restarts with support for protocol versions up to `newest`.
+   */
   | {
     readonly fault: "upgrade";
     readonly node: string;
@@ -155,16 +175,16 @@ export type Fault =
   }
   /** The wall clock of a node jumps by so many milliseconds. */
   | { readonly fault: "wallJump"; readonly node: string; readonly by: number }
-  /** An operator ends maintenance and every standby and cleans every group up. */
+  /** An administrator ends maintenance mode and standby mode, and runs a cleanup of every group. */
   | { readonly fault: "pardon" }
-  /** A running service ends by itself. */
+  /** A running service crashes. */
   | {
     readonly fault: "serviceDies";
     readonly node: string;
     readonly group: string;
     readonly service: number;
   }
-  /** For a while this share of what services are asked fails, hangs, or is answered with a lie. */
+  /** This fraction of the operations on services fails, hangs or falsely reports success. */
   | {
     readonly fault: "ail";
     readonly node: string;
@@ -173,8 +193,9 @@ export type Fault =
     readonly for: Duration;
   }
   /**
-   * The agent is killed and the voter's state lost, with its disk or (`rot`: at this share of its
-   * length) by one bit of its log. Only while every other voter is listed and holds every register.
+   * The agent is killed and the voter loses its state. If `rot` is null, the disk is lost.
+   * Otherwise one bit is flipped at that fraction of the log. The fault is skipped unless every
+   * other voter is listed and holds every register.
    */
   | {
     readonly fault: "voterLoss";
@@ -183,8 +204,9 @@ export type Fault =
     readonly down: number;
   }
   /**
-   * The agent is killed and the voter's state put back from a backup, with the first records that it had, by
-   * this share. Only where the others remember more of it, as well as for `voterLoss`.
+   * The agent is killed and the voter's log is restored from a backup that has this fraction of its
+   * records. In addition to the conditions of `voterLoss`, the other voters must be able to detect
+   * the restore.
    */
   | {
     readonly fault: "voterRestore";
@@ -200,11 +222,11 @@ export type Fault =
     readonly seed: number;
     readonly down: number;
   }
-  /** A snapshot is made of a replica's disk. */
+  /** A backup of a replica's disk is taken, for a later `diskRestore`. */
   | { readonly fault: "diskBackup"; readonly node: string; readonly volume: string }
   /**
-   * The agent is killed, and started after `down` with the disk as it was at the last `diskBackup`. Only where
-   * the other replica knows better.
+   * The agent is killed, and restarts after `down` with the disk from the last `diskBackup`. The
+   * fault is skipped unless the backup is recognizably outdated.
    */
   | {
     readonly fault: "diskRestore";
@@ -213,9 +235,9 @@ export type Fault =
     readonly down: number;
   }
   /**
-   * The agent is killed, and started after `down` with a copy of the other replica's disk; `clone`: and of that
-   * node's state. Later the original's agent is killed for a while, and in the end an operator makes the copy a
-   * replica of its own.
+   * The agent is killed, and restarts after `down` with a copy of the other replica's disk and,
+   * with `clone`, of that node's voter state. Later the other node is down for a while. Finally, an
+   * administrator turns the copy into an independent replica.
    */
   | {
     readonly fault: "diskCopy";
@@ -223,11 +245,14 @@ export type Fault =
     readonly volume: string;
     readonly clone: boolean;
     readonly down: number;
-    /** Until the original goes, until it comes back, and until the operator comes; one after the other. */
+    /**
+     * The consecutive delays until the other node crashes, until it returns, and until the
+     * administrator acts.
+     */
     readonly steps: readonly [number, number, number];
   };
 
-/** Names of all kinds. */
+/** The valid values of the `fault` property. */
 export const FAULT_NAMES: ReadonlySet<string> = new Set<Fault["fault"]>([
   "kill",
   "power",

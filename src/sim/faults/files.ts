@@ -67,7 +67,7 @@ export function chooseReplica(world: World, group: GroupConfig): Machine | undef
   return undefined;
 }
 
-/** Every node gets the file in which the volumes are largest. */
+/** Configures each volume on all its nodes with the largest size that any of them has. */
 export function settleSizes({ machines, config }: World): void {
   for (const { name } of config.volumes) {
     const holders = machines.filter(({ disks }) => disks.has(name));

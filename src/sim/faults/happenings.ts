@@ -10,12 +10,12 @@ import { EIO } from "../hardware/disk.ts";
 import { type Places, RouteError, routesOf } from "../hardware/routes.ts";
 import type { Duration, TimedFault } from "./faults.ts";
 
-/** Words that cannot be understood; the message says how they are written. */
+/** An invalid fault argument. The message explains the correct syntax. */
 export class HappeningError extends Error {
   override readonly name = "HappeningError";
 }
 
-/** Kinds of happenings, as options of the command line, with how they are written. */
+/** The command-line options that request a fault, with the syntax of their arguments. */
 export const HAPPENINGS = {
   crash: "NODE@TIME",
   power: "NODE@TIME",
@@ -33,10 +33,10 @@ export const HAPPENINGS = {
   cleanup: "GROUP@TIME",
 } as const;
 
-/** One of {@linkcode HAPPENINGS}. */
+/** The name of a command-line option that requests a fault. */
 export type Happening = keyof typeof HAPPENINGS;
 
-/** The fault that the words of an option mean. Throws a {@linkcode HappeningError}. */
+/** Parses the argument of a fault option. Throws a {@linkcode HappeningError}. */
 export function parseHappening(kind: Happening, text: string, config: Config): TimedFault {
   const where = `--${kind} ${text}`;
   const sign = text.lastIndexOf("@");

@@ -21,7 +21,7 @@ import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 import { harmStore } from "./store_faults.ts";
 
-/** So many times deadtime after the end of trouble the last thing is repaired. */
+/** The number of deadtimes from the end of the fault phase to the last repair. */
 export const REPAIR_TIME = 12;
 
 type Restart = Extract<
@@ -33,23 +33,29 @@ type Restart = Extract<
 export class Injector {
   readonly #world: World;
   #over = false;
-  /** Variant of the configuration that is to be in force in the end. */
+  /** The index of the configuration variant that all nodes get in the end. */
   #settled = 0;
-  /** Waits until all is well after the one fault that is to be survived alone. */
+  /**
+   * True after a fault that the cluster only has to survive as a single failure, until it is
+   * healthy again.
+   */
   #single = false;
-  /** What was done. */
+  /** The faults that were applied. */
   readonly done: TimedFault[] = [];
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Whether nothing more happens before all is well again. */
+  /**
+   * True while further faults are suppressed because the cluster is recovering from a single
+   * failure.
+   */
   get waits(): boolean {
     return this.#single;
   }
 
-  /** Begins to watch whether all is well again after what is to be survived alone. */
+  /** Starts checking periodically whether the cluster has recovered from a single failure. */
   start(): void {
     const look = () => {
       if (this.#over) return;
@@ -59,14 +65,17 @@ export class Injector {
     look();
   }
 
-  /** Does everything in a list at its time. */
+  /** Schedules each fault for its recorded time. */
   play(faults: readonly TimedFault[]): void {
     for (const { at, ...fault } of faults) {
       this.#world.schedule.after(at - this.#world.now, () => this.inject(fault as Fault));
     }
   }
 
-  /** Does one thing now, if it may be done: a machine that is down is not killed again. */
+  /**
+   * Applies a fault now. It is skipped if it is not possible, such as killing an agent that is
+   * down.
+   */
   inject(fault: Fault): void {
     if (this.#over || (this.#single && fault.fault !== "pardon")) return;
     if (!this.#isPossible(fault)) return;
@@ -75,7 +84,7 @@ export class Injector {
     this.#do(fault);
   }
 
-  /** Repairs everything and does nothing any more. */
+  /** Repairs all faults and ignores any further ones. */
   stop(): void {
     this.#over = true;
     const { machines, network, options, variants } = this.#world;
@@ -104,7 +113,7 @@ export class Injector {
     }
     settleSizes(this.#world);
     restartForFile(this.#world);
-    // One more look: some end in order after this.
+    // Start agents again later, because some are still shutting down.
     this.#after(3 * options.deadtime, () => startAll(this.#world));
     this.#after(8 * options.deadtime, () => startAllWhenStopped(this.#world));
     this.#after(4 * options.deadtime, () => this.#pardon());
@@ -120,12 +129,13 @@ export class Injector {
       case "selfFence":
         return up && this.#takePower();
       case "voterLoss":
-        // In a pair there is one other to remember, and it has to go on.
+        // In a two-node cluster, only the peer still has the state, so no other fault may occur.
         if (this.#world.options.mode !== "majority") return up && this.#beginSingle();
         return up && othersRemember(this.#world, fault.node);
       case "voterRestore":
         if (!up || !isFound(this.#world, fault)) return false;
-        // A node of a pair may have decided alone since: then there is nobody to remember.
+        // A two-node cluster must be healthy, because the peer has no copy of what a solo node has
+        // decided.
         return this.#world.options.mode === "majority"
           ? othersRemember(this.#world, fault.node)
           : this.#beginSingle();
@@ -138,7 +148,8 @@ export class Injector {
       case "enlarge":
         return this.#machineOf(fault).disks.get(fault.volume)!.place.wanted < fault.size;
       case "command":
-        // What a person states is so, in a list that was shortened, too.
+        // A confirmation that a node is off must be true, even when a minimized list of faults is
+        // replayed.
         if (fault.command.type !== "confirmOff") return up;
         return up && this.#world.machine(fault.command.node).agent === null;
       default:
@@ -215,7 +226,7 @@ export class Injector {
     }
   }
 
-  /** The agent ends, in order or not, and another run begins with what is left to it. */
+  /** Applies a fault that ends the agent, and schedules its restart. */
   #restart(machine: Machine, fault: Restart): void {
     const { options, fences } = this.#world;
     if (options.lasting && fault.down === null) fences.lost.add(machine.name);
@@ -246,7 +257,7 @@ export class Injector {
     }
   }
 
-  /** Data are given up by a person: the rest of what is promised about them ends here. */
+  /** Switches to the weaker guarantees for a group, because a forced command may lose its data. */
   #forced(group: string): void {
     const world = this.#world;
     world.survivors ??= new Survivors(world);
@@ -257,14 +268,20 @@ export class Injector {
     }
   }
 
-  /** What is to be survived alone begins only when all is well. */
+  /**
+   * Begins a single failure and suppresses other faults. Returns false if the cluster is not
+   * healthy.
+   */
   #beginSingle(): boolean {
     if (!isUntroubled(this.#world)) return false;
     this.#single = true;
     return true;
   }
 
-  /** Power goes at any time, or only when that is the one thing wrong. */
+  /**
+   * Whether the option `power` allows a power failure now. In mode `single`, this also suppresses
+   * other faults.
+   */
   #takePower(): boolean {
     const { power } = this.#world.options;
     if (power === "none") return false;
@@ -274,7 +291,10 @@ export class Injector {
     return true;
   }
 
-  /** Not any more once everything is repaired, which starts all machines by itself. */
+  /**
+   * Schedules a start of the agent. It is skipped after the final repair, which starts all agents
+   * itself.
+   */
   #start(machine: Machine, delay: Duration): void {
     if (delay === null) return;
     this.#after(delay, () => {
@@ -316,7 +336,7 @@ export class Injector {
     this.#undo(fault.for, () => {
       if (fault.fault === "diskHang") disk.hangs = false;
       else disk.failing = 0;
-      // A disk that failed once is taken again by a new run of the agent.
+      // A failed disk is reattached only when the agent restarts.
       if (!isDiskless(machine, fault.volume)) return;
       machine.kill(false);
       this.#start(machine, this.#world.options.deadtime);
@@ -324,7 +344,8 @@ export class Injector {
   }
 
   /**
-   * Cleans up after failed services, ends maintenance and every standby, and pushes the first file.
+   * Acts as an administrator who ends maintenance and standby modes, pushes the final configuration
+   * and cleans up all groups.
    */
   #pardon(): void {
     const { machines, file, variants, options } = this.#world;
@@ -347,11 +368,15 @@ export class Injector {
     }
   }
 
-  /** What a person promoted may turn out to be a mixture, when others hold whole data: then one of those. */
+  /**
+   * Promotes another replica if a forced promotion has not started the group, which happens when
+   * the chosen replica is Inconsistent.
+   */
   #promoteAnother(group: string): void {
     const { machines, registers } = this.#world;
     const owner = (registers.newest(`group:${group}`) as GroupRecord | undefined)?.owner;
-    // The record that a new era began with: nobody has taken the group.
+    // Incarnation 0 marks the initial record of a new era, in which no agent has taken the group
+    // yet.
     if (owner?.incarnation !== 0) return;
     const another = machines.find(({ name, disks }) => name !== owner.node && disks.size > 0);
     if (another !== undefined) this.#ask(another, { type: "promote", group });
@@ -376,7 +401,9 @@ export class Injector {
     });
   }
 
-  /** Whom a fault is about; for those about nobody, the first that runs. */
+  /**
+   * Returns the machine that the fault names or, if it names none, the first with a running agent.
+   */
   #machineOf(fault: Fault): Machine {
     const { machines } = this.#world;
     if ("node" in fault && fault.node !== undefined) return this.#world.machine(fault.node);

@@ -155,7 +155,8 @@ export function drawLastFaults(world: World, later: Later): void {
   const chance = SeededRandom.named(seed, `last faults of ${theme}`);
   const take = (step: Step, delay = 0) => {
     const fault = step(sceneOf(world, chance));
-    // Never at the very moment of anything else: a list of faults is replayed by its times.
+    // Add a tiny delay, because faults are replayed by time and simultaneous events could change
+    // their order.
     if (fault !== null) later(delay + chance.between(1e-6, 1e-3), fault);
   };
   take(world.options.checks && chance.is(0.5) ? failChecks : chance.pick(WEAKENINGS));

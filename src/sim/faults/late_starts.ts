@@ -4,7 +4,7 @@ import { protocolOf } from "../../protocol/versions.ts";
 import { isRetired } from "../checks/health.ts";
 import type { World } from "../world.ts";
 
-/** The version of the protocol that every program has to speak. */
+/** The cluster's current protocol version, which every agent must support. */
 export function protocolInForce({ registers }: World): number {
   return protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
 }
@@ -14,7 +14,7 @@ export function startAll(world: World): void {
   const inForce = protocolInForce(world);
   for (const machine of world.machines) {
     if (isRetired(world, machine)) continue;
-    // The protocol may have been raised since, without a machine that a later push names.
+    // The cluster may have raised its protocol version before a push added this machine.
     if (machine.isOlderThan(inForce)) {
       machine.upgrade(inForce);
       if (machine.agent !== null) machine.kill(false);
@@ -23,7 +23,10 @@ export function startAll(world: World): void {
   }
 }
 
-/** The last look. A stop may outlast it, as one that waits for a slow fence does. */
+/**
+ * Starts all stopped agents for the last time. An agent that is still shutting down, for example
+ * during slow fencing, is restarted when it exits.
+ */
 export function startAllWhenStopped(world: World): void {
   startAll(world);
   for (const machine of world.machines) {

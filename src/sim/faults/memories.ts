@@ -12,16 +12,18 @@ import { type Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
 
-/** Whether this voter is the only one that may have nothing to say: one may be lost at a time. */
+/** Whether this voter may lose its state, which requires that all other voters have theirs. */
 export function othersRemember(world: World, node: string): boolean {
   const { machines, registers, config } = world;
   const cluster = registers.newest("cluster") as ClusterRecord | undefined;
   const names = ["cluster", ...config.groups.map(({ name }) => `group:${name}`)];
-  // What nobody ever wrote has to be said by all: a voter lost a second time would be waited for.
+  // Reading a register that was never written needs answers from all voters, so it could wait
+  // forever for a lost one.
   if (names.some((name) => registers.newest(name) === undefined)) return false;
-  // A new era has fewer than three voters at first: those that are left could admit nobody.
+  // A new era starts with fewer than three voters. The remaining ones could then not readmit the
+  // lost voter.
   if (world.options.mode === "majority" && cluster!.voters.length < 3) return false;
-  // A new era begins with nothing written.
+  // Only records of the current era count, because each era starts with empty registers.
   const era = cluster?.era ?? 0;
   const voters = machines.filter(({ name }) => cluster?.voters.some((each) => each.node === name));
   // A voter that is being replaced is already the one that is lost.
@@ -53,7 +55,10 @@ export function isFound(
   });
 }
 
-/** Whose disk is copied: the other replica's, which knows whose it is. */
+/**
+ * Returns the machine whose disk is to be copied. Its superblock must already record its node's
+ * name.
+ */
 export function originalOf(
   { machines }: World,
   { node, volume }: Extract<Fault, { fault: "diskCopy" }>,

@@ -8,10 +8,10 @@ import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { World } from "../world.ts";
 import type { Injector } from "./injector.ts";
 
-/** Looks in so many times deadtime, in the mean. */
+/** The mean interval between the administrator's visits, in deadtimes. */
 const INTERVAL = 12;
 
-/** Says of every replica that was written apart from its Primary's that its data may go. */
+/** Resolves every split brain by discarding the Secondary's data. */
 export function giveUpOneSide(world: World): void {
   for (const { agent, name } of world.machines) {
     for (const shell of agent?.volumes.values() ?? []) {
@@ -24,8 +24,9 @@ export function giveUpOneSide(world: World): void {
 }
 
 /**
- * Gives up one side early where the whole group waits for it: one node has the newest data of this
- * volume and the other those of another, so that nobody runs the group before this one is copied.
+ * Resolves a split brain early if it blocks a group. That happens when each node has the newest
+ * data of a different volume, so that the group cannot start until a diverged volume has been
+ * resynced.
  */
 export function giveUpWhatHoldsUp(world: World): void {
   const { machines, survivors } = world;
@@ -33,7 +34,8 @@ export function giveUpWhatHoldsUp(world: World): void {
     [...agent?.state.groups.values() ?? []].flatMap(({ part }) => part ?? [])
   );
   if (survivors === null) return;
-  // Who has decided stays with it: the replicas may meet, and see that they have parted, only later.
+  // Once the decision is made, keep discarding, because the replicas may connect and detect the
+  // split brain only later.
   if (!survivors.decided && !copied.some((volume) => survivors.wasApart(volume))) return;
   survivors.decided = true;
   giveUpOneSide(world);
@@ -52,7 +54,6 @@ export class Person {
     this.#injector = injector;
   }
 
-  /** Begins to look in. */
   start(): void {
     const { operator, promotes, deadtime } = this.#world.options;
     if (operator === 0 && promotes === 0) return;
@@ -66,7 +67,6 @@ export class Person {
     later();
   }
 
-  /** Does nothing any more. */
   stop(): void {
     this.#over = true;
   }

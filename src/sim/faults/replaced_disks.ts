@@ -18,7 +18,6 @@ type DiskChange = Extract<
   { fault: "diskLoss" | "diskCopy" | "diskBackup" | "diskRestore" }
 >;
 
-/** Does what the fault says. */
 export function changeDisk(world: World, machine: Machine, fault: DiskChange): void {
   switch (fault.fault) {
     case "diskLoss":
@@ -53,7 +52,7 @@ function replaceDisk(machine: Machine, volume: string, seed: number, down: numbe
   machine.startAfter(down);
 }
 
-/** Remembers what a replica's disk holds now. */
+/** Takes a backup of a replica's disk. */
 function backUp(machine: Machine, volume: string): void {
   const disk = machine.disks.get(volume)!;
   const { world: { options: { seed } }, backups, name } = machine;
@@ -61,7 +60,7 @@ function backUp(machine: Machine, volume: string): void {
   backups.set(volume, copyOf(disk, disk.replicaId, chance));
 }
 
-/** Whether there is a backup that shows as one: by its generation, or by marks that it lacks. */
+/** Whether a backup exists whose generation or `mark` counter reveals that it is outdated. */
 export function isOutdated({ disks, backups }: Machine, volume: string): boolean {
   const backup = backups.get(volume);
   const disk = disks.get(volume);
@@ -72,7 +71,7 @@ export function isOutdated({ disks, backups }: Machine, volume: string): boolean
     (now!.mark ?? 0) - (then!.mark ?? Infinity) > 1;
 }
 
-/** The backup takes the place of the disk. */
+/** Replaces the disk with its backup. */
 function restoreDisk(world: World, machine: Machine, volume: string, down: number): void {
   world.say(machine.name, () => `--- the disk of ${volume} is restored from a backup`);
   machine.kill(false);
@@ -82,12 +81,12 @@ function restoreDisk(world: World, machine: Machine, volume: string, down: numbe
   machine.startAfter(down);
 }
 
-/** See the fault: the copy must serve nothing at any moment. */
+/** Applies the `diskCopy` fault. The copy must never serve clients. */
 function copyDisk(world: World, machine: Machine, fault: DiskCopy): void {
   const { down, steps: [dies, returns] } = fault;
   const original = originalOf(world, fault)!;
   machine.kill(false);
-  // By then the other may have gone on alone.
+  // Take the copy after the delay, because the other node may have become the sole replica by then.
   world.schedule.after(down, () => startCopy(world, machine, original, fault));
   world.schedule.after(down + dies, () => {
     if (original.agent !== null) original.kill(false);

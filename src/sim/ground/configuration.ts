@@ -63,7 +63,10 @@ export function simulatedConfig(options: Options): Config {
   };
 }
 
-/** Each volume's group runs where its replicas are; one without volumes runs on any runner. */
+/**
+ * A group with volumes can run on the nodes of their replicas. Other groups can run on any data
+ * node.
+ */
 function simulatedGroups(
   volumeNames: readonly string[],
   runnerNames: readonly string[],
@@ -127,7 +130,7 @@ function simulatedResource(
     restartWindow: 20 * deadtime,
   });
   if (VOLUMES.includes(word)) {
-    // As a configuration has it: nobody looks again whether it is still Primary.
+    // As in a parsed configuration, volumes have no periodic health check.
     const kind = shared ? "attachment" : "volume";
     return { ...base(`${kind}:${word}`), kind, volume: word, monitorInterval: 0 };
   }
@@ -178,7 +181,7 @@ function tied(
   return [...all.values()];
 }
 
-/** What ran before a push brought the last group, and the ties. */
+/** Returns the configuration as it was before a push added the last group and the constraints. */
 export function beforeNewGroup(config: Config): Config {
   const groups = config.groups.slice(0, -1)
     .map(({ after: _after, togetherWith: _with, neverWith: _never, ...group }) => group);
@@ -200,9 +203,9 @@ function simulatedNode(name: string, witness: boolean, { links, deadtime }: Opti
 }
 
 /**
- * What an operator may put in the place of a configuration, itself first: groups prefer other nodes, or
- * go back to them; where there is a spare witness, all of these once more with it for the last one.
- * In a world with a layout, the edits add their variants later.
+ * Returns the configuration, followed by the variants that an administrator may push. One reverses
+ * the preferred nodes, and one enables failback. With a spare witness, each is repeated with the
+ * last witness replaced. In a world with a layout, the edits add variants later.
  */
 export function variantsOf(config: Config, options: Options): Config[] {
   const { layout, spare } = options;
@@ -265,10 +268,10 @@ function simulatedVolume(
     diskTimeout: diskTimeout > 0 ? diskTimeout * deadtime : Infinity,
     alExtents: "auto",
     resync: DEFAULT_RESYNC,
-    // A verify that finds something has found a broken promise.
+    // Verify without repairing, because any difference is a violation.
     verify: { every: VERIFY_EVERY, repair: false },
     afterSplitBrain,
-    // A network of its own.
+    // These host names give replication a network separate from the heartbeat links.
     replicas: nodes.map((node) => ({
       node,
       disk: "/nowhere",

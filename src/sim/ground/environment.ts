@@ -12,21 +12,24 @@ import type { SeededRandom } from "./seeded_random.ts";
 import type { Options } from "./options.ts";
 import type { Schedule } from "./schedule.ts";
 
-/** Time, chance, what kind of world it is, and its timeline. A part that needs more extends it. */
+/**
+ * The time, randomness, options and timeline of a world. Components that need more extend this
+ * interface.
+ */
 export interface Environment {
   readonly schedule: Schedule;
-  /** Milliseconds since the beginning. */
+  /** The simulated time in milliseconds. */
   readonly now: number;
-  /** Draws of network, disks and other latencies. */
+  /** The shared random stream, which is used for latencies and similar details. */
   readonly chance: SeededRandom;
   readonly options: Options;
   readonly config: Config;
   /** The configuration, and others that an operator may put in its place. */
   readonly variants: readonly Config[];
-  /** All nodes that some variant names: those of `config` first. */
+  /** The nodes of all variants, beginning with those of `config`. */
   readonly nodes: readonly NodeConfig[];
-  /** A line of the timeline. `text` is made only if somebody reads it. */
+  /** Adds a line to the timeline. `text` is evaluated only if the timeline is being recorded. */
   say(who: string, text: () => string): void;
-  /** A note of a core or a volume as a line of the timeline. */
+  /** Adds an event that a core or a volume has logged to the timeline. */
   note(who: string, note: Note): void;
 }

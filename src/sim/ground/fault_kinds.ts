@@ -14,7 +14,7 @@ export const THEMED_FAULTS = [
   "cable",
 ] as const;
 
-/** Everything that may go wrong. */
+/** All kinds of fault that can be generated randomly. */
 export const FAULTS = [
   "kill",
   "fuse",
@@ -65,12 +65,11 @@ export const FAULTS = [
   ...THEMED_FAULTS,
 ] as const;
 
-/** One of {@linkcode FAULTS}. */
 export type FaultName = typeof FAULTS[number];
 
 /**
- * Those that the simulator learned later, and whatever it learns from now on: each is drawn from a stream of
- * its own, so that seeds from before there was such a thing still make the worlds that they made.
+ * The kinds that were added after the first seeds were recorded. Each has its own random stream, so
+ * that old seeds still produce the same worlds. New kinds belong here too.
  */
 export const LATER_FAULTS: readonly FaultName[] = [
   "diskHang",

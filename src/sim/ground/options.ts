@@ -8,73 +8,95 @@ import type { QuorumMode, ReplicationProtocol, SplitBrainPolicy } from "../../co
 import { SeededRandom } from "./seeded_random.ts";
 import { type FaultName, FAULTS, LATER_FAULTS, THEMED_FAULTS } from "./fault_kinds.ts";
 
-/** A world, as its seed draws it. Durations in milliseconds. */
+/** The parameters of a simulated world. Durations are in milliseconds unless stated otherwise. */
 export interface Options {
   readonly seed: number;
-  /** How long things go wrong, before everything is repaired. */
+  /** The length of the fault phase, after which everything is repaired. */
   readonly duration: number;
   readonly keepalive: number;
   readonly deadtime: number;
   readonly mode: QuorumMode;
-  /** Share of fences that fail, take long, or lose their answer. */
+  /** The fraction of fencing requests that fail, are slow or lose their reply. */
   readonly fenceTrouble: number;
-  /** Probability with which a person who looks in states that a machine is off. */
+  /** The probability that the administrator, on each visit, confirms that a stopped node is off. */
   readonly operator: number;
-  /** Probability with which a person who looks in forces a promotion. */
+  /** The probability that the administrator, on each visit, forces a promotion. */
   readonly promotes: number;
-  /** Machines with a replica come first: always two; then others that may run groups, then witnesses. */
+  /**
+   * The number of data nodes. The first ones hold the replicas, and the witnesses follow the last.
+   */
   readonly runners: number;
   readonly witnesses: number;
-  /** One more witness waits outside, for an operator to put it in the place of the last one. */
+  /** Whether there is a spare witness with which an administrator can replace the last witness. */
   readonly spare: boolean;
   readonly links: number;
   readonly volumes: number;
   /** Whether all volumes are in one group. */
   readonly together: boolean;
-  /** Of each volume. */
+  /** The number of 4 KiB blocks in each volume. */
   readonly blocks: number;
   readonly protocol: ReplicationProtocol;
-  /** Of every replica: `internal`, behind the data, or a disk. */
+  /**
+   * The metadata location of all replicas, either `internal` (after the data) or the path of a
+   * separate disk.
+   */
   readonly metaDisk: string;
   readonly volatileCache: boolean;
   readonly soleBoot: boolean;
-  /** Share of the starts of an agent at which a disk comes late. */
+  /** The probability that a disk opens late when an agent starts. */
   readonly lateDisks: number;
-  /** Share of the frames held up on a replaced connection that come after all. */
+  /**
+   * The probability that a data frame that was lost with its connection arrives during the next
+   * connection.
+   */
   readonly lateFrames: number;
   readonly onIoError: "detach" | "hand-over";
-  /** A disk has failed that is silent for so long, times deadtime; 0: none ever has. */
+  /**
+   * The number of deadtimes after which an unresponsive disk counts as failed. 0 disables the
+   * timeout.
+   */
   readonly diskTimeout: number;
   readonly afterPowerLoss: "wait" | "go";
   readonly failback: "never" | "now";
-  /** Clocks run by up to this share fast or slow. */
+  /** The maximum fraction by which a clock runs fast or slow. */
   readonly drift: number;
-  /** `none`: machines keep power; `single`: one at a time, when all is well; `many`: at any time. */
+  /**
+   * When power failures can occur: never (`none`), one at a time in a healthy cluster (`single`),
+   * or at any time (`many`).
+   */
   readonly power: "none" | "single" | "many";
   readonly faultInterval: number;
-  /** Probability of a fault at each moment at which something is decided. */
+  /** The probability of injecting a fault at each critical moment, such as a promotion. */
   readonly ambush: number;
   readonly weights: Readonly<Record<FaultName, number>>;
-  /** Of each volume. */
+  /** The number of clients of each volume. */
   readonly clients: number;
-  /** Requests that a client has under way at most. */
+  /** The maximum number of outstanding requests of a client. */
   readonly depth: number;
   readonly think: number;
-  /** Times deadtime after which a request ends in an error for its client, whatever becomes of it. */
+  /** A client's request timeout, in deadtimes. The request may still take effect afterwards. */
   readonly patience: number;
-  /** Blocks that clients touch. */
+  /** The number of blocks that clients access. */
   readonly hotBlocks: number;
-  /** Share of requests that write: where it is small, what one Primary left behind is read by the next. */
+  /**
+   * The fraction of requests that are writes. With few writes, data written by one Primary is more
+   * likely to be read from the next.
+   */
   readonly writes: number;
-  /** Messages pass through the codecs of the wire. */
+  /** Whether messages are encoded and decoded with the production codecs. */
   readonly codecs: boolean;
-  /** What a run started outlives it, and may be adopted. */
+  /** Whether resources outlive their agent under a guard, so that the next agent can adopt them. */
   readonly guards: boolean;
   /** Witnesses vote as the first release does. */
   readonly releasedWitnesses: boolean;
-  /** Such as `app:after:web,batch:neverWith:web`. Groups that only this names have no volumes. */
+  /**
+   * The constraints between groups, such as `app:after:web,batch:neverWith:web`. A group that
+   * appears only here is created without volumes.
+   */
   readonly ties: string;
-  /** The first runs begin without the last group, and without ties: a push brings them. */
+  /**
+   * Whether the agents start without the last group and the constraints, which a push then adds.
+   */
   readonly newGroup: boolean;
   /** The subject of the world (`themes.ts`); empty: it has none. */
   readonly theme: string;
@@ -84,13 +106,13 @@ export interface Options {
   readonly layout: string;
   /** How many times an operator edits the layout. */
   readonly edits: number;
-  /** Of each volume. */
+  /** The number of replicas of each volume. */
   readonly replicas: number;
-  /** Longest start of a process, times deadtime. */
+  /** The maximum additional start time of a process, in deadtimes. */
   readonly slowStart: number;
-  /** Times deadtime; above 0 it replaces `failback`. */
+  /** The failback delay in deadtimes. A value above 0 overrides `failback`. */
   readonly failbackAfter: number;
-  /** Times deadtime. */
+  /** The groups' `failure_timeout`, in deadtimes. */
   readonly failureTimeout: number;
   /** Number of ping targets. */
   readonly ping: number;
@@ -106,7 +128,10 @@ export interface Options {
   readonly afterSplitBrain: SplitBrainPolicy;
 }
 
-/** A world in which nothing goes wrong: what a saved world leaves out is as here. */
+/**
+ * The options of a world without faults. They are also the defaults for options that a world file
+ * omits.
+ */
 export const PLAIN: Options = {
   seed: 1,
   duration: 120_000,
@@ -166,13 +191,13 @@ export const PLAIN: Options = {
   afterSplitBrain: "disconnect",
 };
 
-/** Draws a world. */
+/** Derives the options of a world from a seed. */
 export function drawOptions(seed: number, duration: number): Options {
   const options = withGuards(drawWithoutGuards(seed, duration));
   return SeededRandom.named(seed, "tied groups").is(0.06) ? withTies(options) : options;
 }
 
-/** The same world with groups that are tied to each other. */
+/** Adds random ordering and colocation constraints to a world. */
 export function withTies(options: Options): Options {
   const chance = SeededRandom.named(options.seed, "ties");
   const hasFiles = options.volumes > 1 && !options.together;
@@ -183,12 +208,15 @@ export function withTies(options: Options): Options {
     "batch:after:app",
     ...(hasFiles ? ["web:after:files", "files:togetherWith:web"] : []),
   ].filter(() => chance.is(0.6)).join();
-  // More groups cost twice as much.
+  // Halve the duration, because the additional groups double the cost of the simulation.
   const duration = options.duration / 2;
   return { ...options, duration, ties, newGroup: /app|batch/.test(ties) && chance.is(0.25) };
 }
 
-/** Where agents come back in place. A hold matters only beyond deadtime, so half of these worlds run quicker. */
+/**
+ * Enables guards if the world has restarts in place or crash loops. A hold matters only if it
+ * exceeds deadtime, so half of these worlds use shorter timings.
+ */
 function withGuards(options: Options): Options {
   const { seed, weights } = options;
   if (weights.restart + weights.crashLoop === 0) return options;
@@ -228,7 +256,8 @@ function drawWithoutGuards(seed: number, duration: number): Options {
   weights.diskLoss *= 0.3;
   weights.stopAll *= 0.3;
   weights.maintenance *= 0.5;
-  // Whose state is lost with its disk takes the wall clock's word for how often it was started.
+  // A node that loses its disk derives its next incarnation from the wall clock, which must
+  // therefore not jump.
   if (weights.voterLoss > 0) weights.wallJump = 0;
   weights.blackout *= 0.3;
   const hanging = SeededRandom.named(seed, "hanging disks");
@@ -270,24 +299,25 @@ function drawWithoutGuards(seed: number, duration: number): Options {
     think: deadtime * chance.pick([0.05, 0.1, 0.2, 0.5]),
     patience: hanging.pick([3, 3, 3, 1, 0.2]),
     hotBlocks: chance.pick([1, 2, 4, 8, 16]),
-    // This program's codecs write no version but its own.
+    // The codecs cannot encode the other protocol versions that simulated upgrades use.
     codecs: chance.is(0.03) && weights.upgrade === 0,
     writes: chance.pick([0.5, 0.5, 0.05]),
   });
 }
 
-/** Draws the quorum mode, and what a pair has instead of other witnesses and runners. */
+/** Chooses the quorum mode. The modes `fencing` and `survivor` reduce the cluster to two nodes. */
 function ofMode(seed: number, options: Options): Options {
   const chance = SeededRandom.named(seed, "mode");
   const mode: QuorumMode = chance.is(0.12) ? "fencing" : chance.is(0.07) ? "survivor" : "majority";
-  // Several groups may need a promotion each, in an era: one group, then.
+  // Limit forced promotions to worlds with one group, because several groups could each need one in
+  // the same era.
   const promotes = chance.is(0.04) && (options.volumes === 1 || options.together)
     ? chance.pick([0.1, 0.4])
     : 0;
   if (mode === "majority") {
     if (promotes > 0) return { ...options, promotes, runners: 2 };
-    // An agent that is started with a file that leaves a voter out does not hear that one any more: then
-    // no other may be lost before the file is pushed.
+    // An agent ignores a voter that its configuration omits. While a witness is being replaced, no
+    // other voter may therefore lose its state.
     const { weights } = options;
     const spare = weights.configure > 0 && weights.voterLoss === 0 && chance.is(0.7);
     const whole = { ...weights, voterRestore: 0, diskCopy: 0 };
@@ -305,11 +335,11 @@ function ofMode(seed: number, options: Options): Options {
     witnesses: 0,
   };
   if (mode === "survivor") return pair;
-  // To be switched off is to lose power, at any time.
+  // Fencing cuts the power, so power failures can occur at any time.
   return { ...pair, power: "many", volatileCache: true };
 }
 
-/** The options in one line, for a failure. */
+/** Formats the options as one line for a failure report. */
 export function describeOptions(options: Options): string {
   const { weights, ...rest } = options;
   const faults = FAULTS.filter((name) => weights[name] > 0)

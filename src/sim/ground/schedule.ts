@@ -9,12 +9,12 @@ interface Entry {
   readonly action: () => void;
 }
 
-/** A binary heap of things to do. Times are milliseconds of the simulated world. */
+/** A priority queue of tasks, implemented as a binary heap. Times are simulated milliseconds. */
 export class Schedule {
   readonly #heap: Entry[] = [];
   #order = 0;
   #now = 0;
-  /** Things done so far. */
+  /** The number of tasks that have run. */
   done = 0;
 
   /** Milliseconds since the beginning of the world. */
@@ -22,7 +22,7 @@ export class Schedule {
     return this.#now;
   }
 
-  /** Does `action` after so many milliseconds. */
+  /** Schedules `action` to run after `delay` milliseconds. */
   after(delay: number, action: () => void): void {
     const entry = { at: this.#now + (delay > 0 ? delay : 0), order: this.#order++, action };
     const heap = this.#heap;
@@ -38,7 +38,10 @@ export class Schedule {
     heap[at] = entry;
   }
 
-  /** Lets time pass up to `end`, or until `stop` says so, asked after each thing done. */
+  /**
+   * Runs tasks until the time `end`, or until `stop` returns true. `stop` is called after each
+   * task.
+   */
   run(end: number, stop?: () => boolean): void {
     const heap = this.#heap;
     while (heap.length > 0 && heap[0]!.at <= end) {

@@ -1,16 +1,15 @@
 /** Seeded randomness. Every random value in a simulation derives from one seed. */
 import { createRandom, nextRandom } from "../../protocol/random.ts";
 
-/** A stream of random draws. */
+/** A deterministic stream of pseudo-random numbers. */
 export class SeededRandom {
   readonly #random;
 
-  /** A seed gives one stream, always. */
   constructor(seed: number) {
     this.#random = createRandom(seed);
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number {
     return nextRandom(this.#random);
   }
@@ -25,22 +24,24 @@ export class SeededRandom {
     return this.next() < p;
   }
 
-  /** In [low, high). */
+  /** Returns a number in [low, high). */
   between(low: number, high: number): number {
     return low + this.next() * (high - low);
   }
 
-  /** Exponentially distributed with this mean, at most ten times it. */
+  /** Returns an exponentially distributed number with this mean, capped at ten times the mean. */
   around(mean: number): number {
     return Math.min(10 * mean, -mean * Math.log(1 - this.next()));
   }
 
-  /** One item of a list that is not empty. */
+  /** Returns a random item of a non-empty list. */
   pick<T>(list: readonly T[]): T {
     return list[this.below(list.length)]!;
   }
 
-  /** The stream of this name under a seed: others may come and go without changing it. */
+  /**
+   * Derives a stream from a seed and a name. Adding or removing other streams does not affect it.
+   */
   static named(seed: number, name: string): SeededRandom {
     let hash = seed >>> 0;
     for (let i = 0; i < name.length; i++) {
@@ -49,7 +50,7 @@ export class SeededRandom {
     return new SeededRandom(hash).fork();
   }
 
-  /** A stream of its own, so that draws of one part do not shift those of another. */
+  /** Creates an independent stream, so that one component's draws do not shift those of another. */
   fork(): SeededRandom {
     return new SeededRandom(this.below(2 ** 32));
   }

@@ -36,7 +36,7 @@ interface Sketch extends Partial<Options> {
 export const QUIET_START = 4;
 /** An edit of the file with its restarts takes at most so many deadtimes. */
 export const EDIT_TIME = 12;
-/** Deadtimes of trouble in a world without edits. */
+/** The length of the fault phase in a world without edits, in deadtimes. */
 const TROUBLE = 12;
 
 const OUTAGES: readonly FaultName[] = ["kill", "fuse", "shutdown", "isolate", "pairCut", "oneWay"];
@@ -60,7 +60,7 @@ const TWO_VOLUMES = "web@n1=data,job1,logs,ip1";
 const TWO_GROUPS = [`${WEB};files@n1=logs,ip2`, `${WEB};files@n2=logs,ip2`];
 const NO_VOLUME = "web@n1=job1,ip1";
 
-/** To be fenced is to lose power, at any time. */
+/** Fencing cuts the power, so power failures can occur at any time. */
 const FENCING = { mode: "fencing", witnesses: 0, power: "many" } as const;
 
 const SKETCHES: Readonly<Record<Theme, (chance: SeededRandom) => Sketch>> = {

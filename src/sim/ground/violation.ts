@@ -1,10 +1,10 @@
 /** The error that a checker throws when a guarantee is broken. */
 
-/** A promise was broken. The message says which, where and when. */
+/** A guarantee was violated. The message says which, where and when. */
 export class Violation extends Error {
   override readonly name = "Violation";
 
-  /** @param promise the short name of what was promised, such as `P3` */
+  /** The first argument is the short name of the guarantee, such as `P3`. */
   constructor(readonly promise: string, message: string, cause?: unknown) {
     super(`${promise}: ${message}`, cause === undefined ? undefined : { cause });
   }

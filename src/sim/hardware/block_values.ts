@@ -2,7 +2,7 @@
 
 import { type BlockSums, DIGEST_BYTES } from "../../wire/block_frames.ts";
 
-/** Kinds of sums: few, so that unequal blocks often have equal ones. */
+/** The number of distinct checksums. It is small so that collisions are frequent. */
 const SUMS = 5;
 
 /** Anything that holds one number for each block. */
@@ -10,7 +10,7 @@ export interface BlockValues {
   [block: number]: number;
 }
 
-/** As `VolumeIo.sums`; `kinds`: how many sums there are. */
+/** Implements `VolumeIo.sums`, with only `kinds` distinct checksums. */
 export function valueSums(
   values: Readonly<BlockValues>,
   blocks: number,
@@ -26,7 +26,7 @@ export function valueSums(
   return { crcs, zeroes };
 }
 
-/** As `VolumeIo.digest`: two sequences of values have the same one by no chance that matters. */
+/** Implements `VolumeIo.digest`. The probability of a collision is negligible. */
 export function valueDigest(values: Readonly<BlockValues>, picks: Uint8Array): Uint8Array {
   const digest = new Uint8Array(DIGEST_BYTES);
   const view = new DataView(digest.buffer);
@@ -42,7 +42,7 @@ export function valueDigest(values: Readonly<BlockValues>, picks: Uint8Array): U
   return digest;
 }
 
-/** As `VolumeIo.gather`. */
+/** Implements `VolumeIo.gather`. */
 export function gatherValues(values: BlockValues, picks: Uint8Array): void {
   let to = 0;
   for (let i = 0; i < picks.length; i++) {

@@ -2,12 +2,15 @@
 import type { VoterLogRecord } from "../../protocol/messages.ts";
 import { appendRecord, readLog, writeLog } from "../../wire/voter_log.ts";
 
-/** What a backup of a voter's log holds that was made after this share of its records. */
+/** Returns the content of a backup that was taken after this fraction of the records. */
 export function earlier(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
   return records.slice(0, Math.ceil(share * records.length));
 }
 
-/** What is read back of a voter's log, all of it answered for, after damage at this share of it. */
+/**
+ * Encodes a fully acknowledged log, flips one bit at this fraction of its length, and returns the
+ * records that recovery reads.
+ */
 export function rotted(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
   const { bytes: header, state: begun } = writeLog(1, []);
   const parts = [header];

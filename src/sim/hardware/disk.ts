@@ -10,54 +10,57 @@ import { SeededRandom } from "../ground/seeded_random.ts";
 import type { MetadataPlace } from "./metadata_place.ts";
 import type { StoreDisk } from "./store_disk.ts";
 
-/** Unit of power-safe writing, bytes. */
+/** The number of bytes that a disk writes atomically during a power failure. */
 const SECTOR = 512;
 /** errno of a disk that is full. */
 export const ENOSPC = 28;
 /** errno of a disk that is broken. */
 export const EIO = 5;
 
-/** What a used disk holds in every block: no write ever had this value. */
+/** The initial content of every block of a used disk. No write has this value. */
 export const GARBAGE = -1;
 
-/** Something under way that a crash interrupts. */
+/** A write in progress, which a crash can interrupt. */
 interface Interrupted {
-  /** Carries out a part of it. */
+  /** Applies a random part of the write. */
   crash(power: boolean): void;
-  /** Carries out a part of a metadata write, on a copy of the region. */
+  /** Applies a random part of a metadata write to a copy of the region. */
   tear?(region: Uint8Array, chance: SeededRandom): void;
 }
 
-/** Ends an operation: wholly done, or `failed`, which may leave a part of it done. */
+/** Completes an operation. If it `failed`, it may still have been partly applied. */
 export type Complete = (failed?: boolean) => void;
 
-/** What survives its machine's agent. */
+/** A replica's disk, whose content survives restarts of the agent. */
 export class Disk {
-  /** As reads see it. */
+  /** The block values that reads return, including unflushed writes. */
   cache: Int32Array;
-  /** As it is found after a loss of power. */
+  /** The block values on stable storage. */
   stable: Int32Array;
   readonly place: MetadataPlace;
   /** The snapshot store of the replica, which is another disk of the same machine. */
   store: StoreDisk | null = null;
-  /** By block: number of the write that made its content, in the cache and on the medium. */
+  /**
+   * The sequence number of each block's last write in the cache and, in the next field, on stable
+   * storage.
+   */
   #written: Uint32Array;
   #kept: Uint32Array;
   #writes = 0;
   readonly #volatile: boolean;
   readonly #chance: SeededRandom;
   readonly #underWay = new Set<Interrupted>();
-  /** Seeds draws that must not change what happens. */
+  /** The seed for `afterPowerLoss`, which must not consume the simulation's random numbers. */
   #looks = 1;
-  /** errno of operations from now on: of all of them, or of those that need room; 0: it works. */
+  /** The errno with which operations fail, or 0. ENOSPC affects only writes. */
   failing = 0;
   /** Only reads fail. */
   onlyReads = false;
-  /** `VolumeInit.cacheLost`, as the node remembers it beside the disk. */
+  /** The value of `VolumeInit.cacheLost`, which the node stores outside this disk. */
   lostCache = false;
-  /** What has ended since it answers nothing; null: it answers. */
+  /** The completions that are withheld while the disk hangs, or null if it does not hang. */
   #held: (() => void)[] | null = null;
-  /** Milliseconds that operations take, least and most. */
+  /** The minimum and maximum duration of an operation, in milliseconds. */
   latency: readonly [number, number] = [0.05, 0.5];
 
   /** A disk of zeroes with a formatted metadata region. */
@@ -77,23 +80,26 @@ export class Disk {
     this.#chance = chance;
   }
 
-  /** Holds what the other one holds now, as far as there is room: its files were copied. */
+  /** Copies as much of another disk's data as fits. */
   copy({ cache }: Disk): void {
     this.cache.set(cache.subarray(0, this.cache.length));
     this.stable.set(this.cache);
   }
 
-  /** Whether completed writes may be lost with the power. */
+  /** Whether completed but unflushed writes can be lost in a power failure. */
   get volatileCache(): boolean {
     return this.#volatile;
   }
 
-  /** The metadata region as a start finds it. */
+  /** The metadata region that a starting agent would find. */
   get metadata(): Uint8Array {
     return this.place.find();
   }
 
-  /** Has at least so many blocks, of anything, and so many bytes of metadata, from now on. */
+  /**
+   * Grows the disk to at least this number of blocks and bytes of metadata. New blocks contain
+   * garbage.
+   */
   lengthen(blocks: number, metadata: number): void {
     const longer = <T extends Int32Array | Uint32Array>(before: T, after: T): T => {
       after.set(before);
@@ -107,18 +113,17 @@ export class Disk {
     this.place.lengthen(blocks * BLOCK_BYTES, metadata);
   }
 
-  /** How an operation ends now; one that writes may need room that a full disk does not have. */
+  /** Returns the errno with which this kind of operation fails now, or 0. */
   errnoOf(what: "read" | "write" | "flush"): number {
     const spared = this.failing === ENOSPC ? what !== "write" : this.onlyReads && what !== "read";
     return spared ? 0 : this.failing;
   }
 
-  /** Whether it answers nothing. */
   get hangs(): boolean {
     return this.#held !== null;
   }
 
-  /** It answers nothing from now on, or all that it owes. */
+  /** Ending a hang delivers all withheld completions. */
   set hangs(hangs: boolean) {
     const held = this.#held ?? [];
     this.#held = hangs ? held : null;
@@ -133,7 +138,7 @@ export class Disk {
     this.store?.repair();
   }
 
-  /** An operation is to end: now, or when it answers again. */
+  /** Delivers a completion now, or after the disk has stopped hanging. */
   end(answer: () => void): void {
     if (this.#held === null) answer();
     else this.#held.push(answer);
@@ -169,7 +174,10 @@ export class Disk {
     };
   }
 
-  /** Begins a flush: what is complete now is stable once the returned function says so. */
+  /**
+   * Begins a flush. Calling the returned function makes the writes durable that had completed when
+   * the flush began.
+   */
   beginFlush(): Complete {
     if (!this.#volatile) return () => {};
     const blocks: number[] = [];
@@ -183,15 +191,15 @@ export class Disk {
     }
     return (failed = false) => {
       for (let i = 0; i < blocks.length && !failed; i++) {
-        // Another flush may have ended that began later, or a write that went to the medium itself.
+        // A later flush or a durable write may already have stored a newer value.
         if (writes[i]! > this.#kept[blocks[i]!]!) this.#keep(blocks[i]!, values[i]!, writes[i]!);
       }
     };
   }
 
   /**
-   * After a failed flush: what was complete and not stable yet may be gone, as a kernel reports once that
-   * it could not write a page and keeps it no longer. `may`: whether this block may be lost.
+   * Randomly drops unflushed writes after a failed flush, as Linux does after reporting a writeback
+   * error once. `may` says which blocks may be lost.
    */
   forget(may: (block: number) => boolean): void {
     for (let block = 0; block < this.cache.length; block++) {
@@ -219,7 +227,8 @@ export class Disk {
     };
     const entry: Interrupted = {
       crash: (power) => {
-        // A killed process leaves a write done or not; lost power may tear it between sectors.
+        // If only the process is killed, the write is atomic. A power failure can tear it at sector
+        // boundaries.
         if (power) tear(this.place.bytes, this.#chance);
         else if (this.#chance.is(0.5)) this.place.bytes.set(copy, begin);
       },
@@ -233,7 +242,7 @@ export class Disk {
     };
   }
 
-  /** A copy of the metadata as a loss of power would leave them now. */
+  /** Returns a copy of the metadata as a power failure at this moment could leave it. */
   afterPowerLoss(): Uint8Array {
     const bytes = this.place.bytes.slice();
     const chance = new SeededRandom(this.#looks++);

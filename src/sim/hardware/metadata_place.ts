@@ -6,18 +6,24 @@
 import { BLOCK_BYTES, internalMetadataOffset, LOG_OFFSET } from "../../volume/disk/layout.ts";
 import { locateRegion } from "../../volume/disk/locate.ts";
 
-/** The bytes of one replica's metadata, wherever they stand now. */
+/** The storage that holds one replica's metadata. */
 export class MetadataPlace {
-  /** A whole disk, or what stands on that of the data from their first end on. */
+  /**
+   * The whole metadata disk or, for internal metadata, everything after the original end of the
+   * data.
+   */
   bytes: Uint8Array;
   readonly #volume: string;
-  /** Bytes of data at first; null: the metadata have a disk of their own. */
+  /** The original size of the data in bytes, or null if the metadata has its own disk. */
   readonly #end: number | null;
-  /** Byte of `bytes` at which the region began when it was opened. */
+  /** The offset in `bytes` at which the region began when it was opened. */
   #start = 0;
-  /** Bytes that the node's file gives the volume. */
+  /** The volume's size in this node's configuration, in bytes. */
   wanted: number;
-  /** Bytes that the replica had when it was heard last, and was about to have, as its node remembers. */
+  /**
+   * The size that the replica last reported and, in the next field, the size to which it was
+   * growing. The node stores both.
+   */
   last: number;
   #next: number;
 
@@ -44,12 +50,12 @@ export class MetadataPlace {
     return copy;
   }
 
-  /** Whether they stand behind the data. */
+  /** Whether the metadata is stored after the data on the same disk. */
   get internal(): boolean {
     return this.#end !== null;
   }
 
-  /** The region as a start finds it. */
+  /** Locates the metadata region as a starting agent would. */
   find(bytes: Uint8Array = this.bytes): Uint8Array {
     const end = this.#end;
     if (end === null) return bytes;
@@ -58,19 +64,19 @@ export class MetadataPlace {
     return bytes.subarray((found ?? internalMetadataOffset(this.wanted)) - end);
   }
 
-  /** Finds the region for a run, whose writes go by where it is now. */
+  /** Locates the region for a new agent, whose write offsets are relative to this position. */
   open(): Uint8Array {
     const region = this.find();
     this.#start = region.byteOffset - this.bytes.byteOffset;
     return region;
   }
 
-  /** Byte of `bytes` that a run means by this offset. */
+  /** Converts an offset in the opened region to an offset in `bytes`. */
   at(offset: number): number {
     return this.#start + offset;
   }
 
-  /** There is room for so many bytes of data and of metadata from now on. */
+  /** Grows the storage for these sizes of data and metadata, in bytes. */
   lengthen(data: number, metadata: number): void {
     this.#next = data;
     const length = metadata + (this.#end === null ? 0 : data - this.#end);
@@ -80,7 +86,7 @@ export class MetadataPlace {
     this.bytes = bytes;
   }
 
-  /** Data were written to a block: whatever stood there is gone. */
+  /** Erases any old metadata at the position of a data block that has been written. */
   overwrite(block: number): void {
     const at = this.#end === null ? -1 : block * BLOCK_BYTES - this.#end;
     if (at >= 0) this.bytes.fill(0, at, at + BLOCK_BYTES);

@@ -18,26 +18,28 @@ import { type Places, type Route, routesOf } from "./routes.ts";
 /** A machine, as the network knows it. */
 export interface Endpoint {
   readonly name: string;
-  /** Its place among the nodes. */
+  /** The machine's index in the list of nodes. */
   readonly index: number;
-  /** A datagram comes in. */
+  /** Delivers a datagram to the machine. */
   receive(link: number, frame: Frame): void;
 }
 
-/** Whom a network connects. Machines come after it is made. */
+/**
+ * The part of a world that the network uses. The machines are added after the network is created.
+ */
 export interface NetworkWorld extends Environment {
   readonly machines: readonly Endpoint[];
 }
 
-/** How routes are at the moment. */
+/** The loss, duplication and delay of a route. */
 export interface Weather {
   readonly loss: number;
   readonly duplication: number;
-  /** Milliseconds, least and most. */
+  /** The minimum and maximum delay, in milliseconds. */
   readonly delay: readonly [number, number];
 }
 
-/** Nothing gets lost, and packets are quick. */
+/** The conditions of a healthy route. */
 const FINE: Weather = { loss: 0, duplication: 0, delay: [0.2, 1] };
 const KEY = new Uint8Array(32).fill(7);
 const KEYS = new Map([[1, KEY]]);
@@ -50,19 +52,22 @@ export class Network {
   /** How many links each machine has. */
   readonly #own: readonly number[];
   readonly places: Places;
-  /** By volume. */
+  /** The index of the path that carries each volume's replication. */
   readonly #replication: ReadonlyMap<string, number>;
-  /** By route: how many cuts it has. */
+  /** The number of active cuts on each route. */
   readonly #cuts: Uint8Array;
-  /** By route: 1 where only what is short passes. */
+  /** Holds 1 for each route that drops long packets. */
   readonly #narrow: Uint8Array;
-  /** By route. */
+  /** The current conditions of each route. */
   readonly #weather: Weather[];
   readonly #fine: Weather;
-  /** No data pass between replicas, while heartbeats do, as they can go in pieces. */
+  /**
+   * Drops all replication frames that carry data. Heartbeats still pass, because they can be
+   * fragmented.
+   */
   narrowReplication = false;
 
-  /** @param fine the weather where nothing is wrong */
+  /** @param fine the conditions of routes without a fault */
   constructor(world: NetworkWorld, chance: SeededRandom, fine: Weather = FINE) {
     this.#fine = fine;
     this.#world = world;
@@ -92,7 +97,7 @@ export class Network {
     return this.#replication.get(volume)!;
   }
 
-  /** The routes that patterns name together. */
+  /** Returns the routes that match any of the patterns. */
   routes(patterns: readonly string[]): Route[] {
     const routes = new Map<number, Route>();
     for (const pattern of patterns) {
@@ -101,7 +106,7 @@ export class Network {
     return [...routes.values()];
   }
 
-  /** Cuts routes; each cut has to be repaired once. */
+  /** Cuts routes. Cuts are counted, so each needs its own repair. */
   cut(routes: readonly Route[]): void {
     for (const route of routes) {
       const place = this.#place(route);
@@ -109,7 +114,7 @@ export class Network {
     }
   }
 
-  /** Repairs what was cut once; `all`: whatever cuts there are. */
+  /** Removes one cut from each route or, with `all`, every cut. */
   repair(routes: readonly Route[], all = false): void {
     for (const route of routes) {
       const place = this.#place(route);
@@ -117,17 +122,16 @@ export class Network {
     }
   }
 
-  /** Only what is short passes on these routes, or everything again. */
+  /** Sets whether these routes drop long packets. */
   narrow(routes: readonly Route[], on: boolean): void {
     for (const route of routes) this.#narrow[this.#place(route)] = on ? 1 : 0;
   }
 
-  /** Sets the weather on routes. */
   setWeather(routes: readonly Route[], weather: Weather): void {
     for (const route of routes) this.#weather[this.#place(route)] = weather;
   }
 
-  /** It becomes fine where it still is as given. */
+  /** Restores normal conditions on these routes, except where a later fault has changed them. */
   clear(routes: readonly Route[], weather: Weather): void {
     for (const route of routes) {
       const place = this.#place(route);
@@ -135,14 +139,14 @@ export class Network {
     }
   }
 
-  /** Repairs everything, and the weather is fine. */
+  /** Repairs all routes. */
   heal(): void {
     this.#cuts.fill(0);
     this.#narrow.fill(0);
     this.#weather.fill(this.#fine);
   }
 
-  /** Whether nothing is cut, and nothing gets lost. */
+  /** True if no route is cut or drops packets. */
   get whole(): boolean {
     return this.#cuts.every((cuts) => cuts === 0) && this.#narrow.every((narrow) => narrow === 0) &&
       this.#weather.every(({ loss }) => loss === 0);
@@ -154,7 +158,7 @@ export class Network {
       this.#weather.every((weather) => weather === this.#fine);
   }
 
-  /** Whether a packet passes now; `isLong`: one that needs the full width of the path. */
+  /** Whether a packet would pass now. `isLong` means that it needs the full MTU. */
   isOpen(from: Endpoint, to: Endpoint, path: number, isLong = false): boolean {
     const place = this.#at(from.index, to.index, path);
     const isNarrow = this.narrowReplication || this.#narrow[place] === 1;
@@ -164,7 +168,7 @@ export class Network {
   /** How long a packet takes. */
   delay(from: Endpoint, to: Endpoint, path: number): number {
     const [least, most] = this.#weather[this.#at(from.index, to.index, path)]!.delay;
-    // Most are quick: a long tail makes them overtake each other.
+    // Most delays are short, and the occasional long one reorders packets.
     const share = this.#chance.next();
     return least + (most - least) * share * share;
   }
@@ -181,7 +185,7 @@ export class Network {
 
   #sendOn(from: Endpoint, to: Endpoint, link: number, frame: Frame): void {
     const place = this.#at(from.index, to.index, link);
-    // Heartbeats name every group and replica.
+    // Heartbeats count as long, because they list every group and replica.
     const isLong = frame.body.type === "HEARTBEAT";
     if (this.#cuts[place] !== 0 || (isLong && this.#narrow[place] === 1)) return;
     const { loss, duplication } = this.#weather[place]!;
@@ -201,7 +205,10 @@ export class Network {
   }
 }
 
-/** The link whose addresses a volume is replicated on; where there is none, a path of its own. */
+/**
+ * Returns the index of the link whose addresses the volume's replicas use, or otherwise that of the
+ * separate replication path.
+ */
 function replicationPath({ nodes }: Config, { replicas }: VolumeConfig, links: number): number {
   for (let link = 0; link < links; link++) {
     const same = replicas.every(({ node, host }) => {
@@ -213,7 +220,7 @@ function replicationPath({ nodes }: Config, { replicas }: VolumeConfig, links: n
   return links;
 }
 
-/** A frame as it comes out of the codecs. */
+/** Encodes and decodes a frame with the production codecs. */
 function recode(frame: Frame): Frame {
   const opened = openFrame(KEYS, "simulated", sealFrame(1, KEY, "simulated", frame));
   if (opened.error !== undefined) throw new Error(`a frame cannot be decoded: ${opened.detail}`);

@@ -7,14 +7,17 @@ import type { SeededRandom } from "../ground/seeded_random.ts";
 import { Disk, GARBAGE } from "./disk.ts";
 import { MetadataPlace } from "./metadata_place.ts";
 
-/** Slots of the activity log of a volume that has more extents than that. */
+/**
+ * The activity log size for large volumes. It is below their number of extents, which forces
+ * evictions.
+ */
 const FEW_SLOTS = 12;
 
 /**
- * Makes the n-th disk of a machine for a replica.
+ * Creates a machine's nth disk, with a new replica on it.
  *
- * @param used the disk holds something else's data, not zeroes
- * @param copied it is to hold a copy of the other replica
+ * @param used whether the disk contains garbage instead of zeroes
+ * @param copied whether it will receive a copy of the other replica
  */
 export function createReplica(
   { name, size, replicas }: VolumeConfig,
@@ -51,7 +54,10 @@ export function createReplica(
   return disk;
 }
 
-/** A copy of a replica's disk. `id`: by what the checkers know it, who go by the original's id otherwise. */
+/**
+ * Copies a replica's disk. The checkers know the copy as `id`, although its metadata keeps the
+ * original's ID.
+ */
 export function copyOf(original: Disk, id: string, chance: SeededRandom): Disk {
   const { cache, place, volatileCache } = original;
   const copy = new Disk(id, cache.length, place.copy(), volatileCache, chance);
@@ -59,7 +65,7 @@ export function copyOf(original: Disk, id: string, chance: SeededRandom): Disk {
   return copy;
 }
 
-/** What `bascule volume create --keep-data` makes of such a copy. */
+/** Turns a copied disk into an independent replica, as `bascule volume create --keep-data` does. */
 export function adoptCopy(
   config: VolumeConfig,
   node: string,

@@ -7,21 +7,21 @@
 export interface Route {
   readonly from: number;
   readonly to: number;
-  /** Index of a link; from the number of links on: a path of only replication. */
+  /** The index of a link. The index after the last link is the separate replication path. */
   readonly path: number;
 }
 
-/** What a pattern of routes can name. */
+/** The nodes and paths that a route pattern can refer to. */
 export interface Places {
   readonly nodes: readonly string[];
   readonly links: number;
-  /** Links, and one more if replication has a path of its own. */
+  /** The number of links, plus one if replication has a separate path. */
   readonly paths: number;
   /** Paths that carry replication. */
   readonly replication: readonly number[];
 }
 
-/** A pattern that names nothing; the message says what it could name. */
+/** An invalid route pattern. The message lists the valid names. */
 export class RouteError extends Error {
   override readonly name = "RouteError";
 }
@@ -56,7 +56,7 @@ function pathsOf(pattern: string, text: string, places: Places): number[] {
   );
 }
 
-/** Indices of both ends, -1 for any. */
+/** Parses the two node names of a pattern into indexes, with -1 for `*`. */
 function endsOf(
   pattern: string,
   text: string,

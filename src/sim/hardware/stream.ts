@@ -14,14 +14,14 @@ import {
 import type { Environment } from "../ground/environment.ts";
 import type { Endpoint, Network } from "./network.ts";
 
-/** A frame of the operations on blocks, with the blocks that it carries. */
+/** A data frame of the replication protocol, with the block values that it carries. */
 export interface DataFrame extends DataHeader {
   readonly control?: never;
   readonly values: Int32Array | null;
   readonly head: Uint8Array;
 }
 
-/** What travels: a control message, a data frame, or the news that the other end is closed. */
+/** A control message, a data frame, or a notification that the other end has closed. */
 export type Packet =
   | { readonly control: ControlMessage; readonly kind?: never }
   | DataFrame
@@ -32,21 +32,21 @@ interface Arriving {
   readonly packet: Packet;
 }
 
-/** What a connection runs through. */
+/** The part of a world that a connection uses. */
 export interface StreamWorld extends Environment {
   readonly network: Network;
 }
 
-/** Who holds an end of a connection: a data plane. */
+/** The owner of one end of a connection, such as a data plane. */
 export interface EndHolder {
   readonly machine: Endpoint;
   /** Name of the volume, which decides the path. */
   readonly volume: string;
-  /** Something happens on its thread. */
+  /** Runs an action on the owner's thread. */
   turn(action: () => void): void;
   /** A packet arrived at one of its ends. */
   received(end: End, packet: Packet): void;
-  /** A packet did not arrive on its connection. */
+  /** Called for a packet that was in flight when its connection broke. */
   heldUp(packet: Packet): void;
 }
 
@@ -58,7 +58,7 @@ export class End {
   open = true;
   readonly #incoming: Arriving[] = [];
   #pumping = false;
-  /** Nothing arrives earlier. */
+  /** The earliest time at which the next packet may arrive, which keeps packets in order. */
   #last = 0;
 
   private constructor(world: StreamWorld, holder: EndHolder) {
@@ -66,7 +66,7 @@ export class End {
     this.#world = world;
   }
 
-  /** Both ends of a new connection, `one`'s first. */
+  /** Creates a connection and returns its ends, in the order of the arguments. */
   static pair(world: StreamWorld, one: EndHolder, other: EndHolder): readonly [End, End] {
     const ends = [new End(world, one), new End(world, other)] as const;
     ends[0].#peer = ends[1];
@@ -91,7 +91,7 @@ export class End {
     this.#peer!.#arrive(codecs ? recode(packet.control!) : packet);
   }
 
-  /** Closes this end; the other learns of it unless the machine is simply gone (`silently`). */
+  /** Closes this end. With `silently`, as in a power failure, the peer is not notified. */
   close(why: string, silently = false): void {
     if (!this.open) return;
     const abrupt = silently || this.#world.chance.is(0.3);
@@ -102,8 +102,8 @@ export class End {
   }
 
   /**
-   * The connection breaks: what is under way is lost in part, each end learns of it in its time, or one
-   * only by the other's silence.
+   * Breaks the connection and loses some packets in flight. Each end is notified after a random
+   * delay up to the given limit, but one of them may not be notified at all.
    */
   reset(patience: number): void {
     let silent = 0;
@@ -120,7 +120,7 @@ export class End {
     this.#drop(this.#world.chance.below(this.#incoming.length + 1));
   }
 
-  /** Nothing arrives any more of what is under way, but for so many packets. */
+  /** Drops all packets in flight except the first `kept`. */
   #drop(kept: number): void {
     for (const { packet } of this.#incoming.splice(kept)) this.#holder.heldUp(packet);
   }
@@ -150,7 +150,7 @@ export class End {
     const path = network.replicationPath(this.#holder.volume);
     const isLong = first.packet.kind !== undefined && (first.packet.values?.length ?? 0) > 0;
     if (!network.isOpen(this.#peer!.#holder.machine, machine, path, isLong)) {
-      // Retransmission: it comes when the path is repaired.
+      // Retry later, as TCP retransmits until the path is repaired.
       return this.#pumpLater(options.deadtime / 10);
     }
     this.#incoming.shift();
@@ -162,7 +162,7 @@ export class End {
   }
 }
 
-/** A control message as it comes out of the codecs. */
+/** Encodes and decodes a control message with the production codecs. */
 function recode(message: ControlMessage): Packet {
   const payload = encodeControl(message).subarray(REPLICATION_HEADER_BYTES);
   const decoded = decodeControl(payload, crc32(payload));

@@ -24,25 +24,24 @@ import { VolumeShell } from "./volume_shell.ts";
 import { AttachmentShell } from "./attachment_shell.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
 
-/** A simulated agent: cluster core, volumes and groups of one run. */
+/** One simulated agent process, with its cluster core, volumes and groups. */
 export class Agent {
   readonly machine: AgentHost;
   readonly state: ClusterState;
   readonly groups = new Map<string, GroupShell>();
-  /** By name. */
   readonly volumes = new Map<string, VolumeShell>();
   /** By the name of the volume. */
   readonly attachments = new Map<string, AttachmentShell>();
   readonly #queue: EventQueue;
   readonly #effects: EffectQueue;
-  /** Votes on their way to a slow disk. */
+  /** The votes that are being written to a slow disk. */
   #votes: readonly VoterLogRecord[] = [];
   #running = false;
   #over = false;
-  /** The timer that is set: its number, and the world's time when it fires. */
+  /** The sequence number of the current timer and, in the next field, its simulated due time. */
   #wake = 0;
   #wakeAt = Infinity;
-  /** World time of the newest step of the core. */
+  /** The simulated time of the core's last step. */
   steppedAt = -Infinity;
   /** The core has completed its shutdown. */
   endedInOrder = false;
@@ -95,7 +94,7 @@ export class Agent {
     }
   }
 
-  /** The first thing that happens on the main thread. */
+  /** Starts the agent. This is the first action on its main thread. */
   begin(): void {
     for (const volume of this.volumes.values()) volume.open();
     this.machine.guards.inherit(this);
@@ -103,7 +102,7 @@ export class Agent {
     this.dispatch({ type: "tick" });
   }
 
-  /** Takes an event on the main thread. */
+  /** Processes an event on the main thread. */
   dispatch(event: ClusterEvent): void {
     if (this.#over) return;
     this.#queue.add(event, this.machine.now);
@@ -117,9 +116,11 @@ export class Agent {
         this.#effects.add(effect);
         this.#effects.drain();
       }
-      // Not before the effects: checkers look at each vote, and one may precede the end of a lease.
+      // Set this after the effects, because the checkers run on each vote, which may precede the
+      // effect that ends a lease.
       this.steppedAt = this.machine.world.now;
-      // The own vote, which may be the last that was needed, is durable only when no effect waits.
+      // The local vote may be the one that completes a quorum, and it is certainly durable only
+      // when the effect queue is empty.
       this.#showRegisters(this.state.registers, this.#effects.isEmpty);
     }
     this.#running = false;
@@ -134,7 +135,7 @@ export class Agent {
     this.dispatch({ type: "file", found: same ? null : { config, live } });
   }
 
-  /** Asks what an operator would; `answered` gets the error, or null. */
+  /** Submits an administrator's command. `answered` receives the error, or null on success. */
   command(command: OperatorCommand, answered: (error: string | null) => void = () => {}): void {
     const id = ++this.#commands;
     this.#answers.set(id, answered);
@@ -149,7 +150,7 @@ export class Agent {
   /** The agent was killed. */
   crashed(power: boolean): void {
     this.#over = true;
-    // Of what was being written, any part may be there.
+    // Any prefix of the votes that were being written may have reached the disk.
     if (this.#votes.length > 0) {
       const written = this.machine.voteDisk.chance.below(this.#votes.length + 1);
       for (const record of this.#votes.slice(0, written)) this.#durable(record);
@@ -158,7 +159,7 @@ export class Agent {
     for (const attachment of this.attachments.values()) attachment.ended(power);
   }
 
-  /** Whether the agent is over: nothing is done any more. */
+  /** True once the agent has crashed or begun to exit, after which it ignores events. */
   get over(): boolean {
     return this.#over;
   }
@@ -170,7 +171,7 @@ export class Agent {
     const period = tickPeriod(this.state);
     const due = Math.min(wakeAt(this.state), this.#queue.dueAt, this.#effects.dueAt);
     const asked = Math.max(0, due - machine.now);
-    // Timers fire late, by a little.
+    // Add up to 1 ms, because real timers fire slightly late.
     const wait = Math.min(asked, period) / rate + world.chance.between(0, 1);
     const at = world.now + wait;
     if (at >= this.#wakeAt) return;
@@ -183,13 +184,16 @@ export class Agent {
     });
   }
 
-  /** A quick disk has a vote at once; from a slow one the answer comes as an event. */
+  /**
+   * Persists votes. A fast disk does so synchronously, and a slow one reports completion with an
+   * event.
+   */
   #persist(records: readonly VoterLogRecord[]): void {
     const { machine } = this;
     const { world, voteDisk: { latency, chance } } = machine;
     if (latency === null) {
       for (const record of records) {
-        // The record may be durable or not when the agent ends here.
+        // If the agent is about to be killed, the record may or may not reach the disk.
         if (machine.fuse === 0 && world.chance.is(0.5)) this.#durable(record);
         machine.effect();
         this.#durable(record);
@@ -353,7 +357,7 @@ export class Agent {
     }
   }
 
-  /** Lineage of a group's data, for a promotion; null: not known. */
+  /** Returns the lineage of a group's data for a promotion, or null if it is unknown. */
   lineageOf(record: GroupRecord): string | null {
     return lineageOf(this.state, record);
   }

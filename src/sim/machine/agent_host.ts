@@ -12,27 +12,30 @@ import type { Core, Host } from "./host.ts";
 import type { PlaneHost, PlaneWorld } from "./plane_host.ts";
 import type { Sensors } from "./sensors.ts";
 
-/** Shows the registers of one run, after a step; `carriedOut`: none of its effects waits for a vote. */
+/**
+ * Passes an agent's registers to the checkers after a step. `carriedOut` means that no effect is
+ * waiting for a vote to be persisted.
+ */
 export type ShowRegisters = (registers: ClusterState["registers"], carriedOut: boolean) => void;
 
-/** Who is told what proposers and voters do. */
+/** Receives notifications of what proposers and voters do. */
 export interface ConsensusObserver {
-  /** A run begins on this node. */
+  /** Called when an agent starts on this node. */
   follow(node: string): ShowRegisters;
-  /** A message leaves. */
+  /** Called for every message that is sent. */
   sent(body: Message): void;
-  /** A voter made this durable. */
+  /** Called when a voter has persisted a record. */
   persisted(voterId: string, record: VoterLogRecord): void;
 }
 
-/** Who asks for a fence, and gets the answer. */
+/** An agent that requests fencing and receives the result. */
 export interface Fencer extends Core {
   readonly machine: Host;
 }
 
-/** What switches machines off. */
+/** The devices that power machines off. */
 export interface FenceDevices {
-  /** A machine is to be switched off; the core that asks is told how that went. */
+  /** Tries to power off a node, and reports the result to the requesting agent. */
   fence(agent: Fencer, node: string, attempt: number): void;
 }
 
@@ -40,11 +43,14 @@ export interface FenceDevices {
 export interface AgentWorld extends GroupWorld, PlaneWorld {
   readonly consensus: ConsensusObserver;
   readonly fences: FenceDevices;
-  /** Told of every PREPARE that a machine sends. */
+  /** Called for every PREPARE that a machine sends. */
   readonly onPrepare: (who: string) => void;
 }
 
-/** What an agent needs of its machine: what outlasts a run, and the ways in which one ends. */
+/**
+ * The part of a machine that an agent uses, which is its persistent state and the ways to end the
+ * process.
+ */
 export interface AgentHost extends GroupHost, PlaneHost {
   readonly world: AgentWorld;
   readonly disks: ReadonlyMap<string, Disk>;
@@ -59,16 +65,19 @@ export interface AgentHost extends GroupHost, PlaneHost {
   /** What its agents remember of configuration files. */
   knownFiles: FileMemory;
   keptHold: number;
-  /** Whether its voter is that of the first release. */
+  /** Whether the voter behaves like that of the first release. */
   readonly isReleased: boolean;
-  /** Effects until the agent is killed; -1: not planned. */
+  /** The number of effects until the agent is killed, or -1 if no crash is scheduled. */
   readonly fuse: number;
-  /** Ends the agent at once; `power`: and the machine with it. */
+  /** Kills the agent. With `power`, the machine also loses power. */
   kill(power: boolean): void;
   /** The agent ends with an error. */
   fail(why: string): never;
-  /** The agent ends, since the others remember what its voter has forgotten. */
+  /**
+   * Ends the agent and discards its voter state, after the other voters have shown that state to be
+   * outdated.
+   */
   forget(): never;
-  /** The agent ended in order. */
+  /** Called when the agent has exited cleanly. */
   ended(): void;
 }

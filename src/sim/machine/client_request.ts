@@ -1,7 +1,6 @@
 /** A client's request to a simulated data plane. */
 import type { RequestKind } from "../../volume/types.ts";
 
-/** A client's request and who gets the answer; `values`: what was read. */
 export interface ClientRequest {
   readonly kind: RequestKind;
   readonly first: number;

@@ -27,7 +27,7 @@ import { AdmissionPlane } from "./admission_plane.ts";
 import { openWithStore } from "./store_plane.ts";
 
 const BLOCK = 4096;
-/** What a read that failed leaves in its buffer: no write ever had this value. */
+/** The value that a failed read leaves in its buffer. No write has this value. */
 const NOTHING_READ = -2;
 
 /** The data plane of one simulated agent. */
@@ -38,7 +38,7 @@ export class DataPlane implements VolumeIo, Listener {
   #volume!: Volume;
   #over = false;
   #lease = { epoch: -1, until: 0 };
-  /** Clients may ask. */
+  /** True while the export accepts requests. */
   serving = false;
   #end: End | null = null;
   #dialing = 0;
@@ -47,9 +47,9 @@ export class DataPlane implements VolumeIo, Listener {
   readonly attachments: AdmissionPlane | undefined;
   readonly #requests = new Map<number, { request: ClientRequest; buffer: number }>();
   #nextRequest = 0;
-  /** The volume has reported itself. */
+  /** True once the volume has sent its first report. */
   #told = false;
-  /** Operations of the disk that began and ended. */
+  /** The numbers of disk operations that have started and completed. */
   #begun = 0;
   #ended = 0;
   readonly #silence: Silence;
@@ -95,27 +95,24 @@ export class DataPlane implements VolumeIo, Listener {
     this.#tickLater();
   }
 
-  /** Name of the volume. */
   get volume(): string {
     return this.#shell.config.name;
   }
 
-  /** What is on its disk. */
   get disk(): Disk {
     return this.#disk;
   }
 
-  /** What it would report now. */
   get state(): VolumeReport {
     return this.#volume.report();
   }
 
-  /** Requests that are not answered yet. */
+  /** The number of unanswered requests. */
   get waiting(): number {
     return this.#requests.size;
   }
 
-  /** Something happens on the volume's thread. */
+  /** Runs an action on the volume's thread. */
   turn(action: () => void): void {
     this.machine.onWorker(() => {
       if (this.#over) return;
@@ -126,14 +123,14 @@ export class DataPlane implements VolumeIo, Listener {
     });
   }
 
-  /** An order from the main thread. */
+  /** Handles a command from the main thread. */
   order(order: VolumeOrder): void {
     if (order.type === "demote" || order.type === "close") this.serving = false;
     if (order.type === "promote") this.machine.world.replicas.promoting(this);
     this.#volume.order(order);
   }
 
-  /** A client's request, on the volume's thread. */
+  /** Submits a client's request. It must be called on the volume's thread. */
   submit(request: ClientRequest): void {
     const id = this.#nextRequest++;
     const { kind, first, blocks, value, fua } = request;
@@ -151,7 +148,7 @@ export class DataPlane implements VolumeIo, Listener {
     );
   }
 
-  /** The agent ended; `silently`: and the machine, so that nobody is told. */
+  /** Stops the data plane. With `silently`, as in a power failure, its peers are not notified. */
   end(silently: boolean): void {
     this.#over = true;
     this.serving = false;
@@ -196,7 +193,7 @@ export class DataPlane implements VolumeIo, Listener {
     return this.#ended < this.#begun;
   }
 
-  // The disk.
+  // Disk operations.
 
   read(tag: number, offset: number, length: number, buffer: number, at: number): void {
     this.machine.effect();
@@ -242,7 +239,7 @@ export class DataPlane implements VolumeIo, Listener {
 
   writeMeta(tag: number, offset: number, bytes: Uint8Array): void {
     this.machine.effect();
-    // It is written through: that flushes the data, too, where they are on the same disk.
+    // Metadata is written synchronously, which also flushes the data if both are on the same disk.
     const flushes = this.#disk.place.internal;
     this.#operate(tag, this.#disk.beginMetadata(offset, bytes), "write", flushes);
   }
@@ -270,7 +267,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.machine.world.schedule.after(this.#disk.delay(), () => this.#disk.end(end));
   }
 
-  // The peer.
+  // The replication connection.
 
   dial(): void {
     this.machine.effect();
@@ -363,15 +360,15 @@ export class DataPlane implements VolumeIo, Listener {
   }
 
   /**
-   * A packet did not arrive on its connection. A data frame may come all the same, in the midst of the
-   * next one: its session says that it is nothing to it.
+   * Randomly keeps a data frame that was lost with its connection, to deliver it during the next
+   * one. The volume must reject it by its session ID.
    */
   heldUp(packet: Packet): void {
     const late = packet.kind !== undefined && this.#late.is(this.machine.world.options.lateFrames);
     if (late) this.#heldUp.push(packet);
   }
 
-  /** See {@linkcode heldUp}. */
+  /** Delivers the kept frames of earlier connections after random delays. */
   #sendLate(): void {
     const { schedule, options: { deadtime } } = this.machine.world;
     for (const packet of this.#heldUp.splice(0)) {
@@ -380,7 +377,7 @@ export class DataPlane implements VolumeIo, Listener {
     }
   }
 
-  // Content of blocks. A CRC agrees by chance now and then.
+  // Block checksums. The simulated CRCs deliberately collide often.
 
   sums(buffer: number, blocks: number): BlockSums {
     return valueSums(this.#buffers.held(buffer), blocks);
@@ -394,7 +391,7 @@ export class DataPlane implements VolumeIo, Listener {
     gatherValues(this.#buffers.held(buffer), picks);
   }
 
-  // Buffers.
+  // Buffer management.
 
   acquire(length: number): number {
     if (this.machine.world.chance.is(0.02)) {
@@ -414,7 +411,7 @@ export class DataPlane implements VolumeIo, Listener {
     return entry.buffer = this.#buffers.hold(new Int32Array(length));
   }
 
-  // Clients and cluster.
+  // Replies to clients and messages to the cluster core.
 
   answer(id: number, errno: number): void {
     this.machine.effect();
@@ -430,7 +427,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.machine.effect();
     if (ask.type === "promoted") {
       this.serving = true;
-      // Clients are answered from now on, whatever the main thread does.
+      // Notify the checkers now, because clients are served even if the main thread is paused.
       this.machine.world.replicas.promoted(this, ask.epoch);
     }
     if (ask.type === "demoted" || ask.type === "closed") this.serving = false;

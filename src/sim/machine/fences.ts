@@ -8,9 +8,8 @@ import type { Environment } from "../ground/environment.ts";
 import type { FenceDevices, Fencer } from "./agent_host.ts";
 import type { Machine } from "./machine.ts";
 
-/** Where fence devices find what they switch. */
+/** The part of a world that fence devices use. */
 export interface FenceWorld extends Environment {
-  /** The machine of this name. */
   machine(name: string): Machine;
 }
 
@@ -18,7 +17,7 @@ export interface FenceWorld extends Environment {
 export class Fences implements FenceDevices {
   readonly #world: FenceWorld;
   readonly #chance: SeededRandom;
-  /** All work from now on. */
+  /** Once this is set, every fencing request succeeds. */
   repaired = false;
   /** Machines that are down until everything is repaired. A reset by power does not start them. */
   readonly lost = new Set<string>();
@@ -28,7 +27,6 @@ export class Fences implements FenceDevices {
     this.#chance = SeededRandom.named(world.options.seed, "fences");
   }
 
-  /** A machine is to be switched off; its core is told how that went. */
   fence(agent: Fencer, node: string, attempt: number): void {
     const { schedule, options: { deadtime, fenceTrouble } } = this.#world;
     const chance = this.#chance;

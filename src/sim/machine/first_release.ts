@@ -3,7 +3,7 @@ import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Frame } from "../../protocol/messages.ts";
 import type { Core } from "./host.ts";
 
-/** A frame without what the first release neither reads nor writes. */
+/** Removes the heartbeat fields that the first release does not know. */
 export function withoutHolds(frame: Frame): Frame {
   if (frame.body.type !== "HEARTBEAT") return frame;
   const { hold: _hold, ...body } = frame.body;
@@ -14,7 +14,8 @@ export function withoutHolds(frame: Frame): Frame {
 }
 
 /**
- * Lets the first release's voter take a frame: its window is that of the run which it granted last.
+ * Delivers a frame as the first release would process it. That release enforces a lease window only
+ * for the incarnation to which it last granted the lease.
  */
 export function receiveAsReleased(agent: Core, link: number, frame: Frame): void {
   const { body } = frame;

@@ -27,22 +27,22 @@ import type { VolumeShell } from "./volume_shell.ts";
 import type { AttachmentShell } from "./attachment_shell.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
 
-/** Who is told when groups start and stop. */
+/** Receives notifications when groups start and stop. */
 export interface OrderObserver {
-  /** All of a group is about to be started, with nothing to adopt. */
+  /** Called before a whole group starts without adopting resources. */
   starts(agent: GroupAgent, group: string): void;
-  /** A group is about to be stopped in order. */
+  /** Called before a group stops cleanly. */
   stops(agent: GroupAgent, group: string): void;
-  /** What runs has changed. */
+  /** Called when a group has finished starting. */
   look(): void;
 }
 
 /** What a group needs of its world. */
 export interface GroupWorld extends Environment {
   readonly order: OrderObserver;
-  /** The journal rules under which something was noted. */
+  /** The rule names of all events logged so far. */
   readonly rules: Set<string>;
-  /** By group. */
+  /** The virtual machines, keyed by group name. */
   readonly guests: Map<string, Guest>;
 }
 
@@ -59,7 +59,7 @@ export interface GroupAgent extends Core {
   readonly groups: ReadonlyMap<string, GroupShell>;
   readonly volumes: ReadonlyMap<string, VolumeShell>;
   readonly attachments: ReadonlyMap<string, AttachmentShell>;
-  /** Lineage of a group's data, for a promotion; null: not known. */
+  /** Returns the lineage of a group's data for a promotion, or null if it is unknown. */
   lineageOf(record: GroupRecord): string | null;
 }
 
@@ -80,7 +80,10 @@ export class GroupShell {
   #stopEpoch = 0;
   /** The record under which the group was started last. */
   #started: GroupRecord | null = null;
-  /** Of more than its volumes, by what the runner was told and has answered. */
+  /**
+   * The group's state according to the runner's commands and replies. Starting only its volumes
+   * does not count as up.
+   */
   life: "down" | "up" | "stopping" = "down";
   /** What replaces the resources once those that differ have stopped. */
   #next: { readonly config: GroupConfig; readonly parts: Part[] } | null = null;
@@ -136,7 +139,7 @@ export class GroupShell {
     }));
   }
 
-  /** A push has changed the group: resources that differ, and all behind them, are replaced. */
+  /** Applies a pushed configuration by replacing the first changed resource and all later ones. */
   follow(config: GroupConfig): void {
     const changed = firstChanged(this.#config.resources, config.resources);
     if (changed === null && this.#next === null) return;
@@ -153,7 +156,10 @@ export class GroupShell {
     ).map(({ id }) => id);
   }
 
-  /** Whether one of the group's addresses is up; where it has none, whether anything of it is. */
+  /**
+   * Whether one of the group's addresses is up or, for a group without addresses, whether it is
+   * serving.
+   */
   get holdsAddress(): boolean {
     const { services } = this;
     for (const address of this.#addresses) if (address.answers) return true;
@@ -161,12 +167,15 @@ export class GroupShell {
     return services.length === 0 || services.some(({ answers }) => answers);
   }
 
-  /** Whether everything of it is up. */
+  /** Whether all of the group's services and addresses are up. */
   get isUp(): boolean {
     return this.services.every(({ answers }) => answers);
   }
 
-  /** Without addresses there is nothing that the end of the lease takes away by itself. */
+  /**
+   * Whether the core allows the group to serve. This is needed for a group without addresses, in
+   * which an expired lease suspends no resource.
+   */
   get #mayServe(): boolean {
     const state = this.#agent.state.groups.get(this.#config.name);
     return state?.phase === "running" && state.frozenSince === null && state.part === null;
@@ -182,10 +191,10 @@ export class GroupShell {
     }));
   }
 
-  /** A newer record is known chosen; it means nothing to the resources themselves. */
+  /** A newly chosen record does not affect the resources. */
   record(_record: GroupRecord): void {}
 
-  /** Starts the resources in order; `part`: only these volumes. */
+  /** Starts the resources in order or, if `part` is given, only those volumes. */
   start(record: GroupRecord, part?: readonly string[]): void {
     this.#started = record;
     this.#frozen = false;
@@ -208,7 +217,7 @@ export class GroupShell {
     });
   }
 
-  /** Stops them in reverse. */
+  /** Stops the resources in reverse order. */
   stop(epoch: number, forced: boolean): void {
     this.#stopEpoch = epoch;
     this.#frozen ||= forced;
@@ -217,13 +226,13 @@ export class GroupShell {
     this.#order({ type: "stop", forced });
   }
 
-  /** The lease is lost. */
+  /** Suspends the group because its lease has expired. */
   suspend(): void {
     this.#frozen = true;
     this.#order({ type: "suspend" });
   }
 
-  /** The lease is back. */
+  /** Resumes the group after its lease has been renewed. */
   resume(): void {
     this.#frozen = false;
     this.#order({ type: "resume" });
@@ -241,7 +250,10 @@ export class GroupShell {
     this.hold(this.#held);
   }
 
-  /** The run is about to end: resources stay as they are, but for a lost lease. */
+  /**
+   * Prepares for a restart in place. The resources are no longer changed, except to suspend them if
+   * the lease expires.
+   */
   close(): void {
     this.#closed = true;
   }
@@ -294,7 +306,7 @@ export class GroupShell {
         const abort = this.#parts[resource]!.run(action, (result) => {
           if (ended) return;
           ended = true;
-          // A promise's answer comes in a turn of its own.
+          // Deliver the result in a separate task, as the daemon's promise would.
           machine.world.schedule.after(0, () => {
             if (machine.agent !== this.#agent) return;
             machine.onMain(() => {
@@ -337,7 +349,9 @@ export class GroupShell {
     return part instanceof Service ? part : null;
   }
 
-  /** The volume as a resource: started means Primary and served. */
+  /**
+   * Runs an action on a volume resource. Starting promotes the replica, and stopping demotes it.
+   */
   #volume(name: string, action: Action, finish: (result: Result) => void): Abort {
     const volume = this.#agent.volumes.get(name)!;
     const failed = (failure: string) => finish({ failure });

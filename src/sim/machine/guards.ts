@@ -8,13 +8,13 @@ import { Violation } from "../ground/violation.ts";
 import type { Guest } from "./guests.ts";
 import type { Core, Host } from "./host.ts";
 
-/** What the guards of all machines keep together. */
+/** The state that the guards of all machines share. */
 export interface GuardWorld extends Environment {
-  /** By group: its start in the highest epoch. */
+  /** The node and epoch of each group's start with the highest epoch. */
   readonly newestStarts: Map<string, { readonly node: string; readonly epoch: number }>;
-  /** How often a group was started with what an earlier run had left. */
+  /** The number of starts that adopted resources from a previous agent. */
   adoptions: number;
-  /** By group. */
+  /** The virtual machines, keyed by group name. */
   readonly guests: Map<string, Guest>;
 }
 
@@ -23,27 +23,30 @@ export interface GuardHost extends Host {
   readonly world: GuardWorld;
 }
 
-/** What a guard knows; times are of the machine's clock. */
+/** The state of one group's guard. Times refer to the machine's clock. */
 interface Cell {
   readonly epoch: number;
   readonly since: number;
   until: number;
   kept: number;
   deaths: number;
-  /** `left`: its run has ended. */
+  /**
+   * Whether an agent manages the group (`tended`), that agent has ended (`left`), or the leftovers
+   * are being stopped (`sweeping`).
+   */
   state: "tended" | "left" | "sweeping";
 }
 
-/** So many times deadtime a sole group outlives its agent. */
+/** The number of deadtimes for which a group on a sole replica outlives its agent. */
 const SOLE = 10;
-/** So many times deadtime a sweep takes. */
+/** The time to stop a group's leftover resources, in deadtimes. */
 const SWEEP = 0.1;
 
-/** One for each group that was started, in worlds with `guards`. */
+/** Keeps a guard for each started group of a machine, if the option `guards` is set. */
 export class Guards {
   readonly #machine: GuardHost;
   readonly #cells = new Map<string, Cell>();
-  /** What waits for the end of a group's sweep. */
+  /** The callbacks that wait until a group's leftovers have been stopped. */
   readonly #waiting = new Map<string, (() => void)[]>();
   readonly #leases = new Map<string, Pick<Cell, "until" | "kept">>();
   /** Groups whose programs have outlived an agent in maintenance mode, and have no deadline. */
@@ -56,7 +59,7 @@ export class Guards {
     this.#machine = machine;
   }
 
-  /** By group: the epoch of what is left. */
+  /** The epoch of each group that has leftover resources. */
   get left(): Record<string, number> {
     const cells = [...this.#cells].filter(([group]) =>
       !this.runsUnleased(group) || this.runsOn(group)
@@ -64,7 +67,7 @@ export class Guards {
     return Object.fromEntries(cells.map(([group, { epoch }]) => [group, epoch]));
   }
 
-  /** Whether something of the group runs that no agent tends. */
+  /** Whether resources of the group are still running without an agent. */
   runsOn(group: string): boolean {
     const cell = this.#cells.get(group);
     return cell !== undefined && cell.state !== "tended" && this.#machine.now < cell.until;
@@ -105,7 +108,7 @@ export class Guards {
     this.#leases.set(group, { until, kept });
   }
 
-  /** Starts a group; `then` is told whether what is left was adopted. */
+  /** Starts a group's guard, and tells `then` whether leftover resources were adopted. */
   start(group: string, epoch: number, then: (adopts: boolean) => void): void {
     const { world, name } = this.#machine;
     if (!world.options.guards) return then(false);
@@ -135,13 +138,13 @@ export class Guards {
     if (this.#cells.get(group)?.state === "tended") this.#cells.delete(group);
   }
 
-  /** Calls back when no sweep of the group is under way. */
+  /** Calls `then` immediately or, if the group's leftovers are being stopped, afterwards. */
   whenSwept(group: string, then: () => void): void {
     if (this.#waiting.has(group)) this.#waiting.get(group)!.push(then);
     else then();
   }
 
-  /** Ends what is left of a group, which takes its time. */
+  /** Stops a group's leftover resources, which takes some simulated time. */
   sweep(agent: Core, group: string): void {
     const cell = this.#cells.get(group);
     if (cell === undefined || cell.state === "tended" || this.#waiting.has(group)) return;
@@ -157,7 +160,10 @@ export class Guards {
     });
   }
 
-  /** A run has ended; `planned`: by a restart in place. */
+  /**
+   * Marks all groups as leftovers because the agent has ended. `planned` means that it did not
+   * crash.
+   */
   orphan(planned: boolean): void {
     const { now, world } = this.#machine;
     for (const [group, cell] of this.#cells) {
@@ -174,14 +180,14 @@ export class Guards {
     this.#held = false;
   }
 
-  /** The machine is off. */
+  /** Discards all state because the machine has been powered off or rebooted. */
   clear(): void {
     this.#cells.clear();
     this.runs = null;
     this.#unleased.clear();
   }
 
-  /** A new run finds the cells, before its first frame leaves. */
+  /** Hands the existing guards to a new agent, before it sends its first frame. */
   inherit(agent: Core): void {
     this.runs = countRun(agent.state, this.runs);
     for (const cell of this.#cells.values()) cell.until = Math.min(cell.until, cell.kept);

@@ -11,27 +11,31 @@ import type { ClusterState } from "../../cluster/cluster.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { Environment } from "../ground/environment.ts";
 
-/** The cluster core of one run of an agent. */
+/** The cluster core of one agent process. */
 export interface Core {
   readonly state: ClusterState;
-  /** Takes an event on the main thread. */
+  /** Processes an event on the main thread. */
   dispatch(event: ClusterEvent): void;
 }
 
-/** A machine from within: its clock and its main thread. A part that needs more extends it. */
+/**
+ * A machine's clock and main thread, as its software sees them. Components that need more extend
+ * this interface.
+ */
 export interface Host {
   readonly world: Environment;
   readonly name: string;
   /** This machine's clock, milliseconds. */
   readonly now: number;
-  /** How fast that clock runs against the world's. */
+  /** The speed of the machine's clock relative to simulated time. */
   readonly rate: number;
   /**
-   * The present run; null: none. A timer that finds another one than it was set in does nothing.
+   * The current agent process, or null. A timer must do nothing if this has changed since it was
+   * set.
    */
   readonly agent: Core | null;
-  /** Something happens to the main thread. */
+  /** Runs an action on the main thread, or queues it while that thread is paused. */
   onMain(action: () => void): void;
-  /** To be called before each effect: the agent may be killed here, and then it throws. */
+  /** Must be called before each effect. If a crash is due, it kills the agent and throws. */
   effect(): void;
 }

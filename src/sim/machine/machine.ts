@@ -21,17 +21,17 @@ import { Thread } from "./thread.ts";
 
 /** What a machine needs of its world. */
 export interface MachineWorld extends AgentWorld, GuardWorld {
-  /** Asked after all that happens on a main thread. */
+  /** Checks that no group runs twice. It is called after every action on a main thread. */
   checkOneOwner(): void;
 }
 
-/** What wall clocks show when a world begins, milliseconds. */
+/** The wall-clock time at the start of a simulation, in milliseconds. */
 const WALL = 1.8e12;
 
 /** Milliseconds until an agent that ended with an error is started again. */
 const RESTART = 1000;
 
-/** Thrown out of an effect: the agent ends in the middle of what it does. */
+/** Thrown to unwind the stack when the agent is killed in the middle of an action. */
 class Killed extends Error {}
 
 /** One machine with its clock, disks, and agent, if one runs. */
@@ -40,52 +40,63 @@ export class Machine {
   readonly name: string;
   readonly index: number;
   readonly witness: boolean;
-  /** By volume. */
+  /** The replicas' disks, keyed by volume name. */
   readonly disks: Map<string, Disk>;
   /** What the disks held at the last backup, by volume. */
   readonly backups = new Map<string, Disk>();
   /** How many disks it has had. */
   diskCount: number;
-  /** local = offset + rate × world time */
+  /** The speed of the machine's clock, which shows offset + rate × simulated time. */
   readonly rate: number;
   #offset: number;
-  /** World time at which its clock stopped; null: it runs. */
+  /** The simulated time at which the clock stopped, or null while it runs. */
   #frozenAt: number | null = null;
-  /** Until then a machine whose clock stood still may take an old lease for a valid one. */
+  /**
+   * The time until which the machine may mistake an expired lease for a valid one, because its
+   * clock was stopped.
+   */
   staleUntil = -Infinity;
   voterLog: VoterLogRecord[] = [];
-  /** How long the disk takes for votes, milliseconds, least and most; null: no time at all. */
+  /**
+   * The disk that stores votes. Its latency is a range in milliseconds, or null if writes are
+   * instantaneous.
+   */
   readonly voteDisk: { latency: readonly [number, number] | null; readonly chance: SeededRandom };
-  /** What its agents have seen of the other voters. */
+  /** The persistent record of how many votes each other voter was seen to have cast. */
   seenVotes: Readonly<Record<string, SeenVotes>> = {};
   knownFiles: AgentHost["knownFiles"] = { ran: [], reservations: [] };
-  /** Durable: milliseconds for which the next run's voter refuses. */
+  /**
+   * The persisted length of a granted hold in milliseconds, which the voter must honour after a
+   * restart.
+   */
   keptHold = 0;
   readonly guards: Guards = new Guards(this);
   readonly sensors: Sensors = new Sensors(this);
-  /** Its voter is of the past, and has not been told. */
+  /** True if the voter's state was restored from a backup and the voter has not found out yet. */
   restored = false;
   #voters = 0;
-  /** Durable; the wall clock is a floor for it, so that a lost one is not told again. */
+  /**
+   * The persistent incarnation counter. The wall clock is its lower bound, so that numbers are not
+   * reused if it is lost.
+   */
   incarnation = 0;
   /** Milliseconds by which the wall clock is wrong. */
   wallOffset = 0;
-  /** What the file holds: an index of the world's variants. */
+  /** The index of the configuration variant in this machine's file. */
   variant = 0;
-  /** Versions of the cluster's protocol that its program speaks. */
+  /** The protocol versions that the installed program supports. */
   speaks: ProtocolRange = { least: 1, newest: 1 };
   #boots = 1;
   #thaw: () => void = () => {};
   agent: Agent | null = null;
-  /** The newest run, also after its end. */
+  /** The most recent agent process, even if it has ended. */
   lastRun: Agent | null = null;
-  /** It may be started again by whoever restarts what is down; false while somebody else will. */
   restartAt = 0;
-  /** What is wrong with the services here. */
+  /** The current fault rates of this machine's services. */
   readonly ailment: Ailment = { fails: 0, hangs: 0, lies: 0 };
   readonly main = new Thread();
   readonly worker = new Thread();
-  /** Effects until the agent is killed; -1: not planned. */
+  /** The number of effects until the agent is killed, or -1 if no crash is scheduled. */
   fuse = -1;
   #blown: () => boolean = () => false;
 
@@ -109,17 +120,16 @@ export class Machine {
     return this.#offset + this.rate * (this.#frozenAt ?? this.world.now);
   }
 
-  /** Name of the voter under its present id, for who watches the registers. */
+  /** The voter's ID, which changes whenever it starts without state. */
   get voterId(): string {
     return `${this.name}-${this.#voters}`;
   }
 
-  /** Name of the present boot. */
   get bootId(): string {
     return `${this.name}-boot-${this.#boots}`;
   }
 
-  /** What an agent finds in the file when it starts. */
+  /** The configuration that a starting agent reads. */
   protected configuration(): Config {
     const { variants, now, options: { newGroup, deadtime } } = this.world;
     const config = variants[this.variant]!;
@@ -159,7 +169,10 @@ export class Machine {
     }
   }
 
-  /** Plain numbers read better; where it could matter they are what the daemon makes of its clock. */
+  /**
+   * The lower bound of the next incarnation. It is derived from the wall clock, as in the daemon,
+   * only where that can matter, because small numbers are easier to read.
+   */
   #floor(): number {
     const { options, now } = this.world;
     if (this.incarnation > 0 && options.weights.wallJump === 0) return 0;
@@ -172,7 +185,7 @@ export class Machine {
     return new Violation("exception", `${this.name} at ${this.world.now.toFixed(1)} ms: ${what}`);
   }
 
-  /** Ends the agent at once; `power`: and the machine with it. */
+  /** Kills the agent. With `power`, the machine also loses power. */
   kill(power: boolean): void {
     const { agent } = this;
     this.world.say(this.name, () => power ? "--- power lost" : "--- agent killed");
@@ -187,24 +200,27 @@ export class Machine {
     if (power) this.rebooted();
   }
 
-  /** The voter's state goes with its disk, or (`rot`) one bit of its log turns over. */
+  /** Erases the voter's disk or, if `rot` is given, flips one bit at that fraction of its log. */
   loseVoter(rot: number | null): void {
     this.voterLog = rot === null ? [] : rotted(this.voterLog, rot);
     if (rot === null) this.incarnation = 0;
   }
 
-  /** The voter's state is a copy of another machine's, which came with its clone. */
+  /** Copies the voter state of another machine, as cloning that machine would. */
   cloneVoter(original: Machine): void {
     this.voterLog = [...original.voterLog];
   }
 
-  /** The voter's state is put back from a backup: of its records the first are left, by this share. */
+  /** Restores the voter's log from a backup that has this fraction of its records. */
   restoreVoter(share: number): void {
     this.voterLog = earlier(this.voterLog, share);
     this.restored = true;
   }
 
-  /** The agent ends, since the others remember what its voter has forgotten. */
+  /**
+   * Ends the agent and discards its voter state, after the other voters have shown that state to be
+   * outdated.
+   */
   forget(): never {
     this.fail("the voter's state is outdated", () => {
       this.voterLog = [];
@@ -212,7 +228,10 @@ export class Machine {
     });
   }
 
-  /** The agent ends with an error; whoever started it does so again, after `meanwhile`. */
+  /**
+   * Ends the agent with an error, calls `meanwhile`, and schedules a restart as the service manager
+   * would.
+   */
   fail(why: string, meanwhile: () => void = () => {}): never {
     this.world.say(this.name, () => `--- ${why}`);
     this.kill(false);
@@ -221,72 +240,78 @@ export class Machine {
     throw new Killed();
   }
 
-  /** The agent ended in order. */
+  /** Called when the agent has exited cleanly. */
   ended(): void {
     this.world.say(this.name, () => "--- agent exited");
     this.guards.orphan(true);
     this.agent = null;
     this.main.waiting = [];
     this.worker.waiting = [];
-    // One whose patience ended leaves writes under way. They are done now or never: the kernel lets
-    // nobody else lock the disk before.
+    // A shutdown that timed out leaves writes in flight. They take effect now or never, because the
+    // kernel keeps the disk locked until they have ended.
     for (const disk of this.disks.values()) disk.crash(false);
   }
 
-  /** The file holds another variant of the configuration, as the agent sees at once. */
+  /** Replaces the configuration file with another variant, and notifies the agent immediately. */
   replaceFile(variant: number): void {
     this.variant = variant;
     const { agent } = this;
     if (agent !== null) this.onMain(() => agent.fileChanged(this.world.variants[variant]!));
   }
 
-  /** The file gives a volume more bytes, as the agent sees at once. */
+  /** Increases the configured size of a volume, and notifies the agent immediately. */
   enlarge(volume: string, size: number): void {
     this.disks.get(volume)!.place.wanted = size;
     const shell = this.agent?.volumes.get(volume);
     this.onMain(() => shell?.order({ type: "resize", size }));
   }
 
-  /** Whether its program does not speak this version of the cluster's protocol. */
+  /** Whether the installed program is too old for this protocol version. */
   isOlderThan(version: number): boolean {
     return this.speaks.newest < version;
   }
 
-  /** The next run is of a program that speaks versions up to this one. */
+  /**
+   * Installs a program that supports protocol versions up to `newest`. It takes effect at the next
+   * start.
+   */
   upgrade(newest: number): void {
     if (this.isOlderThan(newest)) this.speaks = { ...this.speaks, newest };
   }
 
-  /** The machine was started again in order. */
+  /** Records a reboot, which ends all guards and changes the boot ID. */
   rebooted(): void {
     this.guards.clear();
     this.#boots++;
   }
 
-  /** The agent will be killed after so many effects; `blown` says then whether power goes as well. */
+  /**
+   * Schedules a crash after this number of effects. At that moment, `blown` is called and returns
+   * whether the power fails too.
+   */
   light(effects: number, blown: () => boolean): void {
     this.fuse = effects;
     this.#blown = blown;
   }
 
-  /** To be called before each effect. */
+  /** Must be called before each effect. If a crash is due, it kills the agent and throws. */
   effect(): void {
     if (this.fuse < 0 || this.fuse-- > 0) return;
     this.kill(this.#blown());
     throw new Killed();
   }
 
-  /** Something happens to the main thread. */
+  /** Runs an action on the main thread, or queues it while that thread is paused. */
   onMain(action: () => void): void {
     this.#on(this.main, action);
   }
 
-  /** Something happens to the volume's thread. */
+  /** Runs an action on the volume's thread, or queues it while that thread is paused. */
   onWorker(action: () => void): void {
     this.#on(this.worker, action);
   }
 
-  /** Holds threads up for so long; null: until they are released. */
+  /** Pauses threads for this duration or, if it is null, until they are released. */
   hold(threads: readonly Thread[], milliseconds: number | null): void {
     const { agent } = this;
     const until = milliseconds === null ? Infinity : this.world.now + milliseconds;
@@ -299,8 +324,8 @@ export class Machine {
   }
 
   /**
-   * Everything stands still for so long, the clock included: a virtual machine that is paused. For as
-   * long as a lease afterwards it cannot know better than that it still owns what it owned.
+   * Stops the whole machine, including its clock, like a paused virtual machine. For up to one
+   * lease period afterwards, it may wrongly believe that it still owns its groups.
    */
   freeze(milliseconds: number): void {
     if (this.#frozenAt !== null) return;
@@ -319,19 +344,20 @@ export class Machine {
     if (agent !== null) this.hold([this.main, this.worker], milliseconds);
   }
 
-  /** Whether its clock stands still, or did a short while ago. */
+  /** Whether the clock is stopped, or was stopped less than a lease period ago. */
   get stale(): boolean {
     return this.#frozenAt !== null || this.world.now < this.staleUntil;
   }
 
-  /** Threads go on at once. */
+  /** Ends any pause or freeze immediately. */
   release(): void {
     if (this.#frozenAt !== null) {
       this.staleUntil = this.world.now + this.world.config.cluster.deadtime / this.rate;
     }
     this.#thaw();
     for (const thread of [this.main, this.worker]) {
-      // The core has not looked at the clock since.
+      // Keep the end time of the pause, so that `isAwake` stays false until the core has read the
+      // clock again.
       thread.heldUntil = Math.min(thread.heldUntil, this.world.now);
       this.#resume(thread);
     }
@@ -361,7 +387,7 @@ export class Machine {
     if (thread === this.main) world.checkOneOwner();
   }
 
-  /** A datagram comes in. */
+  /** Delivers a datagram to the agent. */
   receive(link: number, frame: Frame): void {
     const { agent } = this;
     if (agent === null) return;
@@ -369,19 +395,19 @@ export class Machine {
     else this.onMain(() => agent.dispatch({ type: "frame", link, frame }));
   }
 
-  /** Whether its voter is that of the first release. */
+  /** Whether the voter behaves like that of the first release. */
   get isReleased(): boolean {
     return this.witness && this.world.options.releasedWitnesses;
   }
 
-  /** Whether all of a group is up here. */
+  /** Whether all resources of the group are running on this machine. */
   runs(group: string): boolean {
     return this.holdsAddress(group) && (this.agent?.groups.get(group)?.isUp ?? false);
   }
 
   /**
-   * Whether its resources can answer. A machine held up answers nothing, and afterwards the core must
-   * have looked at the clock: meanwhile the lifetime of its addresses has run out.
+   * Whether the machine's resources can answer clients. They cannot during a pause, nor afterwards
+   * until the core has run a step, because the lifetime of the addresses has expired meanwhile.
    */
   get isAwake(): boolean {
     const { agent, main, world } = this;

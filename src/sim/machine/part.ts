@@ -7,11 +7,11 @@ export interface Result {
   readonly unclean?: boolean;
 }
 
-/** Something that a group is made of. `finish` is called once by each operation. */
+/** One resource of a simulated group. Each operation calls `finish` once. */
 export interface Part {
-  /** Begins an operation; the result is to be called to abort it. */
+  /** Starts an operation, and returns a function that aborts it. */
   run(action: Action, finish: (result: Result) => void): Abort;
 }
 
-/** Ends an operation early; it still has to finish. */
+/** Aborts an operation, which must still call `finish`. */
 export type Abort = (reason: string) => void;

@@ -16,18 +16,20 @@ export interface OpenReplica {
   readonly disk: Disk;
 }
 
-/** Who is told what happens to replicas. */
+/** Receives notifications about replicas. */
 export interface ReplicaObserver {
-  /** It is ordered to become Primary. */
+  /** Called when a replica receives the command to become Primary. */
   promoting(replica: OpenReplica): void;
-  /** It became Primary. */
+  /** Called when a replica has become Primary. */
   promoted(replica: OpenReplica, epoch: number): void;
   /**
    * The volume submits these values to its disk, from block `first` on. A store may hold a write back
    * until the role has changed, so the {@linkcode SnapshotObserver} calls this if there is a store.
    */
   writes(replica: OpenReplica, first: number, values: Int32Array): void;
-  /** An operation of its disk failed; `flushes`: one that was to make the cache stable. */
+  /**
+   * Called when a disk operation has failed. `flushes` means that it should have flushed the cache.
+   */
   diskFailed(replica: OpenReplica, flushes: boolean): void;
   /** The state of the replica on this node changed. */
   reported(node: string, report: VolumeReport): void;
@@ -61,18 +63,17 @@ export interface SnapshotObserver {
   open(replica: StoringReplica, opening: Opening): Volume;
 }
 
-/** The data plane that is dialed. */
+/** A data plane that accepts connections. */
 export interface Listener extends EndHolder {
-  /** A connection comes in, on its thread. */
+  /** Accepts a connection. It is called on the data plane's thread. */
   accept(end: End): void;
 }
 
 /** What a data plane needs of its world. */
 export interface PlaneWorld extends StreamWorld {
   readonly replicas: ReplicaObserver;
-  /** The machine of this name. */
   machine(name: string): Endpoint;
-  /** Who has a volume open on a node; null: nobody. */
+  /** Returns the data plane of a volume on a node, or null if the volume is not open there. */
   planeOf(
     node: string,
     volume: string,
@@ -81,18 +82,18 @@ export interface PlaneWorld extends StreamWorld {
   readonly snapshots: SnapshotObserver;
 }
 
-/** The machine of an export, to a client that chooses one and weighs its answers. */
+/** What a simulated client needs to know about a machine to interpret its replies. */
 export interface Server {
-  /** Whether its clock stands still, or did a short while ago. */
+  /** Whether the clock is stopped, or was stopped less than a lease period ago. */
   readonly stale: boolean;
 }
 
-/** What a data plane needs of its machine, and shows of it to clients. */
+/** The part of a machine that a data plane and its clients use. */
 export interface PlaneHost extends Host, Endpoint, Server {
   readonly world: PlaneWorld;
   readonly bootId: string;
   readonly worker: { readonly heldUntil: number };
-  /** Something happens to the volume's thread. */
+  /** Runs an action on the volume's thread. */
   onWorker(action: () => void): void;
 }
 
@@ -100,11 +101,11 @@ export interface PlaneHost extends Host, Endpoint, Server {
 export interface MainThread {
   readonly agent: Core;
   readonly config: VolumeConfig;
-  /** Shared memory: written there, read here. */
+  /** Models the shared memory through which the main thread publishes the lease. */
   readonly leaseCell: { readonly epoch: number; readonly until: number };
-  /** Has something done there, as a message does. */
+  /** Runs an action on the main thread after the delay of a message. */
   post(action: () => void): void;
-  /** The volume asks, or answers an order. To be posted. */
+  /** Handles a request or a command result from the volume. It must be called through `post`. */
   asked(ask: VolumeAsk): void;
   /** The volume's state changed. */
   reported(report: VolumeReport): void;

@@ -1,10 +1,13 @@
 /** A restart in place, as the daemon performs it. */
 import type { Agent } from "./agent.ts";
 
-/** So long, in milliseconds, volumes may take to become Secondary. */
+/** How long the volumes may take to be demoted and closed, in milliseconds. */
 const PARK = 1000;
 
-/** Asks for the hold, parks the volumes, ends the run; `ended` is called unless that is refused. */
+/**
+ * Requests a hold, closes the volumes, ends the agent and calls `ended`. Nothing happens if the
+ * hold is refused.
+ */
 export function restartInPlace(agent: Agent, ended: () => void): void {
   const { machine } = agent;
   const { world } = machine;

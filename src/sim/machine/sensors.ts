@@ -32,7 +32,6 @@ export const GOOD_READINGS: Readings = {
   unready: false,
 };
 
-/** One for a machine. */
 export class Sensors {
   readonly #machine: Host;
   readings = GOOD_READINGS;
@@ -45,7 +44,7 @@ export class Sensors {
     this.#machine = machine;
   }
 
-  /** A run begins. */
+  /** Reports the current readings to a newly started agent. */
   begin(): void {
     const { barred } = this;
     this.barred = null;

@@ -7,13 +7,13 @@ import type { Action } from "../../resource/runner/runner_types.ts";
 import type { Host } from "./host.ts";
 import type { Abort, Part, Result } from "./part.ts";
 
-/** What is wrong with the services of a machine at the moment. */
+/** The current fault rates of a machine's services. */
 export interface Ailment {
   /** Probability that a start, stop or monitor fails. */
   fails: number;
-  /** Probability that one hangs until it is told to end. */
+  /** The probability that an operation hangs until it is aborted. */
   hangs: number;
-  /** Probability that a script says what is not so: that it started, stopped, or runs. */
+  /** The probability that an operation reports success without doing or checking anything. */
   lies: number;
 }
 
@@ -48,29 +48,28 @@ export class Service implements Part {
     return this.#up && !this.#suspended;
   }
 
-  /** An earlier run has left it running. */
+  /** Marks the service as running, because the previous agent left it running. */
   adopt(): void {
     this.#up = true;
   }
 
-  /** The lease is lost. */
+  /** Called when the lease has expired. */
   suspend(): void {
     this.#suspended = true;
   }
 
-  /** The lease is back. */
+  /** Called when the lease has been renewed. */
   resume(): void {
     this.#suspended = false;
   }
 
-  /** It ends by itself. */
+  /** Simulates a crash of the service. */
   die(): void {
     if (!this.#up) return;
     this.#up = false;
     this.#died("it exited unexpectedly");
   }
 
-  /** See Part. */
   run(action: Action, finish: (result: Result) => void): Abort {
     const { world, ailment } = this.#machine;
     const { chance } = world;
@@ -81,7 +80,7 @@ export class Service implements Part {
       finish(result);
     };
     const hangs = action !== "forcedStop" && chance.is(ailment.hangs);
-    // Addresses are the agent's own work: no script speaks for them.
+    // The agent manages addresses itself, so no script can report a false result for them.
     const lies = !this.#isAddress && action !== "forcedStop" && chance.is(ailment.lies);
     const fails = action !== "forcedStop" && chance.is(ailment.fails);
     if (action === "start") this.#suspended = false;

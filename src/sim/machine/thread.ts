@@ -1,6 +1,6 @@
 /** The threads of a simulated agent. */
 
-/** A thread of the agent: what happens to it waits while it is held up. */
+/** While a thread is paused, its actions are queued in `waiting`. */
 export class Thread {
   heldUntil = 0;
   waiting: (() => void)[] = [];

@@ -14,7 +14,7 @@ import type { Core } from "./host.ts";
 import type { MainThread, PlaneHost } from "./plane_host.ts";
 import type { Roster } from "../../protocol/shared.ts";
 
-/** Milliseconds between the threads, at most. */
+/** The maximum delay of a message between threads, in milliseconds. */
 const BETWEEN_THREADS = 0.5;
 
 /** The agent that a volume belongs to. */
@@ -28,13 +28,13 @@ export class VolumeShell implements MainThread {
   readonly config: VolumeConfig;
   readonly #disk: Disk;
   plane: DataPlane | null = null;
-  /** Shared memory: written here, read there. */
+  /** Models the shared memory from which the volume's thread reads the lease. */
   leaseCell = { epoch: 0, until: 0 };
   #report: VolumeReport | null = null;
   #promotion: { resolve(): void; reject(reason: string): void } | null = null;
   #demotion: ((clean: boolean) => void) | null = null;
   #closed: (() => void) | null = null;
-  /** The newest one: a volume that is not open yet gets it when it is. */
+  /** The newest group record, which is delivered when the volume opens. */
   #record: VolumeOrder | null = null;
   #ordersUntil = 0;
   #messagesUntil = 0;
@@ -45,7 +45,7 @@ export class VolumeShell implements MainThread {
     this.#disk = disk;
   }
 
-  /** Starts the volume's thread; a disk may come late. */
+  /** Starts the volume's thread, sometimes with a delay that models a slow disk. */
   open(): void {
     const { machine, state } = this.agent;
     const { options: { seed, deadtime, lateDisks } } = machine.world;
@@ -58,7 +58,7 @@ export class VolumeShell implements MainThread {
       machine.onWorker(() => {
         const found = newestSuperblock(this.#disk.metadata).superblock!;
         const peers = this.config.replicas.map(({ node }) => node);
-        // An operator has to look after such a disk: until then there is none.
+        // A disk that belongs to another replica stays unopened until an administrator fixes it.
         if (foreignReplica(found, { name: this.config.name, node: machine.name, peers }) !== null) {
           return;
         }
@@ -70,7 +70,7 @@ export class VolumeShell implements MainThread {
     });
   }
 
-  /** Passes an order on. */
+  /** Sends a command to the volume's thread. */
   order(order: VolumeOrder): void {
     if (order.type === "record") this.#record = order;
     this.#later("orders", () => this.plane?.turn(() => this.plane!.order(order)));
@@ -84,7 +84,7 @@ export class VolumeShell implements MainThread {
     );
   }
 
-  /** The lease of the volume's group. */
+  /** Publishes the group's lease to the volume's thread. */
   lease(epoch: number, until: number): void {
     const rounded = until === Infinity ? until : Math.floor(until * 1000) / 1000;
     this.leaseCell = { epoch, until: rounded };
@@ -105,21 +105,21 @@ export class VolumeShell implements MainThread {
     this.order({ type: "promote", epoch, version, lineage, record, shared });
   }
 
-  /** Makes it Secondary. */
+  /** Makes the replica Secondary. */
   demote(forced: boolean, done: (clean: boolean) => void): void {
     if (this.plane === null) return done(false);
     this.#demotion = done;
     this.order({ type: "demote", forced });
   }
 
-  /** Why it is no running resource; null: it is one. */
+  /** Returns why the volume fails its health check, or null if it is healthy. */
   illness(): string | null {
     if (this.#report?.role !== "Primary") return "it is not Primary";
     const { disk, throughPeer } = this.#report;
     return disk === "Diskless" && !throughPeer ? "its disk failed" : null;
   }
 
-  /** Ends it in order. */
+  /** Closes the volume cleanly, or abandons it after a timeout. */
   close(ended: () => void): void {
     this.#closed = ended;
     const { machine } = this.agent;
@@ -136,12 +136,10 @@ export class VolumeShell implements MainThread {
     this.plane?.end(power);
   }
 
-  /** A message from the volume's thread. */
   post(action: () => void): void {
     this.#later("messages", () => this.agent.machine.onMain(action));
   }
 
-  /** The volume's state changed. */
   reported(report: VolumeReport): void {
     const { world, name } = this.agent.machine;
     world.replicas.reported(name, report);
@@ -151,7 +149,6 @@ export class VolumeShell implements MainThread {
     });
   }
 
-  /** The volume asks, or answers an order. */
   asked(ask: VolumeAsk): void {
     switch (ask.type) {
       case "promoted":
@@ -177,7 +174,10 @@ export class VolumeShell implements MainThread {
     }
   }
 
-  /** In the order of asking, after the time that passes between threads. */
+  /**
+   * Runs an action after the delay of a message between threads. Messages in one direction stay in
+   * order.
+   */
   #later(way: "orders" | "messages", action: () => void): void {
     const { machine } = this.agent;
     const { schedule, chance, now } = machine.world;
