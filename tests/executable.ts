@@ -32,7 +32,7 @@ function lastChange(path: string): number {
 async function buildIfOld(): Promise<string> {
   const executable = `${ROOT}/dist/bascule`;
   await Deno.mkdir(`${ROOT}/dist`, { recursive: true });
-  // The kernel drops the lock with its owner, so a test run that was killed blocks nobody.
+  // The kernel releases the lock when its holder exits, so a killed test run cannot block others.
   const lock = await Deno.open(`${ROOT}/dist/.lock`, { create: true, write: true });
   try {
     await lock.lock(true);
@@ -45,8 +45,8 @@ async function buildIfOld(): Promise<string> {
       surroundings: await currentSurroundings(),
       say: () => {},
     });
-    // Dated as its sources were when the build began, so that a change during the build makes it old
-    // again; a millisecond later, since the conversion to seconds may round down.
+    // Use the sources' timestamp from before the build, so that an edit during the build causes
+    // another one. Add a millisecond, because the conversion to seconds may round down.
     await Deno.utime(executable, (changed + 1) / 1000, (changed + 1) / 1000);
     return executable;
   } finally {
@@ -57,9 +57,9 @@ async function buildIfOld(): Promise<string> {
 let built: Promise<string> | undefined;
 
 /**
- * The path of an executable made from the sources as they are.
+ * Returns the path of an executable that is built from the current sources.
  *
- * @throws with the compiler's message when it cannot be made
+ * @throws with the compiler's message if the build fails
  */
 export function basculeExecutable(): Promise<string> {
   built ??= buildIfOld();

@@ -1,4 +1,4 @@
-/** fast-check, which draws from the seed of the tests. */
+/** Re-exports fast-check, configured with the tests' fixed seed. */
 import fc from "fast-check";
 import { SEED } from "./seed.ts";
 

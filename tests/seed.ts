@@ -1,6 +1,6 @@
 /**
- * What tests draw from: always the same, so that a commit has one verdict however often it is tested.
- * `BASCULE_SEED` gives other draws.
+ * The seed of all randomized tests. It is fixed so that a commit always has the same result.
+ * `BASCULE_SEED` overrides it.
  */
 export const SEED = Number(Deno.env.get("BASCULE_SEED") ?? 1);
 

@@ -1,8 +1,8 @@
-/** Programs, as a user's shell runs them. */
+/** Runs external programs and shell scripts in tests. */
 import assert from "node:assert/strict";
 import { testUnless, whyNot } from "./needs.ts";
 
-/** Runs a command to its end: exit code, standard output, standard error. */
+/** Runs a command, and returns its exit code, standard output and standard error. */
 export async function ran(
   [program = "", ...args]: readonly string[],
   options: Deno.CommandOptions = {},
@@ -15,7 +15,7 @@ export async function ran(
   return [code, new TextDecoder().decode(stdout), new TextDecoder().decode(stderr)];
 }
 
-/** What a script prints in a directory; it has to succeed. */
+/** Runs a shell script in a directory, asserts that it succeeds, and returns its output. */
 export async function sh(cwd: string, script: string): Promise<string> {
   const [code, out, err] = await ran(["sh", "-ec", script], { cwd });
   assert.equal(code, 0, `${script}\n${out}${err}`);

@@ -26,14 +26,17 @@ function assertNone(problems: readonly string[], rule: string): void {
   assert.ok(problems.length === 0, `${rule}:\n  ${problems.join("\n  ")}`);
 }
 
-/** Words that, as code, reach outside a pure file; the linter knows more, and knows names apart. */
+/**
+ * Matches the names through which code has side effects. The lint rule checks more of them, and
+ * also resolves scopes.
+ */
 const IMPURE_CODE =
   /(?<![.\w$])(?:Deno|async|await|Promise|Date|performance|console|globalThis|set(?:Timeout|Interval|Immediate)|queueMicrotask|fetch|FinalizationRegistry|WeakRef)\b(?!\s*\??:)|\bMath\s*\.\s*random|\bimport\s*(?:\(|\.\s*meta)|(?<![.\w$])crypto\s*\./;
 
 const PURE_BUILTINS = ["node:zlib", "node:crypto", "node:buffer"];
 const PURE_LIBRARIES = ["@noble/hashes/hmac.js", "@noble/hashes/sha2.js"];
 
-Deno.test("pure folders hold no word that reaches outside", () => {
+Deno.test("pure folders use no clocks, randomness, promises or I/O", () => {
   const within = (path: string) => isPure(path) || path.startsWith("src/import/");
   const problems = SOURCES.filter(within).flatMap((path) =>
     codeOf(textOf(path)).split("\n").flatMap((line, index) => {
@@ -51,7 +54,7 @@ Deno.test("pure folders import pure files and pure built-ins only", () => {
   assertNone(problems, "a pure file must import nothing impure");
 });
 
-Deno.test("the check by text sees code, and only code", () => {
+Deno.test("the textual purity check ignores comments, strings and property names", () => {
   const seen = (source: string) => IMPURE_CODE.test(codeOf(source));
   for (
     const source of [
@@ -106,7 +109,7 @@ Deno.test("deno lint, as configured, refuses a planted impurity and a long funct
   }
 });
 
-Deno.test("the arrows between folders run one way", () => {
+Deno.test("imports between top-level folders follow the defined layers", () => {
   const problems = IMPORTS.flatMap(({ from, to }) => {
     if (!/^(src|tests|tools)\/|^main\.ts$/.test(to)) return [];
     const [here, there] = [layerOf(from), layerOf(to)];
@@ -151,24 +154,24 @@ function findCycle(imports: readonly Import[]): string[] | undefined {
   return undefined;
 }
 
-Deno.test("no file needs itself, at any distance, to be loaded", () => {
+Deno.test("files have no cycle of runtime imports", () => {
   assert.deepEqual(findCycle(IMPORTS.filter((edge) => !edge.typeOnly)), undefined);
   const edge = (from: string, to: string): Import => ({ from, to, typeOnly: false });
   assert.deepEqual(findCycle([edge("a", "b"), edge("b", "c"), edge("c", "b")]), ["b", "c", "b"]);
 });
 
-Deno.test("no file names itself, at any distance, not even in types", () => {
+Deno.test("files have no import cycle, even through types", () => {
   assert.deepEqual(findCycle(IMPORTS), undefined);
 });
 
-Deno.test("no folder needs what needs it", () => {
+Deno.test("folders have no import cycle", () => {
   const folders = new Set(SOURCES.map((path) => dirname(path)).filter((path) => path !== "."));
   const circles = ["src", "tools", "tools/bench", ...folders]
     .filter((each) => floorsOf(roomsOf(each)).circles.length > 0);
   assertNone(circles, 'a circle; "deno task graph FOLDER" shows it');
 });
 
-Deno.test("within a part, nothing imports from a floor above its own", () => {
+Deno.test("no subfolder imports from a higher sublayer of its folder", () => {
   const problems = Object.entries(SUBLAYERS).flatMap(([part, floors]) => {
     const floorOf = (path: string) => {
       const at = floors.indexOf(path.slice(part.length + 1).split("/")[0]!);
@@ -221,7 +224,7 @@ Deno.test("no exported variable can be reassigned", () => {
   assertNone(found, "the executable copies imported values (tools/compile/chunks.ts)");
 });
 
-Deno.test("files are small and named for what they are", () => {
+Deno.test("files respect the length limits and have no vague names", () => {
   const lengths = new Map(
     FILES.filter((path) => /\.(ts|js|c|h|sh|html|css|toml)$|\/run$/.test(path))
       .map((path) => [path, linesOfCode(textOf(path))]),
@@ -239,11 +242,11 @@ Deno.test("files are small and named for what they are", () => {
   assertNone(vague, "name a file by the one thing it is about");
 });
 
-Deno.test("no package.json below the root, and no lock of npm: deno would resolve imports by them", () => {
+Deno.test("there is no nested package.json or npm lock file that could affect Deno's imports", () => {
   assertNone(FILES.filter((path) => /(\/package|package-lock)\.json$/.test(path)), "remove");
 });
 
-Deno.test("each part has its tests, in the folder of the same name", () => {
+Deno.test("each source folder has tests in the folder of the same name", () => {
   const parts = new Set(
     SOURCES.filter((path) => !path.endsWith("/types.ts") && path !== "main.ts").map(layerOf),
   );
@@ -276,7 +279,7 @@ Deno.test("CONTRIBUTING.md says why each npm package is there", () => {
   assertNone(idle, "mapped in deno.json, imported nowhere");
 });
 
-Deno.test("links between the documents lead somewhere", () => {
+Deno.test("all links between the documents have a target", () => {
   const anchors = (path: string) =>
     [...textOf(path).matchAll(/^#+ (.*)$/gm)].map(([, title]) =>
       title!.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-")
@@ -293,7 +296,7 @@ Deno.test("links between the documents lead somewhere", () => {
   assertNone(lost, "links to nowhere");
 });
 
-Deno.test("nothing is left for later, and nothing speaks of a place that readers do not have", () => {
+Deno.test("no file contains a to-do marker or a reference that readers cannot follow", () => {
   const later = new RegExp(
     `\\b(${["TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK"].join("|")})\\b`,
   );
@@ -316,7 +319,7 @@ Deno.test("nothing is left for later, and nothing speaks of a place that readers
   assertNone(problems, "to be mended");
 });
 
-Deno.test("every mutation still fits the code that it changes", () => {
+Deno.test("every mutation still applies to the code, and has a unique name and number", () => {
   for (const mutation of MUTATIONS) checkPatches(mutation);
   const names = MUTATIONS.flatMap(({ name, number }) => [name, String(number)]);
   assert.equal(new Set(names).size, names.length, "names and numbers are unique");
@@ -331,7 +334,7 @@ Deno.test("each task of deno.json runs something that exists", () => {
   assertNone(problems, "missing scripts");
 });
 
-Deno.test("no test runs alone, and none is switched off but by what a machine lacks", () => {
+Deno.test("no test uses .only, and tests are skipped only for missing prerequisites", () => {
   const problems = FILES.filter((path) => {
     if (!path.startsWith("tests/") || path === "tests/tidy_test.ts") return false;
     return /\.test\s*\.\s*only\b|\bonly\s*:\s*true/.test(codeOf(textOf(path))) ||

@@ -72,38 +72,43 @@ import { type Trace, World } from "./world.ts";
 import { SharedClient } from "./shared_client.ts";
 import { SnapshotUser } from "./snapshot_user.ts";
 
-/** How a run ended. */
+/** The result and statistics of one simulation. */
 export interface Outcome {
   readonly seed: number;
   /** Simulated milliseconds. */
   readonly simulated: number;
-  /** Events that happened. */
+  /** The number of scheduled tasks that ran. */
   readonly events: number;
-  /** Requests of clients that were answered. */
+  /** The number of client requests that were answered. */
   readonly answered: number;
-  /** Times that a group was started somewhere. */
+  /** The number of group starts on all nodes. */
   readonly starts: number;
   readonly faultCount: number;
-  /** What was done to the world, in order. */
+  /** The faults that were applied, in order. */
   readonly faults: readonly TimedFault[];
-  /** Simulated milliseconds until all was well after everything was repaired. */
+  /** The simulated milliseconds from the repair of all faults until the cluster was healthy. */
   readonly recovery: number;
-  /** The journal rules under which something was noted. */
+  /** The rule names of all logged events. */
   readonly rules: readonly string[];
-  /** The broken promise; null: all were kept. */
+  /** The description of the violated guarantee, or null if all guarantees held. */
   readonly violation: string | null;
 }
 
-/** After everything is repaired all must be well within so many times deadtime. */
+/**
+ * The number of deadtimes within which the cluster must be healthy after all faults are repaired.
+ */
 const RECOVERY = 60;
-/** So often in a world it is asked what would be found if everything stopped. */
+/** The average number of durability checks in one simulation. */
 const LOOKS = 8;
 
-/** What a run is given besides its options. */
+/** The optional arguments of a simulation. */
 export interface Run {
   /** Receives the timeline. */
   readonly trace?: Trace | null;
-  /** What goes wrong; null: it is drawn. What was drawn in a run gives that run again. */
+  /**
+   * The faults to replay, or null to generate them. Replaying the faults of an outcome reproduces
+   * that simulation.
+   */
   readonly faults?: readonly TimedFault[] | null;
   /** Called with the world before anything happens in it. */
   readonly prepare?: (world: World) => void;
@@ -122,7 +127,7 @@ export function simulate(
   let violation: string | null = null;
   try {
     recovery = live(world, injector, faults);
-    // What was written and read while two served is no one history.
+    // The reads and writes of a volume that had a split brain need not form one history.
     for (const [volume, history] of world.histories) {
       if (!world.survivors?.wasApart(volume)) history.check();
     }
@@ -150,7 +155,7 @@ export function simulate(
   };
 }
 
-/** Machines that are off, a whole network, empty disks. */
+/** Creates a world with stopped machines, a healthy network and empty disks. */
 export function buildWorld(options: Options, config: Config, trace: Trace | null): World {
   const { seed } = options;
   const world = new World(options, config, SeededRandom.named(seed, "world"), trace);
@@ -163,7 +168,8 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
   world.registers = new RegisterWatch(config.nodes.length, apart);
   world.fences = new Fences(world);
   if (apart) world.survivors = new Survivors(world);
-  // One slow clock among fast ones stretches a lease most against the refusal of the others.
+  // The worst case for leases is one slow clock among fast ones, because the owner's lease then
+  // ends late and the voters' protection of it ends early.
   const clocks = SeededRandom.named(seed, "clocks");
   const odd = clocks.is(0.3) ? clocks.below(Math.min(2, config.nodes.length)) : -1;
   world.nodes.forEach(({ name }, index) => {
@@ -192,7 +198,7 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
   return world;
 }
 
-/** Blocks that clients touch: neighbours, and some far away. */
+/** Picks the random blocks that clients access. */
 function hotBlocks(count: number, size: number, chance: SeededRandom): number[] {
   const blocks = new Set<number>();
   while (blocks.size < Math.min(count, size / 4096)) blocks.add(chance.below(size / 4096));
@@ -201,7 +207,7 @@ function hotBlocks(count: number, size: number, chance: SeededRandom): number[] 
 
 interface VolumeClients {
   readonly name: string;
-  /** More when the volume has grown. */
+  /** The blocks that clients access. More are added when the volume grows. */
   readonly blocks: readonly number[];
   readonly clients: readonly (Client | SharedClient)[];
 }
@@ -221,7 +227,7 @@ export function buildClients(world: World): VolumeClients[] {
   });
 }
 
-/** Both phases. Gives how long it took until all was well. */
+/** Runs all phases of a simulation, and returns the recovery time. */
 function live(world: World, injector: Injector, faults: readonly TimedFault[] | null): number {
   const { schedule, machines, options } = world;
   const chance = SeededRandom.named(options.seed, "start");
@@ -230,7 +236,8 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
   const volumes = buildClients(world);
   const clients = volumes.flatMap((each) => each.clients);
   for (const machine of machines) {
-    // Where the trouble is shorter than deadtime, its repair may have started the machine.
+    // If the fault phase is shorter than deadtime, the final repair may already have started the
+    // agent.
     schedule.after(chance.between(0, options.deadtime), () => machine.agent ?? machine.start());
   }
   for (const client of clients) client.start();
@@ -264,7 +271,7 @@ function live(world: World, injector: Injector, faults: readonly TimedFault[] | 
   return recovery;
 }
 
-/** Everything is repaired, and the cluster must become well. Returns how long that took. */
+/** Repairs all faults and checks that the cluster becomes healthy. Returns how long that took. */
 function recover(world: World, injector: Injector, volumes: readonly VolumeClients[]): number {
   const { schedule, options } = world;
   injector.stop();
@@ -276,7 +283,7 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
     return complaint(world);
   });
   const recovery = schedule.now - repaired;
-  // It stays so, while clients go on; then they end.
+  // Keep the clients running until the last repair is over, and then stop them.
   schedule.run(
     Math.max(schedule.now, repaired + REPAIR_TIME * options.deadtime) + 2 * options.deadtime,
   );
@@ -300,7 +307,7 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
   return recovery;
 }
 
-/** At random moments: what if everything stopped now? */
+/** Checks at random moments that the state on disk would survive a power failure. */
 function lookNowAndThen(world: World): void {
   const { schedule, options } = world;
   const chance = SeededRandom.named(options.seed, "looks");
@@ -326,7 +333,7 @@ function waitUntilWell(world: World, limit: number, what: () => string | null): 
   }
 }
 
-/** The last word of every block. */
+/** Reads every block once more, so that its final value becomes part of the history. */
 function readAll(world: World, client: Client | SharedClient, blocks: readonly number[]): void {
   const { schedule, options } = world;
   for (const block of blocks) {

@@ -16,54 +16,57 @@ import type { World } from "./world.ts";
 import { clientInterfaces } from "./ground/client_networks.ts";
 import type { Machine } from "./machine/machine.ts";
 
-/** Volumes are simulated with so many blocks of 4 KiB at most. */
+/** The maximum size of a simulated volume, in 4 KiB blocks. */
 export const MOST_BLOCKS = 2048;
-/** A new cluster has so many times initdead to become well. */
+/** The time that a new cluster may take to become healthy, as a multiple of `initdead`. */
 const PATIENCE = 3;
 
 /** One line of a timeline. */
 export interface Entry {
-  /** Milliseconds since all was well. */
+  /** The milliseconds since the cluster first became healthy. */
   readonly at: number;
-  /** A node, `you` for what the user lets happen, or `clients` for what they see. */
+  /**
+   * A node's name, `you` for a fault that the user requested, or `clients` for a change in
+   * availability.
+   */
   readonly who: string;
-  /** The rule that was applied; empty: this is no decision. */
+  /** The rule name of a logged event, or an empty string for other lines. */
   readonly rule: string;
   readonly text: string;
   readonly level: Note["level"];
-  /** What was known. */
+  /** The facts on which the decision was based. */
   readonly known: Note["known"];
 }
 
-/** What a client of a group saw. */
+/** A period in which clients could not reach a group. */
 export interface Outage {
   readonly group: string;
   readonly from: number;
-  /** Infinity: to the end. */
+  /** Infinity if the group was still unavailable when the simulation ended. */
   readonly to: number;
-  /** Nodes before and after; empty: none. */
+  /** The active nodes before and after the outage, or an empty string if there was none. */
   readonly before: string;
   readonly after: string;
 }
 
-/** How it was in the end. */
+/** The state of the cluster at the end of the simulation. */
 export interface EndState {
   readonly outages: readonly Outage[];
-  /** Lines about nodes, groups and volumes. */
+  /** Human-readable states of the nodes, groups and volumes. */
   readonly nodes: readonly { readonly name: string; readonly state: string }[];
   readonly groups: readonly { readonly name: string; readonly state: string }[];
   readonly volumes: readonly { readonly name: string; readonly state: string }[];
-  /** The broken promise; null: none was. */
+  /** The description of the violated guarantee, or null if all guarantees held. */
   readonly violation: string | null;
 }
 
-/** What to let happen. */
+/** The scenario that the user wants to simulate. */
 export interface Script {
-  /** Times count from when all is well. */
+  /** The faults, with times relative to the moment at which the cluster first became healthy. */
   readonly happenings: readonly TimedFault[];
-  /** When to stop looking. */
+  /** The length of the simulation in milliseconds. */
   readonly until: number;
-  /** Draws latencies, nothing else. */
+  /** The seed affects only details such as latencies, and not the faults. */
   readonly seed: number;
 }
 
@@ -89,7 +92,10 @@ export function whatIf(config: Config, script: Script, tell: (entry: Entry) => v
   return { ...endState(world), outages: watch.outages(), violation };
 }
 
-/** Sizes do not matter to what is decided, only to how long a resync takes. */
+/**
+ * Limits the sizes of the volumes, which affect only the duration of a resync and not the cluster's
+ * decisions.
+ */
 function shrunkVolumes(config: Config): Config {
   const volumes = config.volumes.map((volume) => ({
     ...volume,
@@ -116,7 +122,7 @@ function optionsFor({ cluster, nodes, volumes }: Config, { seed }: Script): Opti
   };
 }
 
-/** Starts every agent, and clients, and waits until all is well. */
+/** Starts all agents and clients, and waits until the cluster is healthy. */
 function boot(world: World): void {
   const { schedule, machines, config: { cluster } } = world;
   const chance = SeededRandom.named(world.options.seed, "start");
@@ -133,13 +139,13 @@ function boot(world: World): void {
   }
 }
 
-/** Turns what happens in a world into a timeline, and watches where groups answer. */
+/** Builds the timeline, and tracks on which nodes each group is available. */
 class Watch {
   readonly #world: World;
   readonly #groups: readonly GroupConfig[];
   readonly #tell: (entry: Entry) => void;
   #zero = 0;
-  /** By group: where it answers. */
+  /** The nodes on which each group is currently available. */
   readonly #where = new Map<string, string>();
   readonly #dark = new Map<string, { from: number; before: string }>();
   readonly #outages: Outage[] = [];
@@ -158,7 +164,9 @@ class Watch {
     world.onSaid = (who, text) => this.#said(who, text);
   }
 
-  /** Looks where every group answers now. Never stops the world. */
+  /**
+   * Updates the availability of all groups. It returns false so that the schedule keeps running.
+   */
   look(): boolean {
     for (const { name } of this.#groups) this.#lookAt(name);
     return false;
@@ -218,7 +226,10 @@ class Watch {
     this.#line(who, rule, `${about}${text}`, level, known);
   }
 
-  /** What is done, and what becomes of agents; not what clients ask all the time. */
+  /**
+   * Adds the lines about faults and agent processes to the timeline, and omits those about client
+   * requests.
+   */
   #said(who: string, text: string): void {
     const [, mark, rest] = /^(\.\.\.|---) (.*)$/.exec(text) ?? [];
     if (mark !== undefined) this.#line(who === "sim" ? "you" : who, "", rest!);

@@ -24,13 +24,16 @@ import type { Machine } from "./machine/machine.ts";
 import { SharingWatch } from "./checks/sharing_watch.ts";
 import { SnapshotWatch } from "./checks/snapshot_watch.ts";
 
-/** What shows where somebody forgot to say what was meant. */
+/** Matches the traces of a missing or unformatted value in a logged event. */
 const MEANINGLESS = /\bundefined\b|\bNaN\b|\[object /;
 
 /** Receives one line of the timeline. */
 export type Trace = (line: string) => void;
 
-/** A simulated world. Its parts are set once by whoever builds it. */
+/**
+ * A simulated cluster with its checkers. `buildWorld` sets the fields that the constructor does
+ * not.
+ */
 export class World {
   readonly schedule = new Schedule();
   readonly options: Options;
@@ -41,14 +44,14 @@ export class World {
   file: Config;
   /** The names of the groups in all variants. */
   readonly groupNames: Set<string>;
-  /** All nodes that some variant names: those of `config` first. */
+  /** The nodes of all variants, beginning with those of `config`. */
   readonly nodes: NodeConfig[];
   readonly machines: Machine[] = [];
-  /** Draws of network, disks and other latencies. */
+  /** The shared random stream, which is used for latencies and similar details. */
   readonly chance: SeededRandom;
   readonly trace: Trace | null;
   network!: Network;
-  /** By volume: what its clients saw. */
+  /** The requests that the clients of each volume have made. */
   readonly histories = new Map<string, History>();
   registers!: RegisterWatch;
   readonly bearers = new Bearers(this);
@@ -65,25 +68,31 @@ export class World {
   readonly snapshots: SnapshotWatch = new SnapshotWatch(this);
   readonly pair: PairWatch = new PairWatch(this);
   fences!: Fences;
-  /** What is still promised where two may serve; null: everything is. */
+  /**
+   * The checker of the weaker guarantees if a split brain is permitted, or null if all guarantees
+   * apply.
+   */
   survivors: Survivors | null = null;
-  /** How often a group was started somewhere. */
+  /** The number of group starts on all nodes. */
   starts = 0;
-  /** How often that was with what an earlier run had left. */
+  /** The number of starts that adopted resources from a previous agent. */
   adoptions = 0;
   /** The virtual machines, by group. */
   readonly guests = new Map<string, Guest>();
   /** The nodes whose services or disks have had a fault. */
   readonly harmed = new Set<string>();
-  /** The journal rules under which something was noted. */
+  /** The rule names of all events logged so far. */
   readonly rules = new Set<string>();
-  /** By group, in worlds with guards. */
+  /**
+   * The node and epoch of each group's start with the highest epoch. It is kept only in worlds with
+   * guards.
+   */
   readonly newestStarts = new Map<string, { readonly node: string; readonly epoch: number }>();
-  /** Told of every PREPARE that a machine sends. */
+  /** Called for every PREPARE that a machine sends. */
   onPrepare: (who: string) => void = () => {};
-  /** Told of every note of a machine's core or volume. */
+  /** Called for every event that a core or a volume logs. */
   onNote: (who: string, note: Note) => void = () => {};
-  /** Told of every line of the timeline that is no note; null: nobody listens. */
+  /** If set, it is called for every line of the timeline other than logged events. */
   onSaid: ((who: string, text: string) => void) | null = null;
 
   constructor(options: Options, config: Config, chance: SeededRandom, trace: Trace | null) {
@@ -101,7 +110,7 @@ export class World {
     this.trace = trace;
   }
 
-  /** Milliseconds since the beginning. */
+  /** The simulated time in milliseconds. */
   get now(): number {
     return this.schedule.now;
   }
@@ -120,19 +129,18 @@ export class World {
     return this.histories.get(volume)!;
   }
 
-  /** The machine of this name. */
   machine(name: string): Machine {
     const machine = this.machines.find((each) => each.name === name);
     if (machine === undefined) throw new Error(`there is no machine named ${name}`);
     return machine;
   }
 
-  /** Who has a volume open on a node; null: nobody. */
+  /** Returns the data plane of a volume on a node, or null if the volume is not open there. */
   planeOf(node: string, volume: string): DataPlane | null {
     return this.machine(node).agent?.volumes.get(volume)?.plane ?? null;
   }
 
-  /** A line of the timeline. `text` is made only if somebody reads it. */
+  /** Adds a line to the timeline. `text` is evaluated only if the timeline is being recorded. */
   say(who: string, text: () => string): void {
     this.onSaid?.(who, text());
     if (this.trace !== null) this.#trace(who, text());
@@ -142,7 +150,7 @@ export class World {
     this.trace?.(`${this.now.toFixed(1).padStart(10)}  ${who.padEnd(4)}  ${text}`);
   }
 
-  /** A note of a core or a volume as a line of the timeline. */
+  /** Passes an event that a core or a volume has logged to the checkers and the timeline. */
   note(who: string, note: Note): void {
     if (note.rule === "start") this.starts++;
     checkExplained(who, note);
@@ -156,8 +164,9 @@ export class World {
   }
 
   /**
-   * Whether two machines answer for the address of a group: at most one may. Asked after every change.
-   * A machine whose clock stood still cannot know that its lease ran out: it is forgiven for a while.
+   * Checks after every change that at most one machine holds each group's address (P3). A machine
+   * whose clock was stopped is exempt for one lease period, because it cannot know that its lease
+   * has expired.
    */
   checkOneOwner(): void {
     if (this.variants.length > 1 && this.options.layout !== "" && this.survivors === null) {
@@ -186,7 +195,7 @@ export class World {
   }
 }
 
-/** Every decision explains itself, in words that mean something. */
+/** Checks that an event has a text, and contains no values such as `undefined` or `NaN` (P6). */
 function checkExplained(who: string, { rule, text, known }: Note): void {
   const words = [rule, text, ...Object.entries(known).flat()].map(String);
   if (text !== "" && !words.some((word) => MEANINGLESS.test(word))) return;

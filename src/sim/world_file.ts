@@ -6,28 +6,28 @@
 import { FAULT_NAMES, type TimedFault } from "./faults/faults.ts";
 import { type Options, PLAIN } from "./ground/options.ts";
 
-/** What a file holds. */
+/** The content of a world file. */
 export interface SavedWorld {
-  /** The promise that it broke when it was saved. */
+  /** A description of the violation that the world showed when it was saved. */
   readonly found?: string;
   readonly options: Options;
   readonly faults: readonly TimedFault[];
 }
 
-/** A line that cannot be read; the message names it. */
+/** A world file is invalid. The message gives the file and the line. */
 export class WorldFileError extends Error {
   override readonly name = "WorldFileError";
 }
 
-/** The lines of a world, without line ends. */
+/** Serializes a world as JSON lines, without newlines. */
 export function worldLines({ found, options, faults }: SavedWorld): string[] {
   return [JSON.stringify({ found, options }), ...faults.map((fault) => JSON.stringify(fault))];
 }
 
 /**
- * Reads a world. Options that it does not name are as they were before there were any.
+ * Parses a world file, or throws a {@linkcode WorldFileError}. Missing options get their defaults.
  *
- * @param file its name, for messages. Throws a {@linkcode WorldFileError}.
+ * @param file the file's name, for error messages
  */
 export function parseWorld(text: string, file: string): SavedWorld {
   let options: Options | undefined;
@@ -62,7 +62,7 @@ function parseLine(line: string, where: string): Record<string, unknown> {
     const value: unknown = JSON.parse(line);
     if (typeof value === "object" && value !== null) return value as Record<string, unknown>;
   } catch {
-    // Said below.
+    // The error below covers this case too.
   }
   throw new WorldFileError(
     `${where}: this line is not a JSON object. Create a valid file with --seed N --save FILE`,

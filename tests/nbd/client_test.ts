@@ -54,7 +54,7 @@ const isReady = (events: Events) => events.info !== undefined;
 
 const INFO_EXPORT = "0000 0000000000100000 0d6d";
 
-Deno.test("the client negotiates step by step, byte for byte", () => {
+Deno.test("the client sends exactly the expected bytes at each step of the handshake", () => {
   const { events, client } = startClient({ exportName: "data", contexts: ["base:allocation"] });
   assert.equal(events.take(), "");
   client.consume(bytes(GREETING));
@@ -83,8 +83,8 @@ Deno.test("the client negotiates step by step, byte for byte", () => {
   assert.equal(events.take(), hex(request(NBD_CMD.DISC, { cookie: "0000000000000001" })));
 });
 
-Deno.test("the client makes do with less", () => {
-  // No structured replies, no GO.
+Deno.test("the client falls back to older handshakes if the server lacks features", () => {
+  // This server supports neither structured replies nor GO.
   const { events, client } = startClient({ exportName: "data", contexts: ["base:allocation"] });
   client.consume(bytes(GREETING, reply(8, 0x80000001), reply(7, 0x80000001)));
   assert.ok(events.take().endsWith(hex(option(1, text("data")))));
@@ -92,7 +92,7 @@ Deno.test("the client makes do with less", () => {
   assert.equal(events.info?.structured, false);
   assert.equal(events.info?.maximumPayload, MAX_PAYLOAD);
 
-  // Neither fixed newstyle nor the omission of zeroes.
+  // This server supports neither FIXED_NEWSTYLE nor NO_ZEROES.
   const old = startClient({ exportName: "data" });
   old.client.consume(bytes("4e42444d41474943 49484156454f5054 0000"));
   assert.equal(old.events.take(), hex(bytes("00000000", option(1, text("data")))));
@@ -102,14 +102,14 @@ Deno.test("the client makes do with less", () => {
   assert.equal(old.events.info?.size, 1 << 20);
 });
 
-Deno.test("a refused export fails with the server's words, after an ABORT", () => {
+Deno.test("if the export is refused, the client sends ABORT and reports the server's message", () => {
   const { events, client } = startClient({ exportName: "none", structured: false });
   client.consume(bytes(GREETING, reply(7, 0x80000006, text("no such thing"))));
   assert.ok(events.take().endsWith(hex(option(2))));
   assert.deepEqual(events.failures, [`the server refused export "none": no such thing`]);
 });
 
-Deno.test("a server that breaks the protocol fails the client once", () => {
+Deno.test("the client reports exactly one failure if the server violates the protocol", () => {
   const ready = bytes(GREETING, reply(8, 1), reply(7, 3, INFO_EXPORT), reply(7, 1));
   const cookie = "0000000000000001";
   const cases: Record<string, Uint8Array> = {
@@ -150,7 +150,7 @@ Deno.test("a server that breaks the protocol fails the client once", () => {
   }
 });
 
-Deno.test("an answer to BLOCK_STATUS that makes no sense fails the client", () => {
+Deno.test("the client fails on a malformed BLOCK_STATUS reply", () => {
   const greeted = (style: number) =>
     bytes(
       GREETING,
@@ -213,7 +213,10 @@ Deno.test("an answer to BLOCK_STATUS that makes no sense fails the client", () =
   }
 });
 
-/** A client and a server, joined; bytes flow, in pieces of `step`, when `pump` is called. */
+/**
+ * Connects a client to a server. Calling `pump` transfers the pending bytes in pieces of size
+ * `step`.
+ */
 function join(options: NbdClientOptions, step = 1 << 16) {
   const memory = new Uint8Array(DATA.size);
   const toClient: Uint8Array[] = [];
@@ -245,7 +248,7 @@ const ALL: NbdClientOptions = {
   contexts: ["base:allocation", "x-bascule:dirty"],
 };
 
-Deno.test("client and server agree, whatever was negotiated", () => {
+Deno.test("client and server interoperate with each handshake method and reply style", () => {
   for (const method of ["go", "export-name"] as const) {
     for (const structured of [false, true]) {
       const { events, client, pump, server } = join({ ...ALL, method, structured }, 7);
@@ -273,7 +276,7 @@ Deno.test("client and server agree, whatever was negotiated", () => {
   }
 });
 
-Deno.test("many requests at once, answered in reverse, match a model of the disk", () => {
+Deno.test("concurrent requests that are answered in reverse order match a model of the disk", () => {
   const operation = fc.record({
     type: fc.constantFrom(NBD_CMD.WRITE, NBD_CMD.WRITE_ZEROES, NBD_CMD.READ, NBD_CMD.FLUSH),
     offset: fc.nat(60000),
@@ -298,7 +301,7 @@ Deno.test("many requests at once, answered in reverse, match a model of the disk
             client.submit({ type, offset, length });
             model.fill(0, offset, offset + length);
           } else if (type === NBD_CMD.READ) {
-            // Garbage in the buffer must not survive where a hole is told.
+            // Fill the buffer with garbage to check that the client zeroes holes.
             client.submit({ type, offset, length, data: new Uint8Array(length).fill(0xee) });
           } else {
             client.submit({ type });
@@ -320,7 +323,7 @@ Deno.test("many requests at once, answered in reverse, match a model of the disk
   );
 });
 
-Deno.test("block status tells the extents of every context", () => {
+Deno.test("BLOCK_STATUS reports the extents of every selected context", () => {
   const { client, pump } = join(ALL);
   client.submit({ type: NBD_CMD.WRITE, offset: 4096, data: new Uint8Array(10).fill(1) });
   const status = client.submit({ type: NBD_CMD.BLOCK_STATUS, offset: 2048, length: 8192 });
@@ -338,7 +341,7 @@ Deno.test("block status tells the extents of every context", () => {
   assert.equal(one.extents.length, 2);
 });
 
-Deno.test("a READ that fails is an error in both reply forms, and the connection goes on", () => {
+Deno.test("a failed READ leaves the connection usable, with simple and structured replies", () => {
   for (const structured of [false, true]) {
     const { server, client, pump } = join({ ...ALL, structured });
     server.badOffset = 512;

@@ -32,7 +32,8 @@ import {
 } from "./fixtures.ts";
 import { MemoryServer } from "./memory_server.ts";
 
-// The EXTENDED_HEADERS extension: 32-byte headers, 64-bit lengths, payloads where a flag says so.
+// Tests the EXTENDED_HEADERS extension, which has 32-byte headers, 64-bit lengths and a flag for
+// payloads.
 
 const { READ, WRITE, DISC, FLUSH, TRIM, WRITE_ZEROES, BLOCK_STATUS } = NBD_CMD;
 const { FUA, PAYLOAD_LEN, REQ_ONE } = NBD_CMD_FLAG;
@@ -66,7 +67,7 @@ function outcomes(sink: RecordingSink) {
   );
 }
 
-Deno.test("extended headers are acknowledged, take no data, and rule out a step back", () => {
+Deno.test("EXTENDED_HEADERS takes no data and rules out a later STRUCTURED_REPLY", () => {
   const { session, sink } = startSession();
   feed(session, "00000003", option(8), option(11), option(8));
   assert.ok(sink.sent.includes(hex(reply(11, 1))));
@@ -96,7 +97,7 @@ Deno.test("the payload form of BLOCK_STATUS is offered with contexts and extende
   assert.equal(offered(sink), false);
 });
 
-Deno.test("requests with extended headers, whole and cut anywhere", () => {
+Deno.test("extended requests are parsed correctly however the stream is split", () => {
   const stream = bytes(
     request(READ, { offset: 4096, length: 512 }),
     request(WRITE, { flags: PAYLOAD_LEN | FUA, offset: 8192, length: 4 }),
@@ -127,7 +128,7 @@ Deno.test("a compact header after extended ones were negotiated drops the connec
   assert.deepEqual(outcomes(sink), [["drop", undefined]]);
 });
 
-Deno.test("a length of 64 bits is understood, and out of bounds where it is", () => {
+Deno.test("64-bit lengths are accepted within the export and rejected beyond it", () => {
   const { session, sink } = transmitting(DATA.contexts, { ...DATA, size: 2 ** 40 });
   feed(session, request(WRITE_ZEROES, { offset: 4096, length: 2 ** 39 }));
   feed(session, request(TRIM, { offset: 4096, length: 2 ** 40 }));
@@ -144,7 +145,7 @@ Deno.test("a length of 64 bits is understood, and out of bounds where it is", ()
   ]);
 });
 
-Deno.test("a WRITE without PAYLOAD_LEN has no payload and is refused; others with one are drained", () => {
+Deno.test("a WRITE without PAYLOAD_LEN and other commands with a payload are rejected", () => {
   const { session, sink } = transmitting();
   feed(session, request(WRITE, { length: 512 }));
   feed(session, request(READ, { flags: PAYLOAD_LEN, length: 3 }), "aabbcc");
@@ -176,7 +177,7 @@ Deno.test("with compact headers PAYLOAD_LEN is an unknown flag", () => {
   assert.deepEqual(outcomes(sink), [["reject", NBD_ERROR.EINVAL]]);
 });
 
-/** BLOCK_STATUS with a payload. */
+/** Builds a BLOCK_STATUS request whose payload selects these context IDs. */
 function filtered(length: number, ...ids: number[]): Uint8Array {
   const payload = bytes(u64(length), ...ids.map(u32));
   return bytes(
@@ -185,7 +186,7 @@ function filtered(length: number, ...ids: number[]): Uint8Array {
   );
 }
 
-Deno.test("BLOCK_STATUS takes the contexts that its payload names", () => {
+Deno.test("the payload of a BLOCK_STATUS selects the contexts to report", () => {
   const { session, sink } = transmitting();
   const seen: [number, number][] = [];
   sink.request = (taken) => {
@@ -199,7 +200,7 @@ Deno.test("BLOCK_STATUS takes the contexts that its payload names", () => {
   assert.deepEqual(seen, [[512, 2], [1024, 1], [512, 3], [65536, 3], [2048, 2]]);
 });
 
-Deno.test("a payload of BLOCK_STATUS that names nothing, the unknown or one twice is refused in step", () => {
+Deno.test("an invalid BLOCK_STATUS filter is rejected and the next request still works", () => {
   const { session, sink } = transmitting();
   feed(session, filtered(512), filtered(512, 3), filtered(512, 1, 1), filtered(512, 1, 2, 1));
   feed(session, filtered(0, 1), filtered(DATA.size, 1));
@@ -242,12 +243,12 @@ Deno.test("extended replies are byte-exact", () => {
   assert.equal(
     written((view, at) => encodeBlockStatusChunk(view, at, to, 7, extents, 4, false, extended)),
     header("0006", 56, "0000") + u32(7) + u32(3) + u64(512) + u64(3) +
-      // More than 32 bits can tell is one extent all the same.
+      // Adjacent extents of equal status are merged, even if the length exceeds 32 bits.
       u64(2 * 0xfffff000) + u64(0) + u64(4096) + u64(3),
   );
 });
 
-Deno.test("an answer repeats the offset bit for bit, also one that no number holds", () => {
+Deno.test("an extended reply echoes the offset exactly, even above 2^53", () => {
   for (const offset of ["ffffffffffffffff", "7ffffffffffffe00", "0020000000000001"]) {
     let sent = "";
     const server = new MemoryServer(DATA, new Uint8Array(0), (bytes) => sent += hex(bytes));
@@ -259,7 +260,7 @@ Deno.test("an answer repeats the offset bit for bit, also one that no number hol
   }
 });
 
-Deno.test("a client and a server with extended headers understand each other", () => {
+Deno.test("client and server interoperate with extended headers", () => {
   const memory = new Uint8Array(DATA.size);
   const done: NbdPending[] = [];
   let failure = "";

@@ -1,4 +1,6 @@
-/** What the NBD tests share: an export, byte strings, a sink that writes down every call. */
+/**
+ * Shared fixtures of the NBD tests: an export, message builders and a sink that records every call.
+ */
 import {
   BASE_ALLOCATION,
   exportTable,
@@ -36,7 +38,7 @@ export const DATA: NbdExport = {
 /** Small limits, so that tests reach them. */
 export const LIMITS: NbdLimits = { optionBytes: 16384, options: 16 };
 
-/** Bytes from hex digits (blanks ignored), numbers of one byte, text in quotes, or byte arrays. */
+/** Concatenates byte arrays and strings of hex digits, in which whitespace is ignored. */
 export function bytes(...parts: (string | Uint8Array)[]): Uint8Array<ArrayBuffer> {
   const arrays = parts.map((part) => typeof part === "string" ? fromHex(part) : part);
   const whole = new Uint8Array(arrays.reduce((sum, { length }) => sum + length, 0));
@@ -48,12 +50,11 @@ export function bytes(...parts: (string | Uint8Array)[]): Uint8Array<ArrayBuffer
   return whole;
 }
 
-/** UTF-8. */
 export function text(value: string): Uint8Array {
   return new TextEncoder().encode(value);
 }
 
-/** 16, 32, 64 bits as hex digits, for {@link bytes}. */
+/** Formats 16-bit, 32-bit and 64-bit numbers as hex digits for {@link bytes}. */
 export const u16 = (value: number) => value.toString(16).padStart(4, "0");
 export const u32 = (value: number) => value.toString(16).padStart(8, "0");
 export const u64 = (value: number) => BigInt(value).toString(16).padStart(16, "0");
@@ -63,7 +64,6 @@ function fromHex(digits: string): Uint8Array {
   return Uint8Array.from(plain.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
-/** Lower-case hex digits. */
 export function hex(value: Uint8Array): string {
   return Array.from(value, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
@@ -84,7 +84,7 @@ export function reply(number: number, type: number, ...data: (string | Uint8Arra
   return bytes(REPLY_MAGIC, u32(number), u32(type), u32(payload.length), payload);
 }
 
-/** A length in 32 bits, then the text. */
+/** Encodes a string with a 32-bit length prefix. */
 export function named(name: string): Uint8Array {
   return bytes(u32(text(name).length), text(name));
 }
@@ -127,20 +127,20 @@ export interface Call {
   readonly reason?: string;
 }
 
-/** Writes down calls; takes requests as long as `free` allows. */
+/** A sink that records all calls, and defers requests when `free` reaches 0. */
 export class RecordingSink implements NbdSink {
-  /** How many more requests, writes and rejections are taken. */
+  /** The number of further requests, writes and rejections that the sink accepts. */
   free = Infinity;
-  /** An export that another sink serves. */
+  /** The name of an export whose connections this sink hands over instead of serving them. */
   elsewhere: string | undefined;
   readonly calls: Call[] = [];
   readonly #sent: Uint8Array[] = [];
   readonly #writes = new Map<number, Lent>();
   #slots = 0;
   negotiated: NbdNegotiated | undefined;
-  /** Largest buffer lent to a payload. */
+  /** The size of the largest buffer that was provided for a payload. */
   lent = 0;
-  /** Payloads are taken in parts of so many bytes. */
+  /** The maximum size of a target. Longer payloads are split. */
   most = Infinity;
 
   /** Everything sent so far, in hex. */
@@ -182,7 +182,7 @@ export class RecordingSink implements NbdSink {
     return true;
   }
 
-  /** Room for the next part, within bytes that must stay as they are. */
+  /** Provides the buffer for the next part of a payload, with padding on both sides. */
   #lend(target: NbdTarget): void {
     const lent = this.#writes.get(target.slot)!;
     target.length = Math.min(lent.left, this.most);
@@ -225,7 +225,7 @@ export class RecordingSink implements NbdSink {
   }
 }
 
-/** What was lent to one WRITE, part by part. */
+/** The buffers that were provided for one WRITE. */
 interface Lent {
   readonly call: Omit<Call, "what">;
   readonly parts: Uint8Array[];
@@ -248,13 +248,15 @@ export function startSession(
   return { session, sink };
 }
 
-/** Feed bytes; the number taken. */
+/** Passes bytes to the session, and returns how many it consumed. */
 export function feed(session: NbdSession, ...parts: (string | Uint8Array)[]): number {
   const input = bytes(...parts);
   return session.consume(input, 0, input.length);
 }
 
-/** A session in the transmission phase; `structured` with all contexts selected. */
+/**
+ * Returns a session in the transmission phase. With `structured`, all contexts are also selected.
+ */
 export function transmitting(
   entry: NbdExport = DATA,
   structured = false,

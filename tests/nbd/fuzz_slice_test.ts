@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { fuzz } from "./fuzzer.ts";
 import { SEED } from "../seed.ts";
 
-/** Some seconds' work. */
+/** Fuzzing this number of messages takes a few seconds. */
 const MESSAGES = 250_000;
 
-Deno.test("a slice of fuzzing finds nothing, and gets into every corner", () => {
+Deno.test("a short fuzzing run finds no bug and reaches every header style and outcome", () => {
   const tally = fuzz(SEED, MESSAGES);
   const { streams, messages, established, requests, rejections, drops } = tally;
   assert.ok(streams > 500, `${streams} streams, ${messages} messages`);

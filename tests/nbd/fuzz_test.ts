@@ -43,7 +43,7 @@ const someRequest = fc.record({
 
 const damage = fc.array(fc.record({ at: fc.nat(), byte: fc.nat(255) }), { maxLength: 4 });
 
-/** A client's stream, whole but for a few damaged bytes and perhaps a cut. */
+/** Generates a client's stream in which a few bytes are corrupted. */
 const someStream = fc.tuple(
   fc.constantFrom("00000003", "00000003", "00000003", "00000001", "00000000"),
   fc.array(fc.constantFrom(...OPTIONS), { maxLength: 5 }),
@@ -95,7 +95,7 @@ Deno.test("random bytes after the flags never throw", () => {
   );
 });
 
-Deno.test("an option over the limit is answered from its header, hence its data is not kept", () => {
+Deno.test("an oversized option is answered as soon as its header arrives", () => {
   for (const number of [6, 7, 9, 10]) {
     const { session, sink } = startSession();
     const header = bytes("00000003 49484156454f5054", u32(number), u32(LIMITS.optionBytes + 1));
@@ -116,7 +116,7 @@ const REPLIES = [
   "668e33ef 0001 0005 0000000000000003 0000000c 00000001 00001000 00000003",
 ].map((part) => bytes(part));
 
-Deno.test("a damaged server stream never makes the client throw or write out of place", () => {
+Deno.test("a damaged server stream never makes the client throw or write outside its buffer", () => {
   const pieces = fc.array(fc.constantFrom(...REPLIES), { maxLength: 8 });
   fc.assert(
     fc.property(pieces, damage, fc.integer({ min: 1, max: 50 }), (replies, hits, step) => {

@@ -25,7 +25,7 @@ import {
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { bytes, contextData, DATA, infoData, LIMITS, option, text } from "./fixtures.ts";
 
-/** What a run saw; a throw is what it is there to find. */
+/** The statistics of a fuzzing run. A bug is reported by an exception instead. */
 export interface FuzzTally {
   streams: number;
   messages: number;
@@ -48,7 +48,7 @@ const BLOCKS: NbdExport = {
 const READ_ONLY: NbdExport = { ...DATA, name: "old", readOnly: true, contexts: [] };
 const EXPORTS = exportTable([DATA, BLOCKS, READ_ONLY]);
 
-/** They end the handshake, or all that follows is out of step. */
+/** Options that end the handshake, so that any further option would be misinterpreted. */
 const LAST_OPTIONS = [
   option(1, text("data")),
   option(2),
@@ -109,7 +109,7 @@ const GOOD_LENGTHS = [512, 1024, 4096];
 const COMMON_LENGTHS = [1, 16, 512, 512, 1024, 4096];
 const FLAGS = [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 4, 8, 16, 32, 32, 33, 40, 64, 0xffff];
 
-/** Checks every call. */
+/** A sink that throws if the session makes an invalid call. */
 class CheckingSink implements NbdSink {
   tls = false;
   negotiated: NbdNegotiated | undefined;
@@ -120,7 +120,7 @@ class CheckingSink implements NbdSink {
   readonly #random: SeededRandom;
   readonly #lent = new Map<number, { length: number; buffer: Uint8Array }>();
   #slots = 0;
-  /** Bytes of the present payload that are still to be lent for. */
+  /** The number of bytes of the current payload that have no buffer yet. */
   #later = 0;
 
   constructor(random: SeededRandom) {
@@ -173,7 +173,7 @@ class CheckingSink implements NbdSink {
     const length = this.#random.is(1 / 4) ? 1 + this.#random.below(left) : left;
     this.#later = left - length;
     target.length = length;
-    // Guarded on both sides.
+    // A guard byte on each side detects writes outside the target.
     target.buffer = new Uint8Array(length + 2).fill(0xa5, 0, 1);
     target.buffer[length + 1] = 0xa5;
     target.at = 1;
@@ -207,7 +207,9 @@ class CheckingSink implements NbdSink {
     this.#end();
   }
 
-  /** What is lent when nothing is under way: one payload at most. */
+  /**
+   * Checks that no buffer is outstanding, except that of a payload that is still being received.
+   */
   settle(wanted: number): void {
     const most = wanted > 0 ? 1 : 0;
     if (!this.ended && this.#lent.size > most) throw new Error("a payload was forgotten");
@@ -244,7 +246,7 @@ class CheckingSink implements NbdSink {
   }
 }
 
-/** What a client says, with damage, and where each of its messages begins. */
+/** A corrupted client stream, and the offsets at which its messages begin. */
 interface Speech {
   readonly stream: Uint8Array;
   readonly starts: readonly number[];
@@ -272,7 +274,7 @@ function speech(random: SeededRandom, extended: boolean): Speech {
     starts.push(at);
   }
   for (let hits = random.pick([0, 1, 2, 4, 8]); hits > 0; hits--) {
-    // Half of them in a header, which payloads would else hide from them.
+    // Aim half of the corruptions at headers, because most bytes belong to payloads.
     const from = starts.length > 0 && random.is(1 / 2) ? random.pick(starts) : 0;
     const at = from + random.below(from > 0 ? Math.min(32, whole.length - from) : whole.length);
     if (random.is(1 / 2)) whole[at] = random.below(2 ** 32) & 0xff;
@@ -286,7 +288,7 @@ function request(random: SeededRandom, extended: boolean): Uint8Array {
   const type = random.is(1 / 60)
     ? NBD_CMD.DISC
     : random.pick([0, 1, 1, 3, 4, 5, 6, 7, 7, 8, 0xffff]);
-  // Half of them are as a good client makes them, so that there is something to damage.
+  // Half of the requests have valid fields, so that the corruptions also hit valid requests.
   const good = random.is(1 / 2);
   let flags = good ? 0 : random.pick(FLAGS);
   if (extended && type === NBD_CMD.WRITE && !random.is(1 / 8)) flags |= 32;
@@ -306,25 +308,26 @@ function request(random: SeededRandom, extended: boolean): Uint8Array {
   else view.setUint32(24, length);
   if (extended && random.is(1 / 16)) view.setUint32(24, random.below(2 ** 32));
   const carries = extended ? (flags & 32) !== 0 : type === NBD_CMD.WRITE;
-  // Payloads that are too long to be sent are cut: the stream is out of step then, as it may be.
+  // Long payloads are truncated. That desynchronizes the stream, which the session must also
+  // survive.
   return carries ? bytes(header, payload(random, Math.min(length, 5000))) : header;
 }
 
 function payload(random: SeededRandom, length: number): Uint8Array {
   const data = new Uint8Array(length);
   const view = new DataView(data.buffer);
-  // Something like a list of contexts, where it is one.
+  // Make the payload resemble a BLOCK_STATUS filter.
   if (length >= 12) view.setUint32(4, random.pick([512, 4096, 0, DATA.size]));
   for (let at = 8; at + 4 <= length && at < 64; at += 4) view.setUint32(at, random.below(4));
   return data;
 }
 
-/** Streams without end, for servers behind a socket. */
+/** Generates an endless sequence of client streams, for fuzzing a server through its socket. */
 export function* fuzzStreams(seed: number): Generator<Uint8Array> {
   for (const random = new SeededRandom(seed);;) yield speech(random, random.is(1 / 2)).stream;
 }
 
-/** Runs until it has fed so many messages. */
+/** Fuzzes sessions until they have read this number of messages. */
 export function fuzz(seed: number, messages: number): FuzzTally {
   const random = new SeededRandom(seed);
   const tally: FuzzTally = {
@@ -348,7 +351,7 @@ export function fuzz(seed: number, messages: number): FuzzTally {
   return tally;
 }
 
-/** Returns how many bytes were taken until the session was over. */
+/** Passes a stream to a new session, and returns how many bytes it consumed before it ended. */
 function feed(random: SeededRandom, input: Uint8Array, tls: TlsStage, tally: FuzzTally): number {
   let sink = new CheckingSink(random);
   let session = new NbdSession(EXPORTS, LIMITS, sink, tls);

@@ -1,4 +1,6 @@
-/** An NBD server over a byte array: the session and the reply encoders, put to full use. */
+/**
+ * An NBD server that is backed by a byte array, and exercises the session and the reply encoders.
+ */
 import {
   blockStatusBytes,
   type ChunkStyle,
@@ -25,14 +27,14 @@ import {
 } from "../../src/nbd/mod.ts";
 import { LIMITS } from "./fixtures.ts";
 
-/** Extents of status are of this size, in bytes. */
+/** The granularity of block status extents and sparse reads, in bytes. */
 const GRAIN = 4096;
 
 /** One connection to `memory`; replies go to `output` when `answer` is called, not before. */
 export class MemoryServer implements NbdSink {
   readonly session: NbdSession;
   readonly memory: Uint8Array;
-  /** Reads answer in two chunks, holes told apart, where the client allows. */
+  /** Whether reads are split into data chunks and hole chunks, if the client allows that. */
   sparse = false;
   /** Reads of this offset fail. */
   badOffset = -1;
@@ -50,7 +52,7 @@ export class MemoryServer implements NbdSink {
     this.session = new NbdSession(exportTable([entry]), LIMITS, this);
   }
 
-  /** Replies that wait to be sent. */
+  /** The number of replies that have not been sent. */
   get waiting(): number {
     return this.#replies.length;
   }

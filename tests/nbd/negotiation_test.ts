@@ -37,7 +37,10 @@ const SIZE = "0000000000100000";
 
 const OTHER: NbdExport = { ...DATA, name: "café", description: "", size: 4096 };
 
-/** Negotiate with fixed newstyle and no zeroes; what came back after the greeting, and the calls. */
+/**
+ * Sends options with FIXED_NEWSTYLE and NO_ZEROES set. `answer` is the server's output after the
+ * greeting, in hex.
+ */
 function negotiate(...options: Uint8Array[]) {
   const { session, sink } = startSession([DATA, OTHER]);
   feed(session, "00000003", ...options);
@@ -47,7 +50,7 @@ function negotiate(...options: Uint8Array[]) {
 const expectAnswer = (answer: string, ...replies: Uint8Array[]) =>
   assert.equal(answer, hex(bytes(...replies)));
 
-/** The option and type of an error reply, whose message is free. */
+/** Decodes a single error reply to an option. */
 function errorOf(answer: string): { option: number; type: number; message: string } {
   assert.equal(answer.slice(0, 16), "0003e889045565a9");
   const field = (at: number) => parseInt(answer.slice(at, at + 8), 16);
@@ -70,7 +73,7 @@ Deno.test("client flags beyond those offered drop the connection", () => {
   }
 });
 
-Deno.test("without fixed newstyle only EXPORT_NAME is taken", () => {
+Deno.test("without fixed newstyle, only EXPORT_NAME is accepted", () => {
   const good = startSession();
   feed(good.session, "00000000", option(1, text("data")));
   assert.equal(good.sink.sent.slice(36), SIZE + u16(FLAGS) + "00".repeat(124));
@@ -81,7 +84,7 @@ Deno.test("without fixed newstyle only EXPORT_NAME is taken", () => {
   assert.equal(bad.sink.calls[0]?.what, "drop");
 });
 
-Deno.test("EXPORT_NAME answers size and flags, 124 zeroes unless both agreed to omit them", () => {
+Deno.test("the reply to EXPORT_NAME is padded with 124 zeroes unless NO_ZEROES is set", () => {
   const padded = startSession();
   feed(padded.session, "00000001", option(1, text("data")));
   assert.equal(padded.sink.sent.slice(36), SIZE + u16(FLAGS) + "00".repeat(124));
@@ -100,14 +103,14 @@ Deno.test("EXPORT_NAME of an unknown, malformed or overlong name drops the conne
   }
 });
 
-Deno.test("the empty name finds a sole export and no other", () => {
+Deno.test("the empty name selects an export only if there is exactly one", () => {
   const sole = startSession([DATA]);
   feed(sole.session, "00000003", option(1));
   assert.equal(sole.sink.negotiated?.export.name, "data");
   assert.equal(negotiate(option(1)).sink.calls[0]?.what, "drop");
 });
 
-Deno.test("ABORT is acknowledged, its data ignored, and ends the session in good order", () => {
+Deno.test("ABORT is acknowledged and ends the session cleanly, even if it has data", () => {
   for (const data of ["", "00112233"]) {
     const { answer, sink, session } = negotiate(option(2, data), option(3));
     expectAnswer(answer, reply(2, ACK));
@@ -126,7 +129,7 @@ Deno.test("LIST names every export with its description", () => {
   );
 });
 
-Deno.test("options that take no data refuse data and stay in step", () => {
+Deno.test("unexpected option data is rejected without closing the connection", () => {
   for (const number of [3, 5, 8, 11]) {
     const { answer, session } = negotiate(option(number, "00"));
     const { option: echoed, type } = errorOf(answer);
@@ -136,7 +139,7 @@ Deno.test("options that take no data refuse data and stay in step", () => {
 });
 
 Deno.test("unknown and unsupported options are answered UNSUP and the next one is understood", () => {
-  // PEEK_EXPORT (withdrawn), and two that nobody defined.
+  // Option 4 is the withdrawn PEEK_EXPORT, and the other two are undefined.
   for (const [number, data] of [[4, ""], [99, "0102"], [0xfffffff0, "aa"]]) {
     const first = errorOf(negotiate(option(number as number, data as string)).answer);
     assert.deepEqual([first.option, first.type], [number, ERR_UNSUP]);
@@ -145,7 +148,7 @@ Deno.test("unknown and unsupported options are answered UNSUP and the next one i
   }
 });
 
-Deno.test("unknown options with much data are passed over without keeping it", () => {
+Deno.test("a large unknown option is skipped and the next option is processed", () => {
   const { session, sink } = startSession();
   feed(session, "00000003", IHAVEOPT, u32(99), u32(1 << 20));
   for (let i = 0; i < 16; i++) feed(session, new Uint8Array(1 << 16));
@@ -153,7 +156,7 @@ Deno.test("unknown options with much data are passed over without keeping it", (
   assert.ok(sink.sent.endsWith(hex(reply(8, ACK))));
 });
 
-Deno.test("INFO tells what was asked for and goes on, GO begins the transmission", () => {
+Deno.test("INFO returns the requested information, and GO also starts the transmission phase", () => {
   const exportInfo = bytes("0000", SIZE, u16(FLAGS));
   const info = negotiate(option(6, infoData("data", 1, 2, 3, 77, 3)));
   expectAnswer(
@@ -171,7 +174,7 @@ Deno.test("INFO tells what was asked for and goes on, GO begins the transmission
   assert.deepEqual(go.sink.calls, [{ what: "established" }]);
 });
 
-Deno.test("sizes that are stricter than the default are told to whoever did not ask, too", () => {
+Deno.test("block sizes that are stricter than the default are sent without being requested", () => {
   const strict: [Partial<NbdExport>, string][] = [
     [{ minimumBlock: 4096 }, "00001000 00001000 02000000"],
     [{ maximumPayload: 65536 }, "00000001 00001000 00010000"],
@@ -221,7 +224,7 @@ Deno.test("malformed INFO and GO data is answered INVALID", () => {
   }
 });
 
-Deno.test("option data beyond the limit is passed over and answered TOO_BIG", () => {
+Deno.test("oversized option data is skipped and answered with ERR_TOO_BIG", () => {
   for (const number of [6, 7, 9, 10]) {
     const data = new Uint8Array(LIMITS.optionBytes + 1);
     const { option: echoed, type } = errorOf(negotiate(option(number, data)).answer);
@@ -240,7 +243,7 @@ Deno.test("options over 32 MiB, too many options and bad magic drop the connecti
   }
 });
 
-Deno.test("STRUCTURED_REPLY is granted and brings DF", () => {
+Deno.test("STRUCTURED_REPLY is acknowledged and enables the DF flag", () => {
   const { answer, sink } = negotiate(option(8), option(7, infoData("data")));
   expectAnswer(
     answer,
@@ -270,7 +273,7 @@ Deno.test("LIST_META_CONTEXT lists all, by namespace, or by name, with ID 0", ()
   }
 });
 
-Deno.test("SET_META_CONTEXT selects by exact name, ignoring wildcards and the unknown", () => {
+Deno.test("SET_META_CONTEXT selects by exact name, and ignores wildcards and unknown names", () => {
   const { answer, sink } = negotiate(
     option(8),
     option(10, contextData("data", "x-bascule:dirty", "base:", "qemu:x", "x-bascule:dirty")),
@@ -281,7 +284,7 @@ Deno.test("SET_META_CONTEXT selects by exact name, ignoring wildcards and the un
   assert.deepEqual(sink.negotiated?.contexts, [{ id: 2, name: "x-bascule:dirty" }]);
 });
 
-Deno.test("the last SET_META_CONTEXT counts, failed or not, and only for its own export", () => {
+Deno.test("each SET_META_CONTEXT replaces the selection, which applies only to its export", () => {
   const set = option(10, contextData("data", "base:allocation"));
   const go = option(7, infoData("data"));
   const cases: [string, Uint8Array[], number][] = [
@@ -336,7 +339,7 @@ Deno.test("when shutting down every option but ABORT is answered SHUTDOWN", () =
   assert.deepEqual(sink.calls, [{ what: "drop", reason: "the server is shutting down" }]);
 });
 
-Deno.test("transmission flags follow what the export can do", () => {
+Deno.test("the transmission flags reflect the capabilities of the export", () => {
   const none = { flush: false, fua: false, trim: false, writeZeroes: false, cache: false };
   const cases: [Partial<NbdExport>, number][] = [
     [{ ...none, multiConn: false }, 0x0001],
@@ -354,7 +357,7 @@ Deno.test("transmission flags follow what the export can do", () => {
   }
 });
 
-Deno.test("an export that breaks the size constraints is refused at once", () => {
+Deno.test("an export table rejects invalid sizes and duplicate names", () => {
   const wrong: Partial<NbdExport>[] = [
     { size: -1 },
     { size: 2 ** 53 },

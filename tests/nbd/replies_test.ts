@@ -34,7 +34,10 @@ const READ = {
 };
 const at = (type: number) => ({ ...READ, type });
 
-/** The bytes an encoder writes at 5, after checking that it writes nowhere else. */
+/**
+ * Runs an encoder at offset 5, checks that the rest of the buffer is unchanged, and returns the
+ * output in hex.
+ */
 function written(encode: (view: DataView, at: number) => number): string {
   const buffer = new Uint8Array(256).fill(0xa5);
   const length = encode(new DataView(buffer.buffer), 5);
@@ -105,7 +108,7 @@ Deno.test("a READ is answered in the form that was negotiated", () => {
   );
 });
 
-Deno.test("replies without data: simple on success, errors in the negotiated form", () => {
+Deno.test("a reply without data is simple on success, and in the negotiated style on error", () => {
   const { OK, EIO } = NBD_ERROR;
   const words = nbdErrorWords(EIO);
   assert.ok(words.length > 0);
@@ -161,7 +164,7 @@ Deno.test("encoders refuse what the protocol forbids", () => {
   }
 });
 
-Deno.test("errno becomes one of the protocol's eight values", () => {
+Deno.test("system errors are mapped to the protocol's error codes", () => {
   const DF = 4;
   const FAST_ZERO = 16;
   const table: [number, number, string][] = [

@@ -23,7 +23,10 @@ interface Case {
   readonly offsetHex?: string;
 }
 
-/** Send one request and a FLUSH after it: how the first was judged; the second shows it is in step. */
+/**
+ * Sends a request and returns its error, or OK. A following FLUSH checks that the stream is still
+ * synchronized.
+ */
 function judge(fields: Case, change: Partial<NbdExport> = {}, structured = true): NbdError {
   const entry = { ...DATA, flush: true, ...change };
   const { session, sink } = transmitting(entry, structured);
@@ -54,7 +57,7 @@ Deno.test("requests within the export are dispatched with their fields", () => {
   }
 });
 
-Deno.test("past the end: ENOSPC where data would be written, else EINVAL", () => {
+Deno.test("a request beyond the end gets ENOSPC if it writes data, and otherwise EINVAL", () => {
   for (const type of RANGED) {
     const expected = type === WRITE || type === WRITE_ZEROES ? ENOSPC : EINVAL;
     assert.equal(judge({ type, offset: SIZE - 4095 }), expected);
@@ -67,7 +70,7 @@ Deno.test("past the end: ENOSPC where data would be written, else EINVAL", () =>
   }
 });
 
-Deno.test("the largest export and offset keep every bit", () => {
+Deno.test("offsets are exact up to the largest possible export size", () => {
   const size = Number.MAX_SAFE_INTEGER;
   assert.equal(judge({ type: READ, offset: size - 4096 }, { size }), OK);
   assert.equal(judge({ type: READ, offset: size - 4095 }, { size }), EINVAL);
@@ -88,7 +91,7 @@ Deno.test("an empty range is EINVAL", () => {
   for (const type of RANGED) assert.equal(judge({ type, length: 0 }), EINVAL);
 });
 
-Deno.test("requests off the minimum block size are EINVAL", () => {
+Deno.test("requests that are not aligned to the minimum block size get EINVAL", () => {
   const change = { minimumBlock: 512 };
   for (const type of RANGED) {
     assert.equal(judge({ type, offset: 512, length: 1024 }, change), OK);
@@ -97,7 +100,7 @@ Deno.test("requests off the minimum block size are EINVAL", () => {
   }
 });
 
-Deno.test("a read-only export answers EPERM to what would write", () => {
+Deno.test("a read-only export rejects modifying commands with EPERM", () => {
   const change = { readOnly: true };
   for (const type of RANGED) {
     assert.equal(judge({ type }, change), WRITING.includes(type as 1) ? EPERM : OK);
@@ -121,7 +124,7 @@ Deno.test("unknown commands are EINVAL and carry no payload", () => {
   for (const type of [8, 9, 255, 65535]) assert.equal(judge({ type }), EINVAL);
 });
 
-Deno.test("command flags are valid where the protocol says, if they were offered", () => {
+Deno.test("a command flag is accepted only if it suits the command and was offered", () => {
   const own: Record<number, number> = {
     [READ]: DF,
     [WRITE_ZEROES]: NO_HOLE | FAST_ZERO,
@@ -146,7 +149,7 @@ Deno.test("FLUSH takes neither offset nor length", () => {
   assert.equal(judge({ type: FLUSH, length: 512 }), EINVAL);
 });
 
-Deno.test("data over the maximum payload is refused, its bytes passed over", () => {
+Deno.test("the maximum payload limits READ and WRITE, but not other commands", () => {
   const change = { size: 2 ** 40, maximumPayload: 65536 };
   const over = { length: 65537 };
   assert.equal(judge({ type: WRITE, length: 65536 }, change), OK);

@@ -15,7 +15,10 @@ import {
 
 const { READ, WRITE, DISC, FLUSH } = NBD_CMD;
 
-/** A connection's whole stream: negotiation with detours, requests of every outcome, DISC. */
+/**
+ * The complete input of a connection: accepted and rejected options, valid and invalid requests,
+ * and DISC.
+ */
 const STREAM = bytes(
   "00000003",
   option(99, "010203"),
@@ -63,7 +66,7 @@ Deno.test("a whole connection calls the sink in the order of the stream", () => 
   ]);
 });
 
-Deno.test("any cut of the stream, any pauses and any direct receiving give the same calls", () => {
+Deno.test("splitting, pausing or directly receiving the stream does not change the sink's calls", () => {
   const expected = whole();
   const run = fc.array(fc.record({ count: fc.nat(60), direct: fc.boolean(), free: fc.nat(2) }), {
     minLength: 1,
@@ -74,7 +77,8 @@ Deno.test("any cut of the stream, any pauses and any direct receiving give the s
       const { session, sink } = startSession();
       sink.most = most;
       let at = 0;
-      // Steps repeat until the stream is through; a step of no progress is made up for by `count`.
+      // Repeat the steps until the stream is consumed. The first step of each round always makes
+      // progress.
       for (let i = 0; at < STREAM.length; i++) {
         const { count, direct, free } = steps[i % steps.length]!;
         sink.free = i % steps.length === 0 ? Math.max(1, free) : free;
@@ -101,7 +105,7 @@ Deno.test("any cut of the stream, any pauses and any direct receiving give the s
   );
 });
 
-Deno.test("the rest of a payload may be refused: it is passed over before the answer", () => {
+Deno.test("if the sink rejects a WRITE midway, the rest of its payload is discarded", () => {
   const { session, sink } = transmitting();
   sink.most = 2;
   const first = bytes(request(WRITE, { length: 6 }), "0102");
@@ -120,7 +124,7 @@ Deno.test("the rest of a payload may be refused: it is passed over before the an
   ]);
 });
 
-Deno.test("a sink may refuse what it is offered, and no more than that", () => {
+Deno.test("a rejection by the sink affects only the offered request", () => {
   const { session, sink } = transmitting();
   const { request: request_, write } = sink;
   let refusals = 2;
@@ -148,7 +152,7 @@ Deno.test("a sink without room pauses the session, and resume repeats the call",
       [request(READ, { length: 512 }), 0],
       [request(WRITE, { length: 4 }), 4],
       [request(99), 0],
-      // The payload of a WRITE that is refused is passed over before the answer.
+      // The payload of a rejected WRITE is discarded before the reply.
       [bytes(request(WRITE, { offset: DATA.size, length: 4 }), "01020304"), 0],
     ] as const
   ) {
@@ -170,7 +174,7 @@ Deno.test("a sink without room pauses the session, and resume repeats the call",
   }
 });
 
-Deno.test("a payload's place is where the sink said, and it moves as bytes arrive", () => {
+Deno.test("wanted and wantedAt track the position in the sink's buffer as a payload arrives", () => {
   const { session, sink } = transmitting();
   feed(session, request(WRITE, { length: 6 }), "0102");
   assert.deepEqual([session.wanted, session.wantedAt, session.target.at], [4, 5, 3]);
@@ -182,7 +186,7 @@ Deno.test("a payload's place is where the sink said, and it moves as bytes arriv
   assert.equal(session.wanted, 0);
 });
 
-Deno.test("received and target are checked", () => {
+Deno.test("an invalid count of received bytes or a target that is too small throws", () => {
   const { session, sink } = transmitting();
   assert.throws(() => session.received(1), /1 payload bytes received where 0 are wanted/);
   feed(session, request(WRITE, { length: 6 }));
@@ -205,17 +209,17 @@ Deno.test("bad magic drops the connection and nothing after it is read", () => {
   assert.equal(session.resume(), true);
 });
 
-Deno.test("DISC ends in good order, whatever its other fields say", () => {
+Deno.test("DISC ends the session cleanly, regardless of its other fields", () => {
   const { session, sink } = transmitting();
   feed(session, request(DISC, { flags: 0xffff, offset: 7, length: 7 }), request(FLUSH));
   assert.deepEqual(sink.calls, [{ what: "finish" }]);
 });
 
-Deno.test("after the shutdown nothing is carried out, and nothing answered", () => {
+Deno.test("after a shutdown, requests are neither executed nor answered", () => {
   for (const free of [0, 2]) {
     const { session, sink } = transmitting();
     sink.free = free;
-    // One that waits for its place, or whose payload is under way.
+    // Depending on `free`, this WRITE is either deferred or partly received.
     feed(session, request(WRITE, { length: 2 }), "01");
     session.shutdown();
     sink.free = 2;
@@ -226,7 +230,7 @@ Deno.test("after the shutdown nothing is carried out, and nothing answered", () 
   }
 });
 
-Deno.test("an error for all requests holds until it is taken back", () => {
+Deno.test("refuse() rejects all requests until it is called with OK", () => {
   const { session, sink } = transmitting();
   session.refuse(NBD_ERROR.EIO);
   feed(session, request(READ, { length: 1 }), request(WRITE, { length: 2 }), "0102");
@@ -239,7 +243,7 @@ Deno.test("an error for all requests holds until it is taken back", () => {
   ]);
 });
 
-Deno.test("a client that chooses an export served elsewhere is left there, unread bytes and all", () => {
+Deno.test("a session stops consuming input when the sink hands the connection over", () => {
   const { session, sink } = startSession([DATA, { ...DATA, name: "other" }]);
   sink.elsewhere = "other";
   const hello = bytes("00000003", option(7, infoData("other")));
@@ -251,7 +255,7 @@ Deno.test("a client that chooses an export served elsewhere is left there, unrea
   assert.equal(sink.calls.length, 1);
 });
 
-Deno.test("requests may go as far as an export has grown", () => {
+Deno.test("resize() allows requests up to the new size", () => {
   const { session, sink } = transmitting();
   const last = () => {
     feed(session, request(READ, { offset: DATA.size, length: 4096 }));

@@ -15,7 +15,8 @@ import {
   u32,
 } from "./fixtures.ts";
 
-// STARTTLS and what it does to options, as the specification's section "TLS support" says.
+// Tests STARTTLS and its effect on other options, following the section "TLS support" of the
+// specification.
 
 const TLS_REQD = 0x80000005;
 const INVALID = 0x80000003;
@@ -28,7 +29,7 @@ function start(tls: TlsStage): { session: NbdSession; sink: RecordingSink } {
   return { session, sink };
 }
 
-/** The session that goes on within TLS. */
+/** Creates the session that continues inside TLS. */
 function within(before: NbdSession): { session: NbdSession; sink: RecordingSink } {
   const sink = new RecordingSink();
   const session = NbdSession.overTls(exportTable([DATA]), LIMITS, sink, before.clientFlags);
@@ -80,7 +81,7 @@ Deno.test("STARTTLS is granted, takes no data, and needs fixed newstyle", () => 
   assert.deepEqual(old.sink.calls.map(({ what }) => what), ["drop"]);
 });
 
-Deno.test("what follows STARTTLS in the clear is not taken as if it came from within", () => {
+Deno.test("plain-text data that directly follows STARTTLS drops the connection", () => {
   const { session, sink } = start(TlsStage.Required);
   feed(session, "00000003", bytes(option(5), option(3)));
   assert.deepEqual(sink.calls.map(({ what }) => what), ["drop"]);
@@ -95,12 +96,12 @@ Deno.test("within TLS the handshake goes on without a greeting, and STARTTLS is 
   assert.ok(sink.sent.includes(error(5, INVALID)));
   feed(session, option(3), option(1, text("data")));
   assert.ok(sink.sent.includes(hex(text("the volume"))));
-  // NO_ZEROES was agreed on before TLS, and holds.
+  // NO_ZEROES was negotiated before TLS and still applies.
   assert.ok(!sink.sent.endsWith("00".repeat(124)));
   assert.deepEqual(sink.calls, [{ what: "established" }]);
 });
 
-Deno.test("nothing that was negotiated before STARTTLS is kept", () => {
+Deno.test("options that were sent before STARTTLS have no effect within TLS", () => {
   const before = start(TlsStage.Required);
   feed(before.session, "00000003", option(8), option(10, contextData("data", "base:allocation")));
   feed(before.session, option(5));
@@ -110,7 +111,7 @@ Deno.test("nothing that was negotiated before STARTTLS is kept", () => {
   assert.deepEqual(sink.negotiated?.contexts, []);
 });
 
-Deno.test("a server without TLS refuses STARTTLS by policy, and goes on", () => {
+Deno.test("a server without TLS answers STARTTLS with ERR_POLICY and continues the handshake", () => {
   const { session, sink } = start(TlsStage.None);
   feed(session, "00000003", option(5));
   assert.ok(sink.sent.includes(error(5, POLICY)));
@@ -118,7 +119,7 @@ Deno.test("a server without TLS refuses STARTTLS by policy, and goes on", () => 
   assert.deepEqual(sink.calls, [{ what: "established" }]);
 });
 
-Deno.test("a session in the making of the server's end refuses options within TLS, too", () => {
+Deno.test("a session that is shutting down also refuses options within TLS", () => {
   const before = start(TlsStage.Required);
   feed(before.session, "00000003", option(5));
   const { session, sink } = within(before.session);

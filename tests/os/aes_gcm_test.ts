@@ -3,10 +3,10 @@ import { systemGcm } from "../../src/os/crypto/aes_gcm.ts";
 import { type Gcm, Opener, PLAIN_GCM, SEAL_BYTES, Sealer } from "../../src/wire/link_seal.ts";
 
 const KEY = new Uint8Array(32).fill(9);
-/** Loaded here: it stays until the process ends. */
+/** The library is never unloaded, so it is loaded outside the test to avoid a leak report. */
 const system = systemGcm();
 
-Deno.test("OpenSSL and Deno seal to the same bytes and open each other's, and nothing else", () => {
+Deno.test("OpenSSL's AES-GCM interoperates with Deno's and rejects altered records", () => {
   assert.ok(system !== null, "there is no libcrypto: install libssl3");
   const pairs: [Gcm, Gcm][] = [[system, PLAIN_GCM], [PLAIN_GCM, system], [system, system]];
   for (const [one, other] of pairs) {

@@ -1,4 +1,7 @@
-/** Reads, writes, sends and receives so often that all of it is compiled: engine and file are given. */
+/**
+ * Repeats disk and socket I/O until V8 has optimized it. The arguments are the engine's name and a
+ * file.
+ */
 import { createEpollEngine } from "../../src/os/io/epoll_engine.ts";
 import { createIoUringEngine } from "../../src/os/io/io_uring_engine.ts";
 import { openDisk } from "../../src/os/disk/files.ts";

@@ -11,7 +11,7 @@ import { HAS_IO_URING } from "./harness.ts";
 const LOAD = new URL("./compiled_calls_load.ts", import.meta.url);
 
 for (const engine of HAS_IO_URING ? ["io_uring", "epoll"] : ["epoll"]) {
-  Deno.test(`${engine}: code that calls the C library stays compiled`, async () => {
+  Deno.test(`${engine}: 64-bit arguments to the C library do not cause deoptimization`, async () => {
     const file = await Deno.makeTempFile({ prefix: "bascule-compiled-" });
     try {
       const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {

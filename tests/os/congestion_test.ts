@@ -9,7 +9,7 @@ import {
 } from "../../src/os/net/sockets.ts";
 import { roundTrip } from "../../src/os/net/tcp_info.ts";
 
-/** A connection to this machine itself. */
+/** Opens a TCP connection over the loopback interface. */
 function connection(): number {
   const listener = listenTcp("127.0.0.1", 0);
   try {
@@ -42,7 +42,7 @@ else {
   });
 }
 
-Deno.test("another congestion control is kept, and a socket of another kind left alone", () => {
+Deno.test("doNotPace ignores algorithms other than BBR and invalid descriptors", () => {
   const fd = connection();
   try {
     assert.ok(setCongestionControl(fd, "reno"));

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { hasCode } from "../../src/os/process/process.ts";
 
-// Breaks when a process that ends while /proc is looked through makes a stop fail.
-Deno.test("a process that ends between open and read is known to be gone", async () => {
+// Breaks when stopping a resource fails because a process exits during a scan of /proc.
+Deno.test("hasCode recognizes ESRCH when a process exits while its /proc file is open", async () => {
   const child = new Deno.Command("sleep", { args: ["60"] }).spawn();
   using stat = Deno.openSync(`/proc/${child.pid}/stat`);
   child.kill("SIGKILL");

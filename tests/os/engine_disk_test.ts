@@ -17,39 +17,45 @@ function withFile(run: (fd: number, path: string) => void): void {
   }
 }
 
-testBoth("writes and reads back, short only at the end of the file", (h) =>
-  withFile((fd, path) => {
-    const slab = h.slab(16384);
-    for (let i = 0; i < 8192; i++) slab.bytes[i] = i % 251;
-    assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, 8192, 4096, false, tag)), 8192);
-    assert.equal(h.do((tag) => h.engine.flush(fd, tag)), 0);
-    const file = Deno.readFileSync(path);
-    assert.equal(file.length, 12288);
-    assert.deepEqual(file.subarray(4096), slab.bytes.slice(0, 8192));
-    assert.equal(h.do((tag) => h.engine.read(fd, slab, 8192, 8192, 8192, tag)), 4096);
-    assert.deepEqual(slab.bytes.slice(8192, 12288), slab.bytes.slice(4096, 8192));
-    assert.equal(h.do((tag) => h.engine.read(fd, slab, 0, 512, 12288, tag)), 0);
-  }));
+testBoth(
+  "written data is read back, and a read is short only at the end of the file",
+  (h) =>
+    withFile((fd, path) => {
+      const slab = h.slab(16384);
+      for (let i = 0; i < 8192; i++) slab.bytes[i] = i % 251;
+      assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, 8192, 4096, false, tag)), 8192);
+      assert.equal(h.do((tag) => h.engine.flush(fd, tag)), 0);
+      const file = Deno.readFileSync(path);
+      assert.equal(file.length, 12288);
+      assert.deepEqual(file.subarray(4096), slab.bytes.slice(0, 8192));
+      assert.equal(h.do((tag) => h.engine.read(fd, slab, 8192, 8192, 8192, tag)), 4096);
+      assert.deepEqual(slab.bytes.slice(8192, 12288), slab.bytes.slice(4096, 8192));
+      assert.equal(h.do((tag) => h.engine.read(fd, slab, 0, 512, 12288, tag)), 0);
+    }),
+);
 
-testBoth("a long write, which goes in pieces, arrives whole", (h) =>
-  withFile((fd, path) => {
-    for (const length of [100_001, 2_000_003]) {
-      const slab = h.slab(length);
-      for (let i = 0; i < length; i++) slab.bytes[i] = (i * 7919) >> 8;
-      assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, length, 513, false, tag)), length);
-      const written = Deno.readFileSync(path).subarray(513);
-      assert.ok(Buffer.compare(written, slab.bytes.subarray(0, length)) === 0);
-    }
-  }));
+testBoth(
+  "a large write that is split into pieces is stored completely",
+  (h) =>
+    withFile((fd, path) => {
+      for (const length of [100_001, 2_000_003]) {
+        const slab = h.slab(length);
+        for (let i = 0; i < length; i++) slab.bytes[i] = (i * 7919) >> 8;
+        assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, length, 513, false, tag)), length);
+        const written = Deno.readFileSync(path).subarray(513);
+        assert.ok(Buffer.compare(written, slab.bytes.subarray(0, length)) === 0);
+      }
+    }),
+);
 
-testBoth("positions beyond 4 GiB reach the kernel whole", (h) =>
+testBoth("file offsets above 4 GiB are not truncated", (h) =>
   withFile((fd, path) => {
     const slab = h.slab(4096);
     const position = 5 * 2 ** 40 + 4096 * 3;
     slab.bytes.fill(7, 0, 512);
     const write = h.do((tag) => h.engine.write(fd, slab, 0, 512, position, true, tag));
     if (write === -ERRNO.EFBIG) {
-      // A file system with a smaller limit: stay above 32 bits all the same.
+      // This file system has a lower size limit. Use a smaller offset that still exceeds 32 bits.
       const lower = 2 ** 33 + 4096;
       assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, 512, lower, true, tag)), 512);
       assert.equal(Deno.statSync(path).size, lower + 512);
@@ -62,7 +68,7 @@ testBoth("positions beyond 4 GiB reach the kernel whole", (h) =>
     assert.equal(h.do((tag) => h.engine.discard(fd, 4096, 2 ** 41, tag)), 0);
   }));
 
-testBoth("direct access takes the slab's memory as it is", (h) =>
+testBoth("a slab's memory can be used for direct I/O", (h) =>
   withFile((plain, path) => {
     const slab = h.slab(16384);
     slab.bytes.fill(5, 0, 8192);
@@ -78,25 +84,30 @@ testBoth("direct access takes the slab's memory as it is", (h) =>
     }
   }));
 
-testBoth("discard and zero make zeroes and keep the size", (h) =>
-  withFile((fd, path) => {
-    const slab = h.slab(65536);
-    slab.bytes.fill(1);
-    assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, 65536, 0, true, tag)), 65536);
-    assert.equal(h.do((tag) => h.engine.discard(fd, 4096, 4096, tag)), 0);
-    const kept = h.do((tag) => h.engine.zero(fd, 16384, 4096, true, tag));
-    // FALLOC_FL_ZERO_RANGE is optional (tmpfs has none); the caller then writes zeroes.
-    assert.ok(kept === 0 || kept === -ERRNO.EOPNOTSUPP);
-    assert.equal(h.do((tag) => h.engine.zero(fd, 32768, 8192, false, tag)), 0);
-    const file = Deno.readFileSync(path);
-    assert.equal(file.length, 65536);
-    for (let page = 0; page < 16; page++) {
-      const zero = page === 1 || (page === 4 && kept === 0) || page === 8 || page === 9;
-      assert.ok(file.subarray(page * 4096, page * 4096 + 4096).every((b) => b === (zero ? 0 : 1)));
-    }
-  }));
+testBoth(
+  "discard and zero clear their range without changing the file's size",
+  (h) =>
+    withFile((fd, path) => {
+      const slab = h.slab(65536);
+      slab.bytes.fill(1);
+      assert.equal(h.do((tag) => h.engine.write(fd, slab, 0, 65536, 0, true, tag)), 65536);
+      assert.equal(h.do((tag) => h.engine.discard(fd, 4096, 4096, tag)), 0);
+      const kept = h.do((tag) => h.engine.zero(fd, 16384, 4096, true, tag));
+      // FALLOC_FL_ZERO_RANGE is optional (tmpfs has none); the caller then writes zeroes.
+      assert.ok(kept === 0 || kept === -ERRNO.EOPNOTSUPP);
+      assert.equal(h.do((tag) => h.engine.zero(fd, 32768, 8192, false, tag)), 0);
+      const file = Deno.readFileSync(path);
+      assert.equal(file.length, 65536);
+      for (let page = 0; page < 16; page++) {
+        const zero = page === 1 || (page === 4 && kept === 0) || page === 8 || page === 9;
+        assert.ok(
+          file.subarray(page * 4096, page * 4096 + 4096).every((b) => b === (zero ? 0 : 1)),
+        );
+      }
+    }),
+);
 
-testBoth("errors come as results, with the kernel's number", (h) => {
+testBoth("a failed operation reports a negated errno as its result", (h) => {
   const slab = h.slab(4096);
   const path = Deno.makeTempFileSync();
   const fd = openDisk(path, { readOnly: true });
@@ -155,7 +166,7 @@ for (const [name, create] of ENGINES) {
 }
 
 for (const [name, create] of ENGINES) {
-  Deno.test(`${name}: long writes that come together arrive whole, or say why not`, () => {
+  Deno.test(`${name}: concurrent large writes each complete in full or report an error`, () => {
     const h = new Harness(create(8));
     try {
       withFile((fd, path) => {
@@ -183,7 +194,7 @@ for (const [name, create] of ENGINES) {
   });
 }
 
-testBoth("long writes that nobody takes end with the engine", (h) => {
+testBoth("large writes to a pipe that is not read do not block the engine's shutdown", (h) => {
   const directory = Deno.makeTempDirSync();
   try {
     const path = `${directory}/fifo`;
@@ -224,26 +235,30 @@ testBoth("an exception from the callback loses no other result", (h) =>
     assert.equal(thrown, 4);
   }));
 
-testBoth("wait gives up after its time, and refuses to nest", (h) =>
-  withFile((fd) => {
-    // A signal may end a wait early (closing a ring sends the kernel's own), but not many do.
-    const start = performance.now();
-    let waits = 0;
-    for (; performance.now() - start < 29; waits++) {
-      assert.equal(h.engine.wait(30, h.onDone), 0);
-    }
-    assert.ok(waits > 0 && waits < 10, `${waits} waits`);
-    const tag = h.start((t) => h.engine.flush(fd, t));
-    let nested: unknown;
-    while (!h.results.has(tag)) {
-      h.engine.wait(1000, (t, result) => {
-        h.onDone(t, result);
-        try {
-          h.engine.wait(0, h.onDone);
-        } catch (error) {
-          nested = error;
-        }
-      });
-    }
-    assert.match(String(nested), /inside its own callback/);
-  }));
+testBoth(
+  "wait returns after its timeout, and throws if called from its own callback",
+  (h) =>
+    withFile((fd) => {
+      // A few waits may be interrupted early, for example by the kernel's notification that a ring
+      // was closed.
+      const start = performance.now();
+      let waits = 0;
+      for (; performance.now() - start < 29; waits++) {
+        assert.equal(h.engine.wait(30, h.onDone), 0);
+      }
+      assert.ok(waits > 0 && waits < 10, `${waits} waits`);
+      const tag = h.start((t) => h.engine.flush(fd, t));
+      let nested: unknown;
+      while (!h.results.has(tag)) {
+        h.engine.wait(1000, (t, result) => {
+          h.onDone(t, result);
+          try {
+            h.engine.wait(0, h.onDone);
+          } catch (error) {
+            nested = error;
+          }
+        });
+      }
+      assert.match(String(nested), /inside its own callback/);
+    }),
+);

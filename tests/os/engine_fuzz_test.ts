@@ -19,7 +19,10 @@ const KINDS = [
   "close",
   "wait",
 ] as const;
-/** Operation, which descriptor, and a number to derive lengths from. */
+/**
+ * A step consists of an operation, the index of a socket, and a number from which lengths are
+ * derived.
+ */
 const step = fc.tuple(
   fc.constantFrom(...KINDS),
   fc.nat(7),
@@ -27,7 +30,7 @@ const step = fc.tuple(
 );
 
 for (const [name, create] of ENGINES) {
-  Deno.test(`${name}: whatever is started, canceled and closed, each tag is reported once`, () => {
+  Deno.test(`${name}: each tag is reported once under random operations, cancels and closes`, () => {
     const path = Deno.makeTempFileSync();
     const before = openDescriptors();
     const disk = openDisk(path);

@@ -18,7 +18,7 @@ import {
 } from "../../src/os/net/sockets.ts";
 import { ENGINES, Harness, openDescriptors, testBoth } from "./harness.ts";
 
-testBoth("bytes go across, and the end of the stream is a zero", (h) => {
+testBoth("sent bytes are received, and a receive returns 0 after the peer closes", (h) => {
   const [a, b] = socketPair();
   const slab = h.slab(8192);
   slab.bytes.set([1, 2, 3, 4, 5]);
@@ -47,7 +47,7 @@ testBoth("a send larger than the socket buffer completes when all is sent", (h) 
   const all = h.start((tag) => h.engine.recvTwo(b, into, 0, size, into, 0, 0, tag));
   assert.deepEqual(h.collect(send, all), [size, size]);
   assert.equal(difference(out.bytes.subarray(0, size), into.bytes.subarray(0, size)), 0);
-  // The rest of an exact receive that the peer cuts off is told by its length.
+  // If the peer closes during an exact receive, the result is the shorter length.
   const cut = h.start((tag) => h.engine.recvTwo(b, into, 0, 100, into, 0, 0, tag));
   assert.equal(h.do((tag) => h.engine.send(a, out, 0, 40, tag)), 40);
   h.expectPending(cut);
@@ -57,7 +57,7 @@ testBoth("a send larger than the socket buffer completes when all is sent", (h) 
 });
 
 testBoth(
-  "of two pieces to receive the first is waited for, the second not",
+  "recvTwo waits until the first buffer is full, but not for the second",
   (h) => {
     const [a, b] = socketPair();
     const out = h.slab(200_000);
@@ -71,7 +71,7 @@ testBoth(
       const rest = into.bytes.subarray(150_000, 150_000 + bytes - end);
       assert.equal(difference(out.bytes.subarray(end, bytes), rest), 0);
     };
-    // Nothing of the second; all; a part; more than is wanted, and what is left comes with the next one.
+    // Send enough for none, all or a part of the second buffer.
     for (const bytes of [100_000, 100_028, 100_010]) {
       into.bytes.fill(0);
       const sent = h.start((tag) => h.engine.send(a, out, 0, bytes, tag));
@@ -104,7 +104,7 @@ testBoth(
   },
 );
 
-testBoth("a receive of two pieces that is canceled before its turn takes nothing", (h) => {
+testBoth("a recvTwo that is cancelled before it starts consumes no data", (h) => {
   const [a, b] = socketPair();
   const slab = h.slab(4096);
   const received = h.start((tag) => h.engine.recvTwo(b, slab, 0, 100, slab, 200, 28, tag));
@@ -116,10 +116,10 @@ testBoth("a receive of two pieces that is canceled before its turn takes nothing
   h.engine.close(b);
 });
 
-testBoth("answers do not wait for company when nothing else is to be done", (h) => {
+testBoth("a deferred reply is sent when the engine has nothing else to do", (h) => {
   const [a, b] = socketPair();
   const slab = h.slab(100_000);
-  // The next message has begun and does not go on before its sender has the answer.
+  // The peer has sent a part of its next message, and sends no more until it has the reply.
   assert.equal(h.do((tag) => h.engine.send(a, slab, 0, 1000, tag)), 1000);
   const next = h.start((tag) => h.engine.recvTwo(b, slab, 50_000, 40_000, slab, 95_000, 28, tag));
   const answer = h.start((tag) => h.engine.send(b, slab, 0, 16, tag));
@@ -130,7 +130,7 @@ testBoth("answers do not wait for company when nothing else is to be done", (h) 
   h.engine.close(b);
 });
 
-testBoth("a descriptor that is given away is open, and nothing of it is reported any more", (h) => {
+testBoth("a disowned descriptor stays open and can be used by another engine", (h) => {
   const [a, b] = socketPair();
   const slab = h.slab(4096);
   const received = h.start((tag) => h.engine.recv(b, slab, 0, 100, tag));
@@ -140,7 +140,7 @@ testBoth("a descriptor that is given away is open, and nothing of it is reported
   h.engine.disown(b);
   const other = new Harness(createEngine({ prefer: h.engine.name }).engine);
   try {
-    // The next owner has it alone; its first engine sleeps on.
+    // Only the new engine may report events of the descriptor.
     const there = other.slab(4096);
     const waiting = other.start((tag) => other.engine.recv(b, there, 0, 100, tag));
     other.expectPending(waiting);
@@ -165,7 +165,7 @@ testBoth("queued sends and receives keep their order", (h) => {
   const out = h.slab(1 << 20);
   const into = h.slab(1 << 20);
   for (let i = 0; i < out.length; i++) out.bytes[i] = (i >> 8) ^ i;
-  // More than fits, in pieces of two sizes, with empty ones between.
+  // Send more than the socket buffer holds, in pieces of two sizes mixed with empty sends.
   const sends: number[] = [];
   let at = 0;
   while (at < out.length) {
@@ -188,7 +188,7 @@ testBoth("queued sends and receives keep their order", (h) => {
   h.engine.close(b);
 });
 
-testBoth("a file leaves from the page cache, in its turn, however little fits", (h) => {
+testBoth("sendFile keeps its place among other sends, even when the socket is full", (h) => {
   const path = Deno.makeTempFileSync();
   const content = new Uint8Array(700_000).map((_, i) => (i * 31) >> 7);
   Deno.writeFileSync(path, content);
@@ -213,11 +213,12 @@ testBoth("a file leaves from the page cache, in its turn, however little fits", 
       assert.deepEqual([...answer.subarray(0, 7)], [...out.bytes.subarray(0, 7)]);
       assert.equal(difference(answer.subarray(7), content.subarray(77 * n, 77 * n + 600_000)), 0);
     }
-    // Whoever waits for the rest must not take what follows for it.
+    // If the file is too short, later sends must fail too, or the peer would mistake them for the
+    // missing data.
     const cut = h.start((tag) => h.engine.sendFile(a, out, 0, 4, file, 699_000, 2000, tag));
     const behind = h.start((tag) => h.engine.send(a, out, 0, 4, tag));
     assert.deepEqual(h.collect(cut, behind), [-ERRNO.EIO, -ERRNO.EIO]);
-    // sendfile(2) knows no MSG_NOSIGNAL: the process must have SIGPIPE ignored.
+    // sendfile(2) has no MSG_NOSIGNAL, so this relies on the process ignoring SIGPIPE.
     const gone = h.start((tag) => h.engine.sendFile(a, out, 0, 4, file, 0, 700_000, tag));
     h.expectPending(gone);
     h.engine.close(b);
@@ -230,7 +231,7 @@ testBoth("a file leaves from the page cache, in its turn, however little fits", 
 });
 
 for (const [name, create] of ENGINES) {
-  Deno.test(`${name}: any mix of pieces arrives whole and in order`, () => {
+  Deno.test(`${name}: sends of random sizes arrive completely and in order`, () => {
     const piece = fc.tuple(fc.integer({ min: 0, max: 40_000 }), fc.integer({ min: 0, max: 300 }));
     const property = fc.property(
       fc.array(piece, { minLength: 1, maxLength: 60 }),
@@ -270,7 +271,7 @@ for (const [name, create] of ENGINES) {
   });
 }
 
-testBoth("TCP: listen, connect, accept, over IPv4 and IPv6", (h) => {
+testBoth("TCP connections can be made and accepted over IPv4 and IPv6", (h) => {
   for (const host of ["127.0.0.1", "::1"]) {
     const listener = listenTcp(host, 0);
     const port = localEndpoint(listener)!.port;
@@ -294,7 +295,7 @@ testBoth("TCP: listen, connect, accept, over IPv4 and IPv6", (h) => {
   }
 });
 
-testBoth("unix sockets: several accepts, several connections", (h) => {
+testBoth("several pending accepts on a Unix socket each get their own connection", (h) => {
   const directory = Deno.makeTempDirSync();
   try {
     const path = `${directory}/s`;
@@ -337,12 +338,12 @@ testBoth("close cancels what is pending, reports it, and then closes", (h) => {
   ];
   const accept = h.start((tag) => h.engine.accept(listener, tag));
   const poll = h.start((tag) => h.engine.pollIn(b, tag));
-  h.collect(poll); // the first bytes of the send are there
+  h.collect(poll); // The first bytes of the send have arrived.
   h.expectPending(...recvs, ...sends, accept);
   h.engine.close(a);
   assert.throws(() => {
     h.engine.recv(a, slab, 0, 1, 0);
-    // Already closed (epoll closes at once): the number is unknown, so the kernel refuses it.
+    // The epoll engine closes immediately, so its error is the kernel's EBADF.
   }, /close|EBADF/);
   h.engine.close(listener);
   for (const result of h.collect(...recvs, ...sends, accept)) {
@@ -373,7 +374,7 @@ testBoth("cancel leaves the descriptor usable for receiving", (h) => {
   h.engine.close(b);
 });
 
-testBoth("a descriptor number that comes back starts afresh", (h) => {
+testBoth("a reused descriptor number inherits no state from its previous use", (h) => {
   const slab = h.slab(4096);
   for (let round = 0; round < 20; round++) {
     const [a, b] = socketPair();
@@ -414,7 +415,7 @@ testBoth("pollIn reports an event signalled from another thread", async (h) => {
     signalEvent(event);
     signalEvent(event);
     assert.equal(h.collect(again)[0]! & 1, 1);
-    // Level, not edge: a signal from before the poll is seen.
+    // Polling is level-triggered, so it sees a signal that was sent earlier.
     assert.equal(h.do((tag) => h.engine.pollIn(event, tag)) & 1, 1);
     drainEvent(event);
   } finally {

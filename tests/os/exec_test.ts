@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 
 const OS = new URL("../../src/os", import.meta.url).href;
 
-/** Prints of a program that has a descriptor open, USR1 blocked and, where it may, real time. */
+/**
+ * Runs code in a process that has an open descriptor, SIGUSR1 blocked and, if permitted, real-time
+ * priority. Returns its output.
+ */
 async function printed(code: string): Promise<{ pid: number; lines: string[] }> {
   const program = `
     import { replaceProcess } from "${OS}/process/exec.ts";
@@ -18,7 +21,7 @@ async function printed(code: string): Promise<{ pid: number; lines: string[] }> 
   return { pid: child.pid, lines: new TextDecoder().decode(stdout).trim().split("\n") };
 }
 
-Deno.test("the new program has the pid, its words, and nothing else of the old one", async () => {
+Deno.test("exec keeps the pid but resets descriptors, environment, scheduling and signal mask", async () => {
   const script = 'echo "$$ $0 $ONE$HOME"; ls /proc/$$/fd; cut -d" " -f41 /proc/$$/stat';
   const words = JSON.stringify(["sh", "-c", script, "é b"]);
   const { pid, lines } = await printed(`replaceProcess("/bin/sh", ${words}, { ONE: "a=b" })`);
@@ -29,7 +32,7 @@ Deno.test("the new program has the pid, its words, and nothing else of the old o
   assert.match(mask.lines.join(), /^SigBlk:\s0+$/);
 });
 
-Deno.test("after an exec that failed the program goes on as it was", async () => {
+Deno.test("a failed exec leaves descriptors, scheduling and signal mask unchanged", async () => {
   const { lines: [before, error, after] } = await printed(`
     const show = () => {
       const stat = Deno.readTextFileSync("/proc/thread-self/stat").split(" ");

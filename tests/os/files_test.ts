@@ -48,7 +48,7 @@ function existsSync(path: string): boolean {
 }
 
 Deno.test(
-  "sizes, holes and direct access of a file",
+  "the size, sector size and holes of a sparse file are reported",
   withDirectory((directory) => {
     const path = `${directory}/disk`;
     assert.throws(() => openDisk(path), { message: new RegExp(`^open ${path}: ENOENT`) });
@@ -69,7 +69,7 @@ Deno.test(
 );
 
 Deno.test(
-  "what the page cache holds is told from what would have to be read",
+  "isCachedRange is true only for a range that is entirely in the page cache",
   withDirectory((directory) => {
     const path = `${directory}/file`;
     Deno.writeFileSync(path, new Uint8Array(100_000));

@@ -19,7 +19,7 @@ function check(frame: Uint8Array, ...parts: string[]): void {
   assert.equal(frame.toHex(), parts.join("").replaceAll(" ", ""));
 }
 
-Deno.test("gratuitous ARP, request and reply form, byte for byte", () => {
+Deno.test("gratuitous ARP requests and replies have the expected bytes", () => {
   check(
     arpAnnouncement(MAC, IP4),
     "ffffffffffff 02005e100001 0806",
@@ -34,7 +34,7 @@ Deno.test("gratuitous ARP, request and reply form, byte for byte", () => {
   );
 });
 
-Deno.test("an ARP probe claims nothing", () => {
+Deno.test("an ARP probe has 0.0.0.0 as its sender address", () => {
   check(
     arpProbe(MAC, IP4),
     "ffffffffffff 02005e100001 0806",
@@ -43,8 +43,8 @@ Deno.test("an ARP probe claims nothing", () => {
   );
 });
 
-// The checksums were computed by other means, over the pseudo-header of RFC 8200, 8.1.
-Deno.test("unsolicited neighbour advertisement, byte for byte", () => {
+// The expected checksums were computed independently, over the pseudo-header of RFC 8200, 8.1.
+Deno.test("an unsolicited neighbour advertisement has the expected bytes", () => {
   const frame = neighbourAdvertisement(MAC, IP6);
   check(
     frame,
@@ -62,7 +62,7 @@ Deno.test("unsolicited neighbour advertisement, byte for byte", () => {
   assert.equal(onesComplementSum(router), 0xffff);
 });
 
-Deno.test("the solicitation of duplicate address detection, byte for byte", () => {
+Deno.test("a solicitation for duplicate address detection has the expected bytes", () => {
   const frame = duplicateAddressSolicitation(MAC, IP6);
   check(
     frame,
@@ -76,7 +76,7 @@ Deno.test("the solicitation of duplicate address detection, byte for byte", () =
   assert.equal(onesComplementSum(frame), 0xffff);
 });
 
-/** What a receiver adds up (RFC 4443, 2.3): all ones when the checksum is right. */
+/** Computes the receiver's sum (RFC 4443, 2.3), which is 0xffff if the checksum is correct. */
 function onesComplementSum(frame: Uint8Array): number {
   const view = new DataView(frame.buffer);
   const length = view.getUint16(18);
@@ -86,7 +86,7 @@ function onesComplementSum(frame: Uint8Array): number {
   return sum;
 }
 
-Deno.test("who claims an address: announcements, answers and other probes, not one's own", () => {
+Deno.test("only announcements, replies and probes from other hosts claim an address", () => {
   for (const claim of [arpAnnouncement(OTHER, IP4), arpGratuitousReply(OTHER, IP4)]) {
     assert.deepEqual(arpClaimant(claim, MAC, IP4), OTHER);
     assert.equal(arpClaimant(claim, OTHER, IP4), undefined);
@@ -115,7 +115,7 @@ Deno.test("who claims an address: announcements, answers and other probes, not o
     routed[21] = 254;
     assert.equal(neighbourClaimant(routed, MAC, IP6), undefined, "came through a router");
   }
-  // An ordinary solicitation, from an address, is a question and no claim.
+  // An ordinary solicitation has a source address, and does not claim its target.
   const ordinary = duplicateAddressSolicitation(OTHER, IP6);
   ordinary[37] = 1;
   assert.equal(neighbourClaimant(ordinary, MAC, IP6), undefined);

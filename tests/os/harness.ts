@@ -20,7 +20,7 @@ if (!HAS_IO_URING) {
   Deno.test.ignore(`not run here (needs io_uring; ${probe.reason}): io_uring`, () => {});
 }
 
-/** The engines by name; io_uring also as a kernel before 5.18 gives it. */
+/** The engines to test. io_uring is also tested with the setup flags of kernels before 5.18. */
 export const ENGINES: readonly (readonly [string, (entries?: number) => Engine])[] = [
   ["io_uring", (entries?: number) => createIoUringEngine(entries)],
   [
@@ -30,7 +30,7 @@ export const ENGINES: readonly (readonly [string, (entries?: number) => Engine])
   ["epoll", () => createEpollEngine()],
 ].filter(([name]) => HAS_IO_URING || name === "epoll") as [string, () => Engine][];
 
-/** No test waits longer for one result. */
+/** The maximum time that a test waits for a result. */
 const PATIENCE_MS = 10_000;
 
 export class Harness {
@@ -80,7 +80,7 @@ export class Harness {
     return this.collect(this.start(begin))[0]!;
   }
 
-  /** Wait for a moment and see that nothing of these came. */
+  /** Waits briefly, and asserts that none of these operations has finished. */
   expectPending(...tags: number[]): void {
     for (let i = 0; i < 3; i++) this.engine.wait(5, this.onDone);
     for (const tag of tags) assert.ok(!this.results.has(tag), `tag ${tag} finished too early`);
@@ -95,7 +95,7 @@ export class Harness {
   }
 }
 
-/** One test for each engine. */
+/** Registers the test once for each engine. */
 export function testBoth(name: string, run: (h: Harness) => void | Promise<void>): void {
   for (const [engineName, create] of ENGINES) {
     Deno.test(`${engineName}: ${name}`, async () => {
@@ -109,7 +109,7 @@ export function testBoth(name: string, run: (h: Harness) => void | Promise<void>
   }
 }
 
-/** Open descriptors of this process, without the one used to look. */
+/** Counts the open descriptors of this process. */
 export function openDescriptors(): number {
   return [...Deno.readDirSync("/proc/self/fd")].length;
 }

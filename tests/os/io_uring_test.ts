@@ -9,12 +9,12 @@ import { HAS_IO_URING } from "./harness.ts";
 
 const noop = () => {};
 
-/** Where there is no io_uring, harness.ts adds a line to the list of tests that says so. */
+/** Registers a test only if io_uring is available. Otherwise harness.ts reports a skipped test. */
 function test(name: string, run: () => void): void {
   if (HAS_IO_URING) Deno.test(name, run);
 }
 
-test("probe says yes and which flags, or no and why", () => {
+test("the probe reports the flags in use, or why io_uring is unusable", () => {
   const probe = IoUring.probe();
   assert.equal(probe.usable, true, probe.reason);
   assert.match(probe.reason, /CQSIZE/);
@@ -30,14 +30,14 @@ test("probe says yes and which flags, or no and why", () => {
   }
 });
 
-test("createEngine takes io_uring unless told otherwise, and says why", () => {
+test("createEngine prefers io_uring and gives the reason for its choice", () => {
   const first = createEngine();
   assert.equal(first.engine.name, "io_uring");
   assert.match(first.reason, /CQSIZE/);
   const plain = createEngine({ prefer: "epoll" });
   assert.equal(plain.engine.name, "epoll");
   assert.match(plain.reason, /epoll was requested/);
-  // The kernel refuses this ring, though it has io_uring.
+  // The kernel supports io_uring, but rejects a ring without entries.
   const refused = createEngine({ entries: 0 });
   assert.equal(refused.engine.name, "epoll");
   assert.match(refused.reason, /^io_uring_setup: E/);
@@ -48,7 +48,7 @@ test("createEngine takes io_uring unless told otherwise, and says why", () => {
 
 toolTest(
   ["python3"],
-  "where a container forbids io_uring, epoll it is, and the reason is told",
+  "createEngine falls back to epoll and gives the reason if seccomp blocks io_uring",
   async () => {
     const engine = new URL("../../src/os/io/create_engine.ts", import.meta.url);
     const program = `const { engine, reason } = (await import("${engine}")).createEngine();` +
@@ -59,7 +59,7 @@ toolTest(
   },
 );
 
-test("setup goes down the ladder of flags until the kernel agrees", () => {
+test("a ring uses the first set of setup flags that the kernel accepts", () => {
   const nonsense = 1 << 30;
   const ring = new IoUring(8, [nonsense, nonsense | SETUP.CLAMP, SETUP.CQSIZE]);
   try {
@@ -79,7 +79,7 @@ test("setup goes down the ladder of flags until the kernel agrees", () => {
 });
 
 for (const ladder of [undefined, [SETUP.CQSIZE]]) {
-  test(`completions beyond the ring are kept, ${ladder ? "plain" : "deferred"} ring`, () => {
+  test(`completions that overflow a ${ladder ? "plain" : "deferred"} ring are not lost`, () => {
     const ring = new IoUring(4, ladder);
     try {
       // The completion ring holds 16; nothing is read until far more are submitted.
@@ -105,7 +105,7 @@ for (const ladder of [undefined, [SETUP.CQSIZE]]) {
   });
 }
 
-test("a wait ends with ETIME; fractions of a millisecond count", () => {
+test("submitAndWait accepts fractional and infinite timeouts, and times out with ETIME", () => {
   const ring = new IoUring(4);
   try {
     assert.equal(ring.submitAndWait(1, 0.5), -ERRNO.ETIME);
@@ -120,7 +120,7 @@ test("a wait ends with ETIME; fractions of a millisecond count", () => {
   }
 });
 
-test("cancel reaches the operation with the tag", () => {
+test("prepareCancel cancels the operation with the given tag", () => {
   const ring = new IoUring(4);
   try {
     ring.prepare(OP.POLL_ADD, ring.fd, 0, 0, 0, 0, 7);

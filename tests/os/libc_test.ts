@@ -4,7 +4,7 @@ import { ERRNO, errnoName, errnoText } from "../../src/os/errno.ts";
 import { check, cString, lastErrno, libc, negErrno, OsError } from "../../src/os/libc.ts";
 import { Slab } from "../../src/os/memory.ts";
 
-Deno.test("errors name the call, the subject, the number and its text", () => {
+Deno.test("an OsError names the system call, its subject and the errno", () => {
   const error = new OsError("bind", -ERRNO.EADDRINUSE, "/run/x.sock");
   assert.equal(error.message, "bind /run/x.sock: EADDRINUSE (Address already in use)");
   assert.deepEqual([error.code, error.errno, error.syscall, error.name], [
@@ -20,7 +20,7 @@ Deno.test("errors name the call, the subject, the number and its text", () => {
   assert.equal(errnoText(4321), "E4321 (unknown error)");
 });
 
-Deno.test("a failed call leaves its number, as a result or as an exception", () => {
+Deno.test("the errno of a failed call is available as a result or as an exception", () => {
   assert.equal(negErrno(libc.close(-1)), -ERRNO.EBADF);
   assert.equal(lastErrno(), ERRNO.EBADF);
   assert.equal(negErrno(5), 5);
@@ -30,7 +30,7 @@ Deno.test("a failed call leaves its number, as a result or as an exception", () 
   );
 });
 
-Deno.test("a string with a zero byte is refused instead of cut", () => {
+Deno.test("cString rejects a string with a NUL byte instead of truncating it", () => {
   assert.throws(() => cString("/etc/passwd\0.txt"), RangeError);
   assert.deepEqual([...cString("é")], [0xc3, 0xa9, 0]);
 });
@@ -51,7 +51,7 @@ Deno.test("the clocks go forward and agree with each other", () => {
   assert.match(bootId(), /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
 });
 
-Deno.test("a slab is page-aligned, zeroed, and knows its bounds", () => {
+Deno.test("a slab is page-aligned and zeroed, and checks its bounds", () => {
   const slab = Slab.allocate(5000);
   try {
     assert.equal(slab.address % 4096, 0);

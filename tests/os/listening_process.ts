@@ -1,4 +1,4 @@
-/** Waits for connections on a free port of the loopback, whose number it says, until it is killed. */
+/** Listens on a free loopback port, prints the port number, and waits until it is killed. */
 import { createEngine } from "../../src/os/io/create_engine.ts";
 import { listenTcp, localEndpoint } from "../../src/os/net/sockets.ts";
 

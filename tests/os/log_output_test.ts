@@ -6,7 +6,9 @@ import { sleep } from "../../src/os/process/timers.ts";
 const O_RDWR = 2;
 const O_NONBLOCK = 0o4000;
 
-/** A pipe with a name: one descriptor that blocks for the writer, one that does not for the reader. */
+/**
+ * Provides a named pipe with a blocking descriptor for writing and a non-blocking read function.
+ */
 async function withPipe(
   body: (writer: number, read: () => string) => void | Promise<void>,
 ): Promise<void> {
@@ -28,7 +30,7 @@ async function withPipe(
   }
 }
 
-Deno.test("a line is written at once while somebody reads", () =>
+Deno.test("a line is written immediately if the pipe has room", () =>
   withPipe((writer, read) => {
     const output = new LogOutput(writer);
     output.write("one\n");
@@ -36,7 +38,7 @@ Deno.test("a line is written at once while somebody reads", () =>
     output.close();
   }));
 
-Deno.test("nobody waits for a reader that stands still; it gets what was kept, and how much was not", () =>
+Deno.test("a stalled reader does not block logging, and later gets the count of dropped lines", () =>
   withPipe(async (writer, read) => {
     const output = new LogOutput(writer);
     const line = "x".repeat(9_999) + "\n";
@@ -57,7 +59,7 @@ Deno.test("nobody waits for a reader that stands still; it gets what was kept, a
     assert.ok(lines.every((entry) => entry.length === 9_999));
   }));
 
-Deno.test("the end waits no longer than a moment", () =>
+Deno.test("close() waits only briefly for a stalled reader", () =>
   withPipe((writer) => {
     const output = new LogOutput(writer);
     for (let i = 0; i < 100; i++) output.write("x".repeat(4000) + "\n");

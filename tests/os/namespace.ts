@@ -22,7 +22,7 @@ export function namespacesMissing(programs: readonly string[] = []): string | un
   ]);
 }
 
-/** One end of the cable. */
+/** A network namespace that holds one end of the veth pair. */
 export class Side {
   readonly namespace: string;
   readonly cable: string;
@@ -36,12 +36,15 @@ export class Side {
     this.cable = cable;
   }
 
-  /** Run `ip` inside. */
+  /** Runs `ip` in the namespace. */
   ip(...args: string[]): Promise<string> {
     return ip("-n", this.namespace, ...args);
   }
 
-  /** Have the agent inside do something; rejects with its error. */
+  /**
+   * Sends a command to the test process in the namespace, and returns its result or throws its
+   * error.
+   */
   async run<T>(command: Command): Promise<T> {
     if (this.#child === undefined) {
       const agent = fromFileUrl("namespace_agent.ts");
@@ -74,7 +77,7 @@ export class Side {
     try {
       this.#child?.kill("SIGKILL");
     } catch {
-      // it has ended by itself
+      // The process has already exited.
     }
     await this.#child?.status;
     await this.#reader?.cancel();

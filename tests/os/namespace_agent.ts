@@ -19,7 +19,7 @@ import {
   type NetworkInterface,
 } from "../../src/os/net/netlink.ts";
 
-/** What the test may ask for. */
+/** The commands that a test can send. */
 export type Command =
   | { readonly do: "interfaces" | "addresses" }
   | {
@@ -39,9 +39,9 @@ export type Command =
   | { readonly do: "announce" | "duplicate"; readonly on: string; readonly address: string }
   | { readonly do: "listen"; readonly on: string; readonly etherType: number }
   | { readonly do: "heard" }
-  /** Follows these ping targets from now on, asked every 200 ms. */
+  /** Starts pinging these targets every 200 ms. */
   | { readonly do: "ping"; readonly targets: readonly string[] }
-  /** What it has said of them, oldest first. */
+  /** Returns the reachability reports so far, oldest first. */
   | { readonly do: "reach" };
 
 const SAMPLE = new URL("../../config/bascule.toml", import.meta.url).pathname;

@@ -19,7 +19,7 @@ type ListedAddress = Omit<InterfaceAddress, "validLifetime"> & {
 
 const missing = namespacesMissing(["ping"]);
 
-/** A test in namespaces; where there are none, the list of tests says that it was not run. */
+/** Registers a test that needs network namespaces, or a skipped test if they are unavailable. */
 function testInNamespaces(name: string, run: (a: Side, b: Side) => Promise<void>): void {
   if (missing === undefined) {
     Deno.test(name, () => withCable(run));
@@ -113,13 +113,14 @@ testInNamespaces("the interface of a network is found by the addresses in it", a
   assert.equal(await find("fd77::ffff", 64), a.cable);
   assert.equal(await find("192.0.2.1", 24), null);
   assert.equal(await find("fd78::1", 64), null);
-  // A leftover of the very address on a wrong interface does not outweigh the network.
+  // A leftover copy of the address on another interface must not win over the interface in its
+  // subnet.
   await a.ip("address", "add", "10.77.0.10/32", "dev", "other");
   assert.equal(await find("10.77.0.10", 24), a.cable);
 });
 
 testInNamespaces(
-  "announcements arrive byte for byte and move the neighbour's entry",
+  "announcements arrive unchanged and update the peer's neighbour cache",
   async (a, b) => {
     const mac = Uint8Array.fromHex((await cableOf(a)).mac!);
     for (
@@ -154,7 +155,7 @@ testInNamespaces(
   },
 );
 
-testInNamespaces("a duplicate is found where there is one, and only there", async (a, b) => {
+testInNamespaces("findDuplicate reports an address only if another host has it", async (a, b) => {
   const other = (await cableOf(b)).mac!.replace(/..(?=.)/g, "$&:");
   await b.run({ do: "add", on: b.cable, address: "10.77.0.10", prefix: 24 });
   await b.run({ do: "add", on: b.cable, address: "fd77::10", prefix: 64 });
@@ -166,7 +167,7 @@ testInNamespaces("a duplicate is found where there is one, and only there", asyn
 });
 
 testInNamespaces(
-  "ping targets answer, in both families, until their machine is cut off",
+  "IPv4 and IPv6 ping targets are reported as reachable only while they respond",
   async (a, b) => {
     await b.ip("address", "add", "10.77.0.2/24", "dev", b.cable);
     await b.ip("address", "add", "fd77::2/64", "dev", b.cable, "nodad");

@@ -8,10 +8,10 @@ import { testUnless } from "../needs.ts";
 
 const DEVICE = { index: 3, backend: "b" };
 const NOTHING = new Uint8Array(0);
-/** Length and type of an attribute of eight bytes. */
+/** The header of a netlink attribute with an eight-byte value, in hex. */
 const eight = (type: string) => `0c00${type}00`;
 
-Deno.test("a request to connect is what linux/nbd-netlink.h describes", () => {
+Deno.test("a connect request is encoded as linux/nbd-netlink.h specifies", () => {
   const attributes = connectAttributes({
     ...DEVICE,
     fd: 7,
@@ -33,7 +33,7 @@ Deno.test("a request to connect is what linux/nbd-netlink.h describes", () => {
   assert.deepEqual(encodeMessage(0, 0, 0, NOTHING, attributes).subarray(16), expected);
 });
 
-Deno.test("a change names what changes, and whose the device is", () => {
+Deno.test("a reconfigure request contains only the device, its backend and the changed values", () => {
   const encode = (change: { size?: number; fd?: number }) =>
     encodeMessage(0, 0, 0, NOTHING, changeAttributes({ ...DEVICE, ...change })).subarray(16);
   const device = "0800 0100 03000000 0600 0a00 6200 0000";
@@ -44,9 +44,9 @@ Deno.test("a change names what changes, and whose the device is", () => {
 
 // With the module, the device would really be connected.
 const hasModule = exists("/sys/module/nbd") ? "needs a kernel without the module nbd" : undefined;
-testUnless(hasModule, "a kernel that does not know the family says so", async () => {
+testUnless(hasModule, "connectNbd fails with ENOENT if the kernel has no nbd module", async () => {
   const connect = { ...DEVICE, fd: 0, size: 4096, blockSize: 512, flags: 1, reconnect: 1 };
-  // The kernel may take its time, and the main thread has none: only another thread may ask.
+  // The request can block, so it must not be sent from the main thread.
   const calls = libc as { sendto: typeof libc.sendto };
   const { sendto } = calls;
   calls.sendto = () => assert.fail("the main thread asks");
@@ -57,7 +57,7 @@ testUnless(hasModule, "a kernel that does not know the family says so", async ()
   }
 });
 
-Deno.test("a connection hangs up when its other end is closed", () => {
+Deno.test("hasHungUp becomes true when the peer closes the connection", () => {
   const [one, other] = socketPair();
   assert.equal(hasHungUp(one), false);
   closeQuietly(other);

@@ -25,7 +25,7 @@ function startShell(script: string, env: Record<string, string> = {}): Deno.Chil
   }).spawn();
 }
 
-Deno.test("a detached child leads a group that ends as a whole", async () => {
+Deno.test("killGroup ends a detached child together with its descendants", async () => {
   const child = startShell("sleep 60 & sleep 60 & wait");
   try {
     await until("two grandchildren", () => groupMembers(child.pid).length === 3);
@@ -45,13 +45,13 @@ Deno.test("a detached child leads a group that ends as a whole", async () => {
   }
 });
 
-Deno.test("groups that would mean everybody are refused", () => {
+Deno.test("killGroup rejects invalid group numbers and those with a special meaning", () => {
   for (const group of [0, 1, -5, 1.5, NaN]) {
     assert.throws(() => killGroup(group, "SIGTERM"), RangeError);
   }
 });
 
-Deno.test("notify reaches the socket of the service manager, by path and abstract", () => {
+Deno.test("sdNotify sends to both path-based and abstract sockets", () => {
   const directory = Deno.makeTempDirSync();
   const path = `${directory}/notify`;
   try {
@@ -77,7 +77,7 @@ Deno.test("notify reaches the socket of the service manager, by path and abstrac
   assert.throws(() => sdNotify("READY=1", path), { code: "ENOENT" });
 });
 
-/** Puts these variables back when a test has changed them. */
+/** Runs `body` and then restores these environment variables. */
 function withVariables(names: readonly string[], body: () => void): void {
   const saved = names.map((name) => [name, Deno.env.get(name)] as const);
   try {
@@ -90,7 +90,7 @@ function withVariables(names: readonly string[], body: () => void): void {
   }
 }
 
-Deno.test("the watchdog interval counts for the process it was meant for", () => {
+Deno.test("the watchdog interval is ignored if WATCHDOG_PID names another process", () => {
   withVariables(["WATCHDOG_USEC", "WATCHDOG_PID"], () => {
     Deno.env.delete("WATCHDOG_PID");
     Deno.env.set("WATCHDOG_USEC", "3000000");
@@ -104,13 +104,13 @@ Deno.test("the watchdog interval counts for the process it was meant for", () =>
   });
 });
 
-Deno.test("what a service manager tells this process is not inherited", () => {
+Deno.test("children do not inherit the service manager's environment variables", () => {
   const mine = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_FDS", "LISTEN_PID"];
   withVariables([...mine, "LISTEN_ADDRESS"], () => {
     for (const name of mine) Deno.env.set(name, String(Deno.pid));
     Deno.env.set("NOTIFY_SOCKET", "/nonexistent/notify");
     Deno.env.set("WATCHDOG_USEC", "3000000");
-    // A variable that an administrator gave to services.
+    // An administrator's variable with a similar name must be kept.
     Deno.env.set("LISTEN_ADDRESS", "192.0.2.1");
     const manager = takeServiceManager();
     assert.equal(manager.watchdogInterval, 3000);

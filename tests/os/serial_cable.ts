@@ -1,4 +1,4 @@
-/** Two serial lines that are joined, as `serial_cable.py` makes them of pseudoterminals. */
+/** A simulated serial cable, which `serial_cable.py` builds from two pseudoterminals. */
 export class SerialCable {
   /** Path of each end. */
   readonly ends: readonly [string, string];

@@ -49,14 +49,14 @@ Deno.test("a stale unix socket is replaced; a live one and a plain file are not"
     assert.throws(() => listenUnix(file), /not a socket.*EADDRINUSE/);
     assert.equal(Deno.readTextFileSync(file), "precious");
     assert.throws(() => listenUnix(`${file}/x`), { code: "ENOTDIR" });
-    // Its directory was lost.
+    // A missing directory is created.
     libc.close(listenUnix(`${directory}/none/x`));
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
 });
 
-Deno.test("a busy TCP port is told with its address", () => {
+Deno.test("the error for a TCP port in use includes the address", () => {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   try {
     const { port } = listener.addr as Deno.NetAddr;
@@ -72,7 +72,10 @@ Deno.test("a busy TCP port is told with its address", () => {
 const KEPT = "what a lost cable stopped is sent again every second";
 const OPTION = { IPPROTO_TCP: 6, TCP_RTO_MAX_MS: 44 };
 
-/** Longest time between two attempts of a connection made with this patience, milliseconds; 0: not known. */
+/**
+ * Returns the maximum retransmission timeout of a socket with this user timeout, in milliseconds,
+ * or 0 if the kernel lacks the option.
+ */
 function longestPause(userTimeout: number): number {
   const fd = tcpSocket(encodeInetSockaddr("127.0.0.1", 1), { userTimeout });
   try {

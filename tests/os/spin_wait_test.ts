@@ -1,8 +1,8 @@
-/** When a thread looks for work before it sleeps: what it costs when that is in vain. */
+/** Tests when a thread spins before sleeping, and that it backs off if spinning finds no work. */
 import assert from "node:assert/strict";
 import { SpinWait } from "../../src/os/io/spin_wait.ts";
 
-/** Waits that are all this long, milliseconds: how many of them began with a look? */
+/** Simulates waits of `length` milliseconds each, and returns how many began with a spin. */
 function looks(waits: number, length: number, processors = 2): number {
   let now = 0;
   let count = 0;
@@ -20,7 +20,7 @@ function looks(waits: number, length: number, processors = 2): number {
   return count;
 }
 
-Deno.test("a client that answers soon is met awake", () => {
+Deno.test("a thread spins if work keeps arriving quickly", () => {
   assert.ok(looks(1000, 0.05) > 990);
 });
 
@@ -28,11 +28,11 @@ Deno.test("a thread never polls on the only processor", () => {
   assert.equal(looks(1000, 0.05, 1), 0);
 });
 
-Deno.test("a thread that has little to do sleeps", () => {
+Deno.test("a thread does not spin if its waits are long", () => {
   assert.equal(looks(1000, 5), 0);
 });
 
-Deno.test("looks that are in vain become rare, although the waits are short", () => {
+Deno.test("unsuccessful spins become rare, even if the waits are short", () => {
   let now = 0;
   let count = 0;
   const spin = new SpinWait(() => now, 2);
@@ -47,13 +47,13 @@ Deno.test("looks that are in vain become rare, although the waits are short", ()
   assert.ok(count > 0 && count < 20, `${count} looks`);
 });
 
-Deno.test("work that came while somebody else had the processor is no disappointment", () => {
+Deno.test("work that arrives during the last yield counts as a successful spin", () => {
   let now = 0;
   const spin = new SpinWait(() => now += 1, 2);
   let done = 0;
   for (let wait = 0; wait < 1000; wait++) {
     let looked = 0;
-    // It is there after the first burst, when the time is up already.
+    // The work appears after the first burst of polls, when the time limit has already passed.
     if (spin.due(true) && spin.spin(() => ++looked > 64)) done++;
     else {
       now -= 1;

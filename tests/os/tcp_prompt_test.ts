@@ -5,11 +5,11 @@ import { promptPeer } from "../../src/os/net/tcp_prompt.ts";
 import { testWith } from "../needs.ts";
 
 const IPPROTO_TCP = 6;
-/** With it on, a connection that is closed vanishes, and its other end hears nothing. */
+/** With this option set, closing a socket removes the connection without notifying the peer. */
 const TCP_REPAIR = 19;
 
 testWith("root")(
-  "who is prompted learns that its connection is gone, and one that lives goes on",
+  "a tickle ACK resets the peer of a vanished connection, but does not harm a live one",
   async () => {
     for (const hostname of ["127.0.0.1", "::1"]) {
       using listener = Deno.listen({ hostname, port: 0 });

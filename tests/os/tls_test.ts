@@ -1,4 +1,4 @@
-/** The server's side of TLS on a socket whose room a test decides about. */
+/** Tests the server side of TLS, on a socket whose buffer the test can fill. */
 import assert from "node:assert/strict";
 import { closeQuietly, libc } from "../../src/os/libc.ts";
 import { openSsl } from "../../src/os/crypto/openssl.ts";
@@ -8,14 +8,14 @@ import { sleep } from "../../src/os/process/timers.ts";
 import { makeCertificates } from "../dataplane/certificates.ts";
 import { toolTest } from "../dataplane/fixtures.ts";
 
-// The library stays for the life of the process: a test that loads it would be told of a leak.
+// The library is never unloaded, so it is loaded outside the tests to avoid a leak report.
 openSsl();
 
 const RECORD = 8000;
-/** What TLS 1.3 adds to a record. */
+/** The number of bytes that TLS 1.3 adds to a record. */
 const OVERHEAD = 22;
 
-/** A socket that takes no record more after `records` of them, and its other end. */
+/** Creates a socket pair, and measures how many records fill its buffer. */
 function narrowPair(): { near: number; far: number; records: number } {
   const [near, far] = socketPair();
   const filled = socketPair();
@@ -27,7 +27,9 @@ function narrowPair(): { near: number; far: number; records: number } {
   return { near, far, records };
 }
 
-/** Passes on what the server says until it is told to stop, and always what the client says. */
+/**
+ * Forwards data between client and server. The server's data is forwarded only while `open` is set.
+ */
 class Passage {
   open = true;
   readonly #far: number;
@@ -65,7 +67,7 @@ class Passage {
   }
 }
 
-toolTest(["openssl"], "a farewell that finds the socket full is said later", async () => {
+toolTest(["openssl"], "close_notify can be retried if the socket is full", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-tls-" });
   const { near, far, records } = narrowPair();
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -90,7 +92,7 @@ toolTest(["openssl"], "a farewell that finds the socket full is said later", asy
     passage.open = true;
     while (!stream.end()) await sleep(1);
     closeQuietly(near);
-    // An end without a farewell throws here.
+    // This read throws if the stream ends without close_notify.
     let received = 0;
     for await (const bytes of client.readable) received += bytes.length;
     assert.equal(received, records * RECORD);
@@ -104,20 +106,24 @@ toolTest(["openssl"], "a farewell that finds the socket full is said later", asy
   }
 });
 
-toolTest(["openssl"], "certificate and key may stand in one file, in either order", async () => {
-  const directory = Deno.makeTempDirSync({ prefix: "bascule-tls-" });
-  try {
-    const { tls } = await makeCertificates(`${directory}/pki`);
-    assert.ok("certificate" in tls);
-    const [certificate, key] = [tls.certificate, tls.key].map((path) =>
-      Deno.readTextFileSync(path)
-    );
-    const both = `${directory}/both.pem`;
-    for (const text of [`${certificate}${key}`, `${key}${certificate}`]) {
-      Deno.writeTextFileSync(both, text, { mode: 0o600 });
-      new TlsContext({ certificate: both, key: both }).free();
+toolTest(
+  ["openssl"],
+  "the certificate and the key can be in one file, in either order",
+  async () => {
+    const directory = Deno.makeTempDirSync({ prefix: "bascule-tls-" });
+    try {
+      const { tls } = await makeCertificates(`${directory}/pki`);
+      assert.ok("certificate" in tls);
+      const [certificate, key] = [tls.certificate, tls.key].map((path) =>
+        Deno.readTextFileSync(path)
+      );
+      const both = `${directory}/both.pem`;
+      for (const text of [`${certificate}${key}`, `${key}${certificate}`]) {
+        Deno.writeTextFileSync(both, text, { mode: 0o600 });
+        new TlsContext({ certificate: both, key: both }).free();
+      }
+    } finally {
+      Deno.removeSync(directory, { recursive: true });
     }
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
-});
+  },
+);

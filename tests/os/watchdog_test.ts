@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { armWatchdog } from "../../src/os/device/watchdog.ts";
 
-/** A named pipe, and what was written to it so far. */
+/** Provides a named pipe, and a function that reads what has been written to it. */
 async function withPipe(test: (path: string, read: () => string) => void): Promise<void> {
   const folder = await Deno.makeTempDir({ prefix: "bascule-watchdog-" });
   const path = `${folder}/pipe`;
@@ -31,14 +31,14 @@ Deno.test("a program that reads a pipe can be the watchdog", () =>
     other.disarm();
   }));
 
-Deno.test("a pipe that nobody reads is no watchdog", () =>
+Deno.test("a named pipe without a reader is rejected as a watchdog", () =>
   withPipe((path) => {
     const lonely = `${path}-2`;
     new Deno.Command("mkfifo", { args: [lonely] }).outputSync();
     assert.throws(() => armWatchdog(lonely, 5), /ENXIO/);
   }));
 
-Deno.test("what is no watchdog is refused and left as it is", async () => {
+Deno.test("a regular file is rejected as a watchdog and is not modified", async () => {
   const path = await Deno.makeTempFile();
   try {
     await Deno.writeTextFile(path, "somebody's disk");

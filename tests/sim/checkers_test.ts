@@ -12,7 +12,10 @@ import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import { Violation } from "../../src/sim/ground/violation.ts";
 
-/** A history of one block from lines such as `w1 0-10`, `r1 12-13`, `f 14-15`; no end: no answer. */
+/**
+ * Builds the history of one block. `w1 0-10` writes value 1 from time 0 to 10, `r` reads, `f`
+ * flushes and `!` means FUA. An operation without an end time is unanswered.
+ */
 function historyOf(
   lines: string,
   forgives: "nothing" | "power" = "nothing",
@@ -37,22 +40,22 @@ const good = (...args: Parameters<typeof historyOf>) => historyOf(...args).check
 const bad = (...args: Parameters<typeof historyOf>) =>
   assert.throws(() => historyOf(...args).check(), Violation, args[0]);
 
-Deno.test("histories that one disk could have shown pass", () => {
+Deno.test("the history checker accepts histories that a single disk could produce", () => {
   good("w1 0-1, r1 2-3, w2 4-5, r2 6-7");
   good("r0 0-1, w1 2-3, r1 4-5");
-  // Overlapping: either order.
+  // Overlapping operations can take effect in either order.
   good("w1 0-10, w2 0-10, r1 11-12");
   good("w1 0-10, w2 0-10, r2 11-12");
   good("w1 0-10, r0 2-3, r1 4-5");
-  // No answer: it may have happened, late, or not at all.
+  // An unanswered write can take effect late or never.
   good("w1 0-1, w2 2-, r1 3-4, r2 5-6");
   good("w1 0-1, w2 2-, r1 30-40");
 });
 
-Deno.test("a volume never gets smaller for whoever asks after its size was seen", () => {
+Deno.test("the history checker rejects a volume that shrinks after a client saw its size", () => {
   const history = new History("nothing");
   history.sized(8192, 0, "a");
-  // Asked before that, and answered late.
+  // This request began before the larger size was seen, so it may return the old size.
   history.sized(4096, 0, "b");
   assert.throws(
     () => history.sized(4096, history.size, "b"),
@@ -60,7 +63,7 @@ Deno.test("a volume never gets smaller for whoever asks after its size was seen"
   );
 });
 
-Deno.test("what an earlier service left unanswered is settled when another one begins", () => {
+Deno.test("an unanswered write must not take effect after another Primary is promoted", () => {
   const history = (reads: readonly (readonly [value: number, at: number])[], run: unknown) => {
     const one = new History("nothing");
     one.end(one.begin("write", 7, 1, false, 0, "a"), 1);
@@ -71,19 +74,19 @@ Deno.test("what an earlier service left unanswered is settled when another one b
   };
   history([[2, 11], [2, 13]], "b").check();
   history([[1, 11], [1, 13]], "b").check();
-  // The same run goes on with what it was asked.
+  // If the same data plane is promoted again, it may still complete the write.
   history([[1, 11], [2, 13]], "a").check();
   assert.throws(() => history([[1, 11], [2, 13]], "b").check(), Violation);
 });
 
-Deno.test("lost, stale, invented and resurrected values are found", () => {
+Deno.test("the history checker detects lost, stale, invented and resurrected values", () => {
   bad("w1 0-1, r0 2-3");
   bad("w1 0-1, w2 2-3, r1 4-5");
   bad("w1 0-1, r5 2-3");
   bad("r1 0-1, w1 2-3");
-  // Seen, then gone again.
+  // A value is read and then disappears.
   bad("w1 0-1, w2 2-, r2 3-4, r1 5-6");
-  // A write without an answer, denied by a later one, comes back.
+  // An unanswered write appears between two reads of a later write.
   bad("w1 0-1, w2 2-, w3 3-4, r3 5-6, r2 7-8, r3 9-10");
   // Two readers see two writes in different orders.
   bad("w1 0-10, w2 0-10, r1 11-12, r2 13-14, r1 15-16");
@@ -96,7 +99,7 @@ Deno.test("after a loss of power an older value may come back, unless it was flu
   bad("w1 0-1, w2 2-3, f 4-5, r1 20-21", "power", [10]);
   bad("w1 0-1, w2! 2-3, r1 20-21", "power", [10]);
   good("w1 0-1, w2 2-3, f 11-12, r1 20-21", "power", [10]);
-  // It comes back once; then history goes on.
+  // The old value may return once, but the block must not alternate afterwards.
   bad("w1 0-1, w2 2-3, r1 20-21, r2 22-23, r1 24-25", "power", [10]);
 });
 
@@ -105,7 +108,7 @@ Deno.test("under protocol A a flush covers what the same Primary answered", () =
     const one = new History("takeover");
     one.end(one.begin("write", 7, 1, false, 0, "a"), 1);
     one.promoted(10, "b");
-    // a stood still and has not heard that b took over.
+    // Node a was paused, and does not know that b has taken over.
     one.end(one.begin("write", 7, 2, false, 11, "a"), 12);
     one.end(one.begin("flush", 0, 0, false, 13, flushedBy), 14);
     one.end(one.begin("read", 7, 1, false, 15, "b"), 16);
@@ -115,7 +118,7 @@ Deno.test("under protocol A a flush covers what the same Primary answered", () =
   assert.throws(() => history("a").check(), Violation);
 });
 
-Deno.test("whatever one disk answers passes, and a read changed to an older value does not", () => {
+Deno.test("random valid histories pass, and fail once a read is changed to a stale value", () => {
   const step = fc.record({
     write: fc.boolean(),
     lead: fc.integer({ min: 1, max: 30 }),
@@ -147,7 +150,7 @@ Deno.test("whatever one disk answers passes, and a read changed to an older valu
   }));
 });
 
-Deno.test("a member that lacks what was acknowledged is found, an overlapping write is not", () => {
+Deno.test("checkHeld detects a missing acknowledged write, but accepts an overlapping one", () => {
   const history = historyOf("w1 0-1, w2 2-5, w3 4-6, w4 7-");
   assert.throws(() => history.checkHeld(7, 1, "b"), Violation);
   assert.throws(() => history.checkHeld(7, 0, "b"), Violation);
@@ -163,7 +166,7 @@ function accepted(n: number, value: GroupRecord): VoterLogRecord {
   return { kind: "accept", register: "group:web", ballot, proposal: { value } };
 }
 
-Deno.test("registers: forks, gaps, false claims and ballots with two values are found", () => {
+Deno.test("the register checker detects forks, gaps, false claims and ballots with two values", () => {
   const watch = new RegisterWatch(3);
   const choose = (n: number, value: GroupRecord) => {
     for (const voter of ["a", "b"]) watch.persisted(voter, accepted(n, value));
@@ -190,7 +193,7 @@ Deno.test("registers: forks, gaps, false claims and ballots with two values are 
   assert.throws(() => watch.sent(accept(record(3, 4))), /used for two values/);
 });
 
-Deno.test("registers: a change of voters is chosen where every majority before and after meets it", () => {
+Deno.test("a change of voters is chosen only if its acceptors meet all old and new majorities", () => {
   const ballot = (n: number) => ({ n, node: "a", incarnation: 1 });
   const list = (version: number, nodes: string): ClusterRecord => ({
     version,
@@ -218,7 +221,7 @@ Deno.test("registers: a change of voters is chosen where every majority before a
   };
   for (
     const [before, after, holders, chosen] of [
-      // Under two nothing is decided without either of them.
+      // With two voters, every majority includes both, so one of them is enough.
       ["ab", "abc", "ac", true],
       ["ab", "abc", "ab", true],
       ["ab", "abc", "a", false],
@@ -227,7 +230,7 @@ Deno.test("registers: a change of voters is chosen where every majority before a
       ["abc", "abcd", "ab", false],
       ["abcd", "abcde", "abe", true],
       ["abcd", "abcde", "ae", false],
-      // The two others of those before could decide otherwise.
+      // The old voters b and c could still choose another value.
       ["abc", "abd", "ad", false],
       ["abc", "abd", "ab", true],
       ["abc", "ab", "a", false],
@@ -237,7 +240,7 @@ Deno.test("registers: a change of voters is chosen where every majority before a
   }
 });
 
-Deno.test("registers: what a voter accepted counts beyond its loss, under the voters it held then", () => {
+Deno.test("an acceptance counts under its own voter list, even after the voter loses its state", () => {
   const list = (
     version: number,
     ids: readonly string[],
@@ -266,16 +269,18 @@ Deno.test("registers: what a voter accepted counts beyond its loss, under the vo
     return watch;
   };
   const isChosen = (watch: RegisterWatch) => watch.newest("group:web") !== undefined;
-  // Its answer is on its way; nobody can see whether c has lost its state meanwhile.
+  // The acceptance by c counts, because no node can know whether c has lost its state since.
   const before = begun();
   before.persisted("b", accepted(5, record(1, 1)));
   assert.ok(isChosen(before));
-  // c was admitted anew: b, which has not heard of it, completes what c had accepted.
+  // c was readmitted as c2. b still has the old list, so it forms a majority with the old vote of
+  // c.
   const late = begun();
   for (const voter of ["a", "c2"]) late.persisted(voter, second);
   late.persisted("b", accepted(5, record(1, 1)));
   assert.ok(isChosen(late));
-  // One that knows the new list counts in that one, whose quorums need not meet the former.
+  // Once b has the new list, its vote counts only there and cannot be combined with the old vote of
+  // c.
   const mixed = begun();
   for (const voter of ["a", "b"]) mixed.persisted(voter, second);
   mixed.persisted("b", accepted(5, record(1, 1)));
@@ -288,7 +293,7 @@ Deno.test("registers: what a voter accepted counts beyond its loss, under the vo
   assert.throws(() => copied.persisted("b", list(2, ["a", "b", "c2"], 1)), /two different lists/);
 });
 
-Deno.test("a world in which nothing goes wrong is well, and clients are served", () => {
+Deno.test("a world without faults stays healthy and serves its clients", () => {
   const drawn = drawOptions(3, 60_000);
   const weights = Object.fromEntries(Object.keys(drawn.weights).map((name) => [name, 0]));
   const outcome = simulate({
@@ -302,7 +307,7 @@ Deno.test("a world in which nothing goes wrong is well, and clients are served",
   assert.equal(outcome.recovery, 0, "it was well before the end of trouble");
 });
 
-Deno.test("registers: who is lent a vote decides by what its own voter holds, and nobody else does", () => {
+Deno.test("a lent vote chooses only the values that the solo node's own voter has accepted", () => {
   const voters = ["a", "b"].map((node) => ({ node, voterId: node }));
   const accept = (by: string, version: number, solo?: string): VoterLogRecord => ({
     kind: "accept",
@@ -330,7 +335,7 @@ Deno.test("registers: who is lent a vote decides by what its own voter holds, an
   watch.persisted("a", accept("a", 3, "a"));
   watch.claimed("cluster", clusterRecord(2));
   watch.claimed("cluster", clusterRecord(3, "a"));
-  // b's voter never held the second.
+  // The voter on b never accepted version 2.
   assert.throws(() => begun().persisted("b", accept("b", 3, "b")), /the previous version is not/);
   const other = begun();
   other.persisted("a", accept("a", 3, "b"));

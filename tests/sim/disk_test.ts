@@ -1,4 +1,6 @@
-/** The simulated disk is as bad as it says: what a crash may take it takes, and nothing else. */
+/**
+ * Tests that the simulated disk can lose everything that a real crash may lose, and nothing else.
+ */
 
 import assert from "node:assert/strict";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
@@ -12,12 +14,12 @@ function disk(seed: number, volatileCache = true): Disk {
   return new Disk("replica", 8, place, volatileCache, new SeededRandom(seed));
 }
 
-/** What became of something in many runs. */
+/** Returns the distinct results of running a function with many seeds. */
 function outcomes(run: (seed: number) => string): Set<string> {
   return new Set(Array.from({ length: 60 }, (_, seed) => run(seed)));
 }
 
-Deno.test("completed writes may be lost with the power, not with the agent, and not once flushed", () => {
+Deno.test("a completed write can be lost only if it is unflushed and the power fails", () => {
   const after = (power: boolean, flushes: boolean, volatileCache = true) =>
     outcomes((seed) => {
       const one = disk(seed, volatileCache);
@@ -46,7 +48,7 @@ Deno.test("a flush covers what was complete when it began, and only once it is d
   assert.ok(seen.has("1 0") && seen.has("0 0") && seen.has("1 2"), [...seen].join(", "));
 });
 
-Deno.test("of two flushes at a time each keeps what it covers, in whatever order they end", () => {
+Deno.test("two concurrent flushes keep the newest value, whichever completes first", () => {
   for (const order of [[0, 1], [1, 0]]) {
     for (let seed = 0; seed < 20; seed++) {
       const one = disk(seed);
@@ -61,7 +63,7 @@ Deno.test("of two flushes at a time each keeps what it covers, in whatever order
   }
 });
 
-Deno.test("a disk that failed a flush may forget what was not stable, where it may", () => {
+Deno.test("a failed flush can lose unflushed writes, but only in the permitted blocks", () => {
   const seen = outcomes((seed) => {
     const one = disk(seed);
     one.beginWrite(0, Int32Array.of(1, 2), false)();
@@ -74,7 +76,7 @@ Deno.test("a disk that failed a flush may forget what was not stable, where it m
   assert.deepEqual(seen, new Set(["3 4", "3 2"]));
 });
 
-Deno.test("the write under way is done wholly, partly or not at all", () => {
+Deno.test("a write that a crash interrupts is applied completely, partly or not at all", () => {
   const seen = outcomes((seed) => {
     const one = disk(seed);
     one.beginWrite(0, Int32Array.of(1, 2), true);
@@ -104,7 +106,7 @@ Deno.test("lost power tears metadata between sectors, a killed agent does not", 
   assert.equal(one.metadata[0], 7, "metadata are durable once they are done");
 });
 
-Deno.test("looking at what a loss of power would leave changes nothing", () => {
+Deno.test("afterPowerLoss returns torn copies without changing the disk", () => {
   const one = disk(1);
   one.beginMetadata(0, new Uint8Array(4 * SECTOR).fill(7));
   const seen = outcomes(() => {
@@ -115,7 +117,7 @@ Deno.test("looking at what a loss of power would leave changes nothing", () => {
   assert.ok(one.metadata.every((byte) => byte === 0));
 });
 
-Deno.test("a broken disk fails everything, a full one what needs room, a worn one reads", () => {
+Deno.test("EIO fails all operations or only reads, and ENOSPC fails only writes", () => {
   const one = disk(1);
   const errnos = () => (["read", "write", "flush"] as const).map((what) => one.errnoOf(what));
   assert.deepEqual(errnos(), [0, 0, 0]);

@@ -1,18 +1,17 @@
-/** A world that broke a promise once, as it is kept. */
+/** The format of regression worlds, each of which once violated a guarantee. */
 
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
 
-/** One world that went wrong once. */
 export interface KnownWorld {
   readonly found: string;
-  /** Where it differs from a plain world. */
+  /** The options that differ from the defaults. */
   readonly options: Partial<Options> & { readonly seed: number };
-  /** What goes wrong in it; nothing: what the options draw. */
+  /** The faults to replay. If this is absent, they are generated from the options. */
   readonly faults?: readonly TimedFault[];
 }
 
-/** Weights of some faults, none of the others. */
+/** Returns the given fault weights, with 0 for all other faults. */
 export function weights(some: Partial<Options["weights"]>): Options["weights"] {
   return { ...PLAIN.weights, ...some };
 }

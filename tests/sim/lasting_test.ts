@@ -1,4 +1,7 @@
-/** The checkers of worlds with lasting faults find what is planted for them, and nothing else. */
+/**
+ * Tests that the checkers for lasting faults detect deliberately planted violations, without false
+ * alarms.
+ */
 import assert from "node:assert/strict";
 import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
@@ -17,7 +20,7 @@ const LASTING: Options = {
   clients: 1,
 };
 const FENCING = { mode: "fencing", witnesses: 0, power: "many" } as const;
-/** By then everything runs. */
+/** A time by which all groups are running. */
 const LATER = 10_000;
 
 function violationOf(
@@ -29,7 +32,7 @@ function violationOf(
   return simulate({ ...LASTING, ...options }, { faults, prepare }).violation;
 }
 
-/** The present run of a machine ignores some events. */
+/** Makes a machine's current agent ignore some events. */
 function ignore({ agent }: Machine, ignores: (event: ClusterEvent) => boolean): void {
   const dispatch = agent!.dispatch.bind(agent);
   agent!.dispatch = (event) => ignores(event) ? undefined : dispatch(event);
@@ -43,7 +46,7 @@ const cut = (route: string, at = LATER): TimedFault => ({
   for: null,
 });
 
-Deno.test("P4: a group that stays down although a majority works", () => {
+Deno.test("P4 is violated if a group stays down although a majority works", () => {
   assert.equal(violationOf({}, [kill("n1")]), null);
   const found = violationOf({}, [kill("n1")], (world) => {
     ignore(
@@ -54,20 +57,20 @@ Deno.test("P4: a group that stays down although a majority works", () => {
   assert.match(found!, /^P4: no node runs web from \d+ to \d+ ms, although n2 could serve it/);
 });
 
-Deno.test("P4: a group that stays down although its node may fence", () => {
+Deno.test("P4 is violated if a group stays down although its node may fence", () => {
   assert.equal(violationOf(FENCING, [kill("n1")]), null);
   const found = violationOf(FENCING, [kill("n1")], (world) => world.fences.fence = () => {});
   assert.match(found!, /^P4: no node runs web .* although n2 could serve it/);
 });
 
-Deno.test("P4: a group that runs and accepts no writes", () => {
+Deno.test("P4 is violated if a running group accepts no writes", () => {
   const found = violationOf({}, [cut("*-*/r")], (world) => {
     ignore(world.machine("n1"), ({ type }) => type === "shrink");
   });
   assert.match(found!, /^P4: web on n1 accepts no write to data/);
 });
 
-Deno.test("P4: a group that has failed although nothing is wrong with its node", () => {
+Deno.test("P4 is violated if a group fails although its node has no fault", () => {
   const failure = { fault: "groupFails", node: "n2", group: "web", for: null } as const;
   assert.equal(violationOf({}, [kill("n1"), { at: 16_000, ...failure }]), null);
   const found = violationOf({}, [kill("n1")], (world) => {
@@ -88,7 +91,7 @@ Deno.test("no group has to run without a quorum, an up-to-date replica or a node
   );
 });
 
-Deno.test("flapping: a group that moves again and again under the same faults", () => {
+Deno.test("a group that keeps moving under unchanged faults is reported as flapping", () => {
   const found = violationOf({}, [], (world) => {
     const move = () => {
       world.machine("w1").agent!.command({ type: "move", group: "web" });
@@ -99,10 +102,10 @@ Deno.test("flapping: a group that moves again and again under the same faults", 
   assert.match(found!, /^flapping: web has started 6 times under the same faults/);
 });
 
-Deno.test("status: a node that shows a quorum although no majority answers it", () => {
+Deno.test("a node that shows a quorum without reaching a majority is reported", () => {
   assert.equal(violationOf({}, [cut("w1-*")]), null);
   const found = violationOf({}, [cut("w1-*")], (world) => {
-    // The witness takes a run's frames, although the network says that it cannot.
+    // Deliver frames between n1 and the witness, although the checker sees their routes as cut.
     const [server, witness] = [world.machine("n1"), world.machine("w1")];
     const send = world.network.send.bind(world.network);
     world.network.send = (from, to, frame) => {
@@ -116,7 +119,7 @@ Deno.test("status: a node that shows a quorum although no majority answers it", 
   assert.match(found!, /^status: w1 shows a quorum with 2 of 3 votes/);
 });
 
-Deno.test("fence: a node without a disk that fences the last good replica", () => {
+Deno.test("a diskless node that fences the last good replica is reported", () => {
   const fails: TimedFault = {
     at: LATER,
     fault: "diskError",
@@ -136,7 +139,7 @@ Deno.test("fence: a node without a disk that fences the last good replica", () =
   );
 });
 
-Deno.test("P2: diverged data that replication overwrites without an operator", () => {
+Deno.test("P2 is violated if replication overwrites diverged data without a decision", () => {
   const survivors = { mode: "survivor", witnesses: 0, duration: 30_000, think: 100 } as const;
   const split: TimedFault = { at: LATER, fault: "cut", routes: ["n1-n2"], for: 14_000 };
   // The replicas are told to discard a side, and the checker knows of no such decision.
@@ -165,7 +168,7 @@ function push(layout: string): TimedFault[] {
   ];
 }
 
-Deno.test("P3: an address or a process that runs twice, in different groups", () => {
+Deno.test("P3 is violated if an address or a process runs twice in different groups", () => {
   for (const [word, id] of [["ip1", "ip:192.0.2.101"], ["job1", "process:job1"]]) {
     const found = violationOf(TWO_GROUPS, [], (world) => {
       const { groups } = world.variants[world.write(`app@n2=job2,ip2,${word}`)]!;

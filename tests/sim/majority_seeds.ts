@@ -1,8 +1,7 @@
-/** Of the worlds that once broke a promise: those of many voters, or of several volumes in a group. */
+/** Regression worlds with many voters or a change of voters. */
 
 import { type KnownWorld, weights } from "./known_world.ts";
 
-/** Each with what it showed. */
 export const MAJORITY_WORLDS: readonly KnownWorld[] = [
   {
     found: "checker: what a voter had accepted before its state was lost was called not chosen",

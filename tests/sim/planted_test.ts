@@ -8,9 +8,9 @@ import { RegisterClients, RegisterObserver } from "../../src/sim/checks/register
 import { simulate } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
 
-/** A calm world of 40 s. */
+/** A world of 40 s without faults. */
 const CALM: Options = { ...PLAIN, seed: 5, duration: 40_000, keepalive: 500, deadtime: 2000 };
-/** By then everything runs. */
+/** A time by which all groups are running. */
 const LATER = 25_000;
 
 function outcomeOf(
@@ -32,7 +32,7 @@ Deno.test("without a planted violation nothing is found", () => {
   assert.equal(outcomeOf(() => {}), null);
 });
 
-Deno.test("P3: two machines that answer for one address", () => {
+Deno.test("P3 is violated if two machines hold the same address", () => {
   const found = outcomeOf((world) => {
     at(world, LATER, () => {
       for (const machine of world.machines) machine.holdsAddress = () => true;
@@ -41,7 +41,7 @@ Deno.test("P3: two machines that answer for one address", () => {
   assert.match(found!, /^P3: n1 and n2 both hold the virtual IP address of web/);
 });
 
-Deno.test("P3: a machine that stood still with its clock is forgiven its address for a lease", () => {
+Deno.test("P3 exempts a machine whose clock was stopped for one lease period", () => {
   const freeze: TimedFault = { at: LATER, fault: "freeze", node: "n1", for: 6000 };
   assert.equal(outcomeOf(() => {}, {}, [freeze]), null);
   const found = outcomeOf(
@@ -56,7 +56,7 @@ Deno.test("P3: a machine that stood still with its clock is forgiven its address
   assert.match(found!, /^P3: n1 and n2 both hold the virtual IP address of web/);
 });
 
-Deno.test("P1: a disk of the in-sync set that forgets, found at the next acknowledged write", () => {
+Deno.test("P1 is violated if an in-sync replica drops an acknowledged write", () => {
   const found = outcomeOf((world) => {
     at(world, LATER, () => {
       const owner = primary(world);
@@ -67,7 +67,7 @@ Deno.test("P1: a disk of the in-sync set that forgets, found at the next acknowl
   assert.match(found!, /^P1: member n\d has value \d+ in block \d+ and is missing a later/);
 });
 
-Deno.test("P2: a read of what was overwritten long ago", () => {
+Deno.test("P2 is violated if a read returns an overwritten value", () => {
   const found = outcomeOf((world) => {
     const history = world.history("data");
     const { end } = history;
@@ -82,7 +82,7 @@ Deno.test("P2: a read of what was overwritten long ago", () => {
   assert.match(found!, /^P2: no order of the operations on block \d+ explains/);
 });
 
-Deno.test("replicas that differ though nothing is dirty", () => {
+Deno.test("replicas that differ without any dirty block are reported", () => {
   const found = outcomeOf((world) => {
     const rare = (block: number) => ![...world.history("data").written].includes(block);
     at(world, LATER, () => {
@@ -93,7 +93,7 @@ Deno.test("replicas that differ though nothing is dirty", () => {
   assert.match(found!, /^replicas: block \d+ of data is 0 on one replica and 77 on the other/);
 });
 
-Deno.test("P4: a machine that never comes back, a group that nobody may run, a takeover that waits", () => {
+Deno.test("P4 is violated if a node stays down, a group never runs or a failover is late", () => {
   const down = outcomeOf(
     (world) => {
       at(world, LATER, () => world.machines[1]!.start = () => {});
@@ -107,7 +107,7 @@ Deno.test("P4: a machine that never comes back, a group that nobody may run, a t
   });
   assert.match(idle!, /^P4: .* no node runs web/);
   const hang = (world: World) => {
-    // The other hangs from the moment at which the last owner is killed.
+    // Pause all other machines when the final fault kills one.
     for (const machine of world.machines) {
       const { kill } = machine;
       machine.kill = (power) => {
@@ -127,7 +127,7 @@ Deno.test("P4: a machine that never comes back, a group that nobody may run, a t
   assert.match(slow, /^P4: .* does not serve web/m);
 });
 
-Deno.test("P5: metadata that a reload cannot use, or that forgot what was relied upon", () => {
+Deno.test("P5 is violated if the metadata on disk is unreadable or older than reported", () => {
   const unreadable = outcomeOf((world) => {
     at(world, LATER, () => world.machines[0]!.disks.get("data")!.metadata.fill(0));
   });
@@ -143,12 +143,12 @@ Deno.test("P5: metadata that a reload cannot use, or that forgot what was relied
   assert.match(forgetful!, /^P5: n1 relies on epoch \d+ of data, but the value on disk is 0/);
 });
 
-Deno.test("P5: blocks that differ and stand in no log", () => {
+Deno.test("P5 is violated if a differing block is in neither the activity log nor a bitmap", () => {
   const found = outcomeOf((world) => {
     at(world, LATER, () => {
       const { cache } = world.machines[1]!.disks.get("data")!;
       const { cache: other } = world.machines[0]!.disks.get("data")!;
-      // Far from what the log names just now.
+      // This block is outside the extents that are currently in the activity log.
       other[4000] = 1;
       cache[4000] = 2;
       const history = world.history("data");
@@ -158,7 +158,7 @@ Deno.test("P5: blocks that differ and stand in no log", () => {
   assert.match(found!, /^P5: block 4000 of data is 1 on n1 and 2 on n2, .* would mark it/);
 });
 
-Deno.test("P6: a note that says nothing", () => {
+Deno.test("P6 is violated if a logged event contains an undefined value", () => {
   const found = outcomeOf((world) => {
     at(world, LATER, () =>
       world.note("n1", {
@@ -171,7 +171,7 @@ Deno.test("P6: a note that says nothing", () => {
   assert.match(found!, /^P6: n1 logs a malformed event: \[take\] n1 takes undefined/);
 });
 
-Deno.test("an exception of a core", () => {
+Deno.test("an exception in a cluster core is reported as a violation", () => {
   const found = outcomeOf((world) => {
     at(world, LATER, () => {
       world.machines[0]!.agent!.state.registers.clear();
@@ -180,18 +180,18 @@ Deno.test("an exception of a core", () => {
   assert.match(found!, /^exception: n1 at /);
 });
 
-Deno.test("the register: an operation that shows less than one that had ended before", () => {
+Deno.test("a register operation that returns an older version than a previous one is reported", () => {
   const clients = new RegisterClients();
   const early = clients.begin("cluster", 0);
   clients.end(clients.begin("cluster", 1), 3, 2, "a");
-  // It overlapped: either order will do.
+  // This operation overlapped the other one, so it may return the older version.
   clients.end(early, 2, 5, "b");
   clients.end(clients.begin("cluster", 6), 3, 7, "b");
   const late = clients.begin("cluster", 8);
   assert.throws(() => clients.end(late, 2, 9, "b"), /shows version 2; version 3 had been shown/);
 });
 
-Deno.test("the register is watched in every world: its operations end, and a stale one is found", () => {
+Deno.test("the register observer sees a world's operations and detects a stale result", () => {
   let ended = 0;
   const good = outcomeOf((world) => {
     at(world, LATER, () => ended = world.registerClients.ended);
@@ -206,7 +206,7 @@ Deno.test("the register is watched in every world: its operations end, and a sta
   register.attempt = attempt;
   observer.look([register], 5);
   register.attempt = null;
-  // A failed operation shows nothing.
+  // A failed operation has no result to check.
   observer.look([register], 6);
   register.attempt = attempt;
   observer.look([register], 7);
@@ -214,7 +214,7 @@ Deno.test("the register is watched in every world: its operations end, and a sta
   assert.throws(() => observer.look([register], 8), /shows version 0; version 9 had been shown/);
 });
 
-Deno.test("an operation lasts from its step until the votes before its end are durable", () => {
+Deno.test("a register operation ends only when its pending votes are durable", () => {
   const clients = new RegisterClients();
   const observer = new RegisterObserver(clients, "n1");
   const register = createRegister("cluster");
@@ -233,8 +233,9 @@ Deno.test("an operation lasts from its step until the votes before its end are d
   assert.throws(() => observer.look([register], 9), /\[5.0, 9.0\] shows version 0; version 9/);
 });
 
-Deno.test("P2: data that parted under protocol A are parted, once a side has left the other out", () => {
-  // Breaks when all of it passes for what was in flight at the takeover, which that protocol may lose.
+Deno.test("a long partition counts as divergence under protocol A, but a short cut does not", () => {
+  // Breaks when the checker excuses all diverged writes as having been in flight during the
+  // failover, which protocol A may lose.
   const parted = (routes: string[], duration: number) => {
     let seen: World | null = null;
     const cut: TimedFault = { at: LATER, fault: "cut", routes, for: duration };
@@ -251,7 +252,7 @@ Deno.test("P2: data that parted under protocol A are parted, once a side has lef
   assert.deepEqual(parted(["n1-n2/r"], 1000), []);
 });
 
-Deno.test("order: cores that forget their ties, and a runner that starts what is stopped", () => {
+Deno.test("the order checker detects ignored constraints and the start of a stopped group", () => {
   const forget = (world: World) =>
     at(world, LATER, () => {
       world.order.isCalm = true;

@@ -1,13 +1,13 @@
 /**
- * Every world that once broke a promise, and what it showed. They are run each time. What happened in
- * them stands here itself: seeds draw otherwise when the simulator learns something new.
+ * Regression worlds, each with a description of the bug that it once revealed. Their options or
+ * faults are written out, because a seed can produce a different world after the simulator changes.
  */
 
 import { type KnownWorld, weights } from "./known_world.ts";
 import { MAJORITY_WORLDS } from "./majority_seeds.ts";
 import { VOLUME_WORLDS } from "./volume_seeds.ts";
 
-/** All worlds that once broke a promise, those of the files beside this one included. */
+/** All regression worlds, including those from the neighbouring files. */
 export const KNOWN_WORLDS: readonly KnownWorld[] = [
   ...MAJORITY_WORLDS,
   ...VOLUME_WORLDS,
@@ -94,7 +94,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
       volumes: 2,
       together: true,
       power: "many",
-      // With "wait" this still waits for a person.
+      // With "wait", this situation still needs an administrator.
       afterPowerLoss: "go",
       faultInterval: 5000,
       ambush: 0.5,
@@ -426,7 +426,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
       "simulator: a forced promotion kept the lineage, and what the other side held was overwritten",
     options: { seed: 94000628, mode: "fencing", witnesses: 0, promotes: 1 },
     faults: [
-      // n1 goes on alone, in a generation that n2 has seen.
+      // n1 continues alone, in a generation that n2 has seen.
       { at: 40_000, fault: "shutdown", node: "n2", down: 10_000, reboot: false },
       { at: 45_000, fault: "cut", routes: ["n2-*"], for: 60_000 },
       { at: 60_000, fault: "command", node: "n2", command: { type: "promote", group: "web" } },

@@ -9,7 +9,7 @@ import { parseWorld, WorldFileError, worldLines } from "../../src/sim/world_file
 
 const MINUTE = 60_000;
 
-/** A bug: the machine that was paused first loses everything when it is killed after that. */
+/** Plants a bug that causes a violation when the first machine to be paused is later killed. */
 function plantBug(world: World): void {
   let paused: string | null = null;
   for (const machine of world.machines) {
@@ -19,7 +19,7 @@ function plantBug(world: World): void {
       hold.call(machine, threads, milliseconds);
     };
     machine.kill = (power) => {
-      // Not the kill that ends each world.
+      // Ignore the final fault with which every world ends.
       if (machine.name === paused && world.now < world.options.duration) {
         throw new Violation("planted", `${paused} was killed`);
       }
@@ -28,13 +28,13 @@ function plantBug(world: World): void {
   }
 }
 
-/** A drawn world in which the bug shows after many faults. */
+/** Finds a random world in which the planted bug appears after many faults. */
 function findWorld(): { options: Options; outcome: Outcome } {
   for (let seed = 1; seed < 200; seed++) {
     const options = drawOptions(seed, 4 * MINUTE);
-    // There a peer switches off whoever pauses: one fault is enough.
+    // In this mode a paused node is fenced, so a single fault would trigger the bug.
     if (options.mode === "fencing") continue;
-    // Each attempt replays the world: a small one does.
+    // Use a small world, because shrinking replays it many times.
     if (options.guards || options.runners + options.witnesses > 3) continue;
     const outcome = simulate(options, { prepare: plantBug });
     if (outcome.violation?.startsWith("planted") && outcome.faults.length >= 20) {
@@ -44,7 +44,7 @@ function findWorld(): { options: Options; outcome: Outcome } {
   throw new Error("no world shows the bug");
 }
 
-Deno.test("a planted bug is shrunk to the two faults that make it", () => {
+Deno.test("shrinking reduces a planted bug to the two faults that trigger it", () => {
   const { options, outcome } = findWorld();
   const { faults, violation } = shrink(options, outcome.faults, outcome.violation!, {
     prepare: plantBug,
@@ -52,18 +52,18 @@ Deno.test("a planted bug is shrunk to the two faults that make it", () => {
   assert.match(violation, /^planted/);
   assert.equal(faults.length, 2, JSON.stringify(faults));
   assert.ok(["pause", "freeze"].includes(faults[0]!.fault), faults[0]!.fault);
-  // Whatever kills an agent.
+  // Any fault that kills an agent is acceptable.
   assert.ok(
     ["kill", "power", "fuse", "voterLoss", "diskLoss", "diskError"].includes(faults[1]!.fault),
   );
-  // It replays, from the lines of a file as well.
+  // The result also reproduces the bug after being saved and parsed.
   const saved = parseWorld(worldLines({ options, faults }).join("\n"), "saved");
   assert.deepEqual(saved, { options, faults });
   const again = simulate(saved.options, { faults: saved.faults, prepare: plantBug });
   assert.equal(again.violation, violation);
 });
 
-Deno.test("what was drawn gives the same run again, line for line", () => {
+Deno.test("replaying the generated faults reproduces the timeline exactly", () => {
   for (const seed of [11, 12, 13, 14]) {
     const options = drawOptions(seed, 3 * MINUTE);
     const run = (faults: readonly TimedFault[] | null) => {
@@ -77,7 +77,7 @@ Deno.test("what was drawn gives the same run again, line for line", () => {
   }
 });
 
-Deno.test("a file that is no world says so, with its line", () => {
+Deno.test("an invalid world file is rejected with its line number", () => {
   const bad = (text: string, message: RegExp) =>
     assert.throws(() => parseWorld(text, "w.jsonl"), (error) => {
       assert.ok(error instanceof WorldFileError);

@@ -7,10 +7,10 @@ import { KNOWN_WORLDS } from "./seeds.ts";
 import { sized } from "../size.ts";
 
 const MINUTE = 60_000;
-/** From seed 1 on. Always the same ones: `deno task hunt` looks for others. */
+/** The number of seeds, starting at 1. `deno task hunt` explores other seeds. */
 const WORLDS = sized(5, 250);
 
-Deno.test(`no promise is broken in the worlds of the first ${WORLDS} seeds`, async () => {
+Deno.test(`the worlds of the first ${WORLDS} seeds violate no guarantee`, async () => {
   const duration = 10 * MINUTE;
   const jobs = sized(1, navigator.hardwareConcurrency);
   const main = new URL("../../main.ts", import.meta.url).pathname;
@@ -52,8 +52,9 @@ Deno.test("the same seed gives the same run", () => {
   assert.deepEqual(one.lines, other.lines);
 });
 
-Deno.test("a kind of fault that came later changes nothing before it happens", () => {
-  // Breaks when it draws from the stream of the others: then seeds make other worlds than they did.
+Deno.test("enabling a newer kind of fault does not change the faults before it first occurs", () => {
+  // Breaks when the new kind shares the random stream of the others, so that existing seeds produce
+  // different worlds.
   const faultsOf = (seed: number, grow: number) => {
     const weights = { ...PLAIN.weights, kill: 1, pause: 1, linkCut: 1, grow };
     return simulate({ ...PLAIN, seed, ambush: 0.2, weights }).faults;
@@ -68,7 +69,7 @@ Deno.test("a kind of fault that came later changes nothing before it happens", (
   assert.ok(compared >= 20, `${compared} faults`);
 });
 
-Deno.test("a forced promotion gives the data a lineage of their own in the simulator too", () => {
+Deno.test("a simulated forced promotion starts a new lineage and is reported as a split brain", () => {
   const lines: string[] = [];
   const outcome = simulate({ ...PLAIN, seed: 2, duration: 200_000 }, {
     faults: [

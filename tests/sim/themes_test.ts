@@ -5,10 +5,12 @@ import { simulate } from "../../src/sim/simulation.ts";
 import { parseWorld, worldLines } from "../../src/sim/world_file.ts";
 import { sized } from "../size.ts";
 
-/** Of each theme, from seed 1 on. `deno task hunt` looks for others. */
+/**
+ * The number of worlds of each theme, starting at seed 1. `deno task hunt` explores other seeds.
+ */
 const WORLDS = 20;
 
-/** What the worlds of a theme exist for. */
+/** The events that the worlds of each theme are meant to reach. */
 const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   era: ["era", "split-brain"],
   pair: ["fence", "solo-over"],
@@ -25,7 +27,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
 };
 
 for (const theme of THEMES) {
-  Deno.test(`no promise is broken in the first worlds of the theme ${theme}`, () => {
+  Deno.test(`the first worlds of the theme ${theme} violate no guarantee`, () => {
     const reached = new Set<string>();
     const missing = () => REACHES[theme].filter((rule) => !reached.has(rule));
     for (let seed = 1; seed <= (missing().length > 0 ? WORLDS : sized(2, WORLDS)); seed++) {

@@ -1,8 +1,7 @@
-/** Of the worlds that once broke a promise: those in which replicas were taken, joined or were copied wrongly. */
+/** Regression worlds about promoting, joining and resyncing replicas. */
 
 import { type KnownWorld, weights } from "./known_world.ts";
 
-/** Each with what it showed. */
 export const VOLUME_WORLDS: readonly KnownWorld[] = [
   {
     found: "a survivor took a replica that the owner before was making a mixture of at that moment",

@@ -19,7 +19,7 @@ function configOf(text: string): Config {
 
 const annotated = () => configOf(Deno.readTextFileSync(ANNOTATED));
 
-/** Two groups with volumes, one of them with two, one without any, on links of their own. */
+/** A configuration with two links and three groups, which have two volumes, one volume and none. */
 const many = () =>
   configOf(`
 [cluster]
@@ -67,7 +67,7 @@ function play(
   return { ...end, lines };
 }
 
-Deno.test("a crash on the annotated configuration: who takes over, why, and the outage", () => {
+Deno.test("simulating a crash shows the new active node, the reason and the outage", () => {
   const { lines, outages, groups, nodes } = play(annotated(), [
     ["crash", "node1@5s"],
     ["restart", "node1@30s"],
@@ -105,7 +105,7 @@ Deno.test("the loss of the witness, or of a link that no client needs, causes no
   }
 });
 
-Deno.test("replication on the addresses of a link goes with that link", () => {
+Deno.test("cutting a link also cuts the replication that uses its addresses", () => {
   // All three volumes are replicated on the network of link 1.
   const { volumes } = play(many(), [["cut", "node-a-node-b/1@5s"]], 20_000);
   for (const { state } of volumes) assert.doesNotMatch(state, /, Connected/);
@@ -113,7 +113,7 @@ Deno.test("replication on the addresses of a link goes with that link", () => {
   for (const { state } of other.volumes) assert.match(state, /, Connected/);
 });
 
-Deno.test("several groups and volumes move as they must", () => {
+Deno.test("all groups and volumes of a crashed node fail over", () => {
   const { groups, volumes, outages } = play(many(), [
     ["move", "plain>node-a@2s"],
     ["crash", "node-a@5s"],
@@ -127,7 +127,7 @@ Deno.test("several groups and volumes move as they must", () => {
   assert.deepEqual([...new Set(outages.map(({ group }) => group))].sort(), ["plain", "web"]);
 });
 
-Deno.test("when nobody can run a group the end says why", () => {
+Deno.test("the final state explains why no node can run a group", () => {
   const { groups, outages } = play(annotated(), [
     ["crash", "node1@5s"],
     ["crash", "witness@5s"],
@@ -136,7 +136,7 @@ Deno.test("when nobody can run a group the end says why", () => {
   assert.equal(outages[0]!.to, Infinity);
 });
 
-Deno.test("every kind can be written as its help says", () => {
+Deno.test("every fault option accepts the syntax that its help text shows", () => {
   const config = annotated();
   for (const [kind, words] of Object.entries(HAPPENINGS)) {
     const filled = words.replace(/^NODE-NODE/, "node1-witness").replace(/^NODE/, "node1")

@@ -1,4 +1,4 @@
-/** How the benches compare. */
+/** Tests the ratios in the benchmarks' comparison table. */
 import assert from "node:assert/strict";
 import { suiteTable } from "../../tools/bench/table.ts";
 
@@ -8,12 +8,12 @@ function cell(contender: string, rates: readonly number[], rival = true) {
   return { suite: "suite", workload: "load", contender, rival, rounds };
 }
 
-Deno.test("a host that slows down within a round does not decide the ratio", () => {
+Deno.test("a slowdown of the host during one round does not distort the ratio", () => {
   const cells = [cell("ours", [200, 200, 20]), cell("theirs", [100, 10, 10])];
   assert.equal(suiteTable(cells, "ours").at(-1), "geometric mean 2.00, least 2.00");
 });
 
-Deno.test("the ratio is that to the best of the rivals", () => {
+Deno.test("the ratio is relative to the fastest rival", () => {
   const cells = [cell("ours", [90]), cell("slow", [30]), cell("quick", [100])];
   cells.push(cell("no rival", [900], false));
   assert.equal(suiteTable(cells, "ours").at(-1), "geometric mean 0.90, least 0.90");

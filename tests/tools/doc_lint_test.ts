@@ -4,7 +4,7 @@ import { linesOfCode } from "../../tools/source_tree.ts";
 
 const FIXTURES = new URL("fixtures/", import.meta.url);
 
-Deno.test("the documentation check finds exactly the symbols nobody explains", () => {
+Deno.test("the documentation check reports exactly the symbols without a docstring", () => {
   const { stdout, success } = new Deno.Command(Deno.execPath(), {
     args: ["doc", "--json", "--quiet", new URL("documentation.ts", FIXTURES).pathname],
     stdin: "null",

@@ -18,7 +18,7 @@ for (let seed = from; seed < from + Number(value("--seeds")); seed += Number(val
 }
 `;
 
-Deno.test("a hunt saves each world that breaks a promise, and continues after a crash", async () => {
+Deno.test("a hunt saves each world that violates a guarantee, and continues after a crash", async () => {
   const folder = await Deno.makeTempDir();
   try {
     const file = `${folder}/program.js`;

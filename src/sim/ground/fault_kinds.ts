@@ -65,6 +65,7 @@ export const FAULTS = [
   ...THEMED_FAULTS,
 ] as const;
 
+/** The name of a kind of random fault. */
 export type FaultName = typeof FAULTS[number];
 
 /**
