@@ -88,10 +88,17 @@ async function survive(cluster: Cluster): Promise<void> {
   );
   await adopt(counters);
   assert.doesNotMatch(JSON.stringify(await beta.bascule("check", "--host")), /vm:guest: /);
-  await cluster.start();
+  await cluster.createVolumes();
+  beta.start();
+  await cluster.until(
+    "beta predicts its refusal",
+    () => /fail: vm:guest: only alpha/.test(beta.log),
+  );
+  for (const node of [alpha, witness]) node.start();
+  await cluster.waitForOwner(alpha);
+  await cluster.waitInSync(alpha);
   await counters.assertBoots();
-  const forecast = /would fail: vm:guest: only alpha, .*beta now has everything/s;
-  await cluster.until("beta predicts its refusal until the boot", () => forecast.test(beta.log));
+  await cluster.until("beta is ready", () => beta.log.includes("beta now has everything"));
 
   await counters.increment(alpha);
   await must(witness.command("stop", "web"));
