@@ -17,7 +17,7 @@ const IMPORTS = {
   volume: "journal config protocol wire",
   snapshot: "wire volume",
   attachment: "config protocol wire volume",
-  resource: "journal os config protocol nbd nbd_client",
+  resource: "journal os config protocol nbd_client",
   disk: "os config protocol wire volume snapshot resource",
   dataplane: "journal os config protocol wire nbd volume snapshot attachment resource disk",
   status: "journal os config protocol cluster wire volume snapshot attachment resource",

@@ -44,6 +44,9 @@ const COMMAND_NAMES = new Map<number, string>(
 
 const RECEIVE_BYTES = 256 * 1024;
 
+/** The options of the negotiation, and a signal that closes the connection at any later time. */
+export type OpenOptions = Omit<NbdClientOptions, "exportName"> & { readonly signal?: AbortSignal };
+
 interface Waiter {
   resolve(request: NbdPending): void;
   reject(error: Error): void;
@@ -91,13 +94,14 @@ export class NbdConnection {
   static async open(
     where: string | Deno.ConnectOptions,
     exportName = "",
-    options: Omit<NbdClientOptions, "exportName"> = {},
+    { signal, ...options }: OpenOptions = {},
   ): Promise<NbdConnection> {
     const conn = await connect(where).catch((error) => {
       const place = typeof where === "string" ? where : `${where.hostname}:${where.port}`;
       throw new NbdConnectionError(`cannot connect to ${place}: ${errorMessage(error)}`);
     });
     const connection = new NbdConnection(conn, { exportName, ...options });
+    if (signal !== undefined) connection.#closeOnAbort(signal);
     try {
       await connection.#ready.promise;
     } catch (error) {
@@ -188,6 +192,13 @@ export class NbdConnection {
     this.#end("closed by the client");
     await this.#receiving;
     await this.#sending;
+  }
+
+  #closeOnAbort(signal: AbortSignal): void {
+    const abort = () => this.#end(String(signal.reason));
+    if (signal.aborted) return abort();
+    signal.addEventListener("abort", abort);
+    void this.#receiving.then(() => signal.removeEventListener("abort", abort));
   }
 
   #submit(submission: NbdSubmission): Promise<NbdPending> {

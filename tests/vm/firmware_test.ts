@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
 import { Archive } from "../../src/resource/vm/firmware/archive.ts";
+import { openExport } from "../../src/resource/vm/firmware/export_blocks.ts";
 import { fileStore, volumeStore } from "../../src/resource/vm/firmware/store.ts";
 import type { VmResource } from "../../src/config/types.ts";
 import { idleContext } from "../../src/resource/host/prerequisites.ts";
@@ -162,4 +163,17 @@ Deno.test("firmware: neither an old copy nor an earlier adoption replaces adopte
     assert.equal(await run("a", adopted), adopted);
     assert.equal(await run("b", "old"), `${adopted} a`);
   }
+});
+
+Deno.test("firmware: an abort ends the wait for a volume that does not respond", async () => {
+  // Breaks when a frozen volume can block the start or the stop of a guest.
+  using nodes = nodesOf();
+  using listener = Deno.listen({ transport: "unix", path: nodes.path });
+  const limit = new AbortController();
+  const opening = openExport(nodes.path, "firmware", limit.signal);
+  using peer = await listener.accept();
+  await peer.write(new TextEncoder().encode("NBDMAGICIHAVEOPT\0\x03"));
+  await peer.read(new Uint8Array(4));
+  limit.abort("timed out");
+  await assert.rejects(opening, /cannot access volume firmware: .*timed out/);
 });
