@@ -12,7 +12,7 @@ export interface Room {
   readonly imports: Set<string>;
 }
 
-/** Rooms directly in `folder`, by name. */
+/** Returns the files and subfolders directly in `folder`, with their imports of each other. */
 export function roomsOf(folder: string): Map<string, Room> {
   const nameOf = (path: string) => path.slice(folder.length + 1).split("/")[0]!;
   const rooms = new Map<string, Room>();
@@ -28,7 +28,10 @@ export function roomsOf(folder: string): Map<string, Room> {
   return rooms;
 }
 
-/** Rooms by floor, the ground first; what is left stands on circles, or above them. */
+/**
+ * Sorts the entries into levels, lowest first. Entries that are in an import cycle or depend on one
+ * are returned separately.
+ */
 export function floorsOf(
   rooms: ReadonlyMap<string, Room>,
 ): { readonly floors: readonly (readonly Room[])[]; readonly circles: readonly Room[] } {

@@ -15,9 +15,9 @@ import { type Theme, THEMES } from "../src/sim/ground/themes.ts";
 import { filesUnder, textOf } from "./source_tree.ts";
 
 const MINUTE = 60_000;
-/** What worlds of the tests have, too: simulated milliseconds of trouble. */
+/** The length of the fault phase in simulated milliseconds, which is the same as in the tests. */
 const TROUBLE = 10 * MINUTE;
-/** Worlds of one kind between two looks at the clock. */
+/** The number of worlds of one kind that run between two checks of the time limit. */
 const BATCH = 50;
 /** The production code that runs in the simulator. Other rules are written only by the daemon. */
 const SIMULATED = /^src\/(cluster\/|volume\/|snapshot\/|attachment\/|resource\/runner\.ts$)/;
@@ -27,13 +27,12 @@ const PROGRAM = [Deno.execPath(), "run", "-A", "--quiet", `${ROOT}main.ts`];
 /** What a hunt found. */
 export interface Hunt {
   readonly worlds: number;
-  /** The names under which those that broke a promise were saved: `SEED`, or `THEME-SEED`. */
+  /** The names of the saved worlds that violated a guarantee, each `SEED` or `THEME-SEED`. */
   readonly broken: readonly string[];
   /** The journal rules that some world reached. */
   readonly rules: ReadonlySet<string>;
 }
 
-/** Where to hunt, and for how long. */
 export interface Ground {
   /** Milliseconds; at least one batch of each kind is simulated. */
   readonly time: number;
@@ -44,7 +43,7 @@ export interface Ground {
   readonly batch?: number;
   /** The kinds of worlds, which take turns; undefined stands for those without a theme. */
   readonly themes?: readonly (Theme | undefined)[];
-  /** The command line that simulates. */
+  /** The command line that runs bascule. */
   readonly program?: readonly string[];
 }
 

@@ -7,7 +7,7 @@
 /** The repository's root, without a slash at the end. */
 export const ROOT: string = new URL("../", import.meta.url).pathname.replace(/\/$/, "");
 
-/** Folders that no one writes by hand. */
+/** Generated folders, which are skipped. */
 const NOT_SOURCE = new Set([".git", "dist", "node_modules"]);
 
 /** Paths, from the root, of every file under `folder`, sorted. */
@@ -67,7 +67,7 @@ export function codeOf(source: string): string {
 
 /** An import or re-export of a file. */
 export interface Import {
-  /** The file that has it, from the root. */
+  /** The path of the importing file, relative to the root. */
   readonly from: string;
   /** A path from the root when the specifier was relative, else the specifier. */
   readonly to: string;

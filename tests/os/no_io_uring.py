@@ -1,4 +1,4 @@
-"""Runs a command that the kernel answers EPERM to every call of io_uring, as containers have it."""
+"""Runs a command in which all io_uring system calls fail with EPERM, as in many containers."""
 import ctypes
 import os
 import struct

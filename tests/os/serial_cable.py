@@ -1,4 +1,4 @@
-"""A null modem cable: two lines, joined. Names their devices, and lasts until its standard input ends."""
+"""Connects two pseudoterminals, prints their paths, and runs until standard input is closed."""
 import os
 import select
 import sys

@@ -4,7 +4,7 @@ import { importTarget } from "../../tools/lint/pure.ts";
 
 const PURE_FILE = "/x/src/cluster/planted.ts";
 
-/** What the plugin says about `source`, each as "rule: message". */
+/** Returns the plugin's diagnostics for `source`, each as "rule: message". */
 function complaints(source: string, file = PURE_FILE): string[] {
   return Deno.lint.runPlugin(plugin, file, source).map((found) => `${found.id}: ${found.message}`);
 }
@@ -92,7 +92,7 @@ for (const source of PURE) {
   });
 }
 
-Deno.test("impure folders may do everything but call foreign functions", () => {
+Deno.test("the purity rule applies only to the pure paths", () => {
   const source = "await Promise.resolve(Date.now()); console.log(Deno.pid);";
   for (const folder of ["agent", "os", "cli", "config", "resource", "status", "sim"]) {
     assert.deepEqual(complaints(source, `/x/src/${folder}/a.ts`), []);
@@ -107,7 +107,7 @@ Deno.test("foreign functions are called from src/os only", () => {
   }
 });
 
-/** Ways to write a function, from its first line to its last; the mark stands for the lines between. */
+/** The syntactic forms of a function. The ellipsis is replaced with the lines of its body. */
 const FUNCTIONS: readonly string[] = [
   "export function f() {…}",
   "export async function* f() {…}",
@@ -132,7 +132,7 @@ for (const written of FUNCTIONS) {
   });
 }
 
-Deno.test("every complaint comes with its mend", () => {
+Deno.test("every diagnostic includes a hint on how to fix it", () => {
   for (const source of [...IMPURE.map(([source]) => source), `() => {${"\n".repeat(70)}};`]) {
     for (const found of Deno.lint.runPlugin(plugin, PURE_FILE, source)) {
       assert.ok(found.hint !== undefined && found.hint.length > 5, found.message);
@@ -140,7 +140,7 @@ Deno.test("every complaint comes with its mend", () => {
   }
 });
 
-Deno.test("an import is followed from the file that has it", () => {
+Deno.test("a relative import is resolved against the importing file", () => {
   assert.equal(importTarget("/x/src/cluster/a.ts", "../wire/b.ts"), "/x/src/wire/b.ts");
   assert.equal(importTarget("src/cluster/deep/a.ts", "../../os/b.ts"), "/src/os/b.ts");
   assert.equal(importTarget("/x/src/cluster/a.ts", "node:zlib"), "node:zlib");

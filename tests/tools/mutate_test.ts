@@ -5,7 +5,10 @@ import { applyPatch, checkPatches } from "../../tools/mutate/mutation.ts";
 import { MUTATIONS } from "../../tools/mutate/mutations.ts";
 import { sized } from "../size.ts";
 
-/** Those that the simulator finds within few worlds; `deno task mutate` hunts them all. */
+/**
+ * The mutations that the simulator detects within a few worlds. `deno task mutate` runs all of
+ * them.
+ */
 const QUICK = [
   "quorum-too-small",
   "accept-ignores-promise",
@@ -14,7 +17,7 @@ const QUICK = [
   "lease-from-receipt",
 ];
 
-Deno.test("the simulator finds broken rules of the protocol", async () => {
+Deno.test("the simulator detects mutations that break rules of the protocol", async () => {
   const queue = QUICK.slice(0, sized(1, QUICK.length));
   const worker = async () => {
     for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
@@ -27,8 +30,8 @@ Deno.test("the simulator finds broken rules of the protocol", async () => {
   await Promise.all([worker(), worker()]);
 });
 
-Deno.test("the worlds written for mutations break nothing while the code is whole", () => {
-  // A broken one would be passed over in every hunt, and its mutation said to survive.
+Deno.test("the worlds designed for mutations pass with the unmodified code", () => {
+  // A world that always fails would be skipped, so its mutation would be reported as undetected.
   for (const [world, name] of new Map(MUTATIONS.map(({ name, world = null }) => [world, name]))) {
     if (world === null) continue;
     const { seed, violation } = hunt(1, sized(1, 4), 5, "any", [], world);
@@ -36,7 +39,7 @@ Deno.test("the worlds written for mutations break nothing while the code is whol
   }
 });
 
-Deno.test("mutated code that is no sound program is no find", async () => {
+Deno.test("a mutation that throws ReferenceError does not count as detected", async () => {
   const before = "  return Math.floor(voters / 2) + 1;";
   const patches = [{ file: "src/cluster/register/quorum.ts", before, after: "  return vters;" }];
   const found = await huntMutation({ number: 0, name: "typo", seeds: 2, patches });
@@ -48,11 +51,11 @@ Deno.test("mutated code that is no sound program is no find", async () => {
   });
 });
 
-Deno.test("the code that mutations change is there", () => {
+Deno.test("every mutation's patches apply to the current code", () => {
   for (const mutation of MUTATIONS) checkPatches(mutation);
 });
 
-Deno.test("a mutation whose code has changed says so", () => {
+Deno.test("a patch fails unless its text occurs exactly once", () => {
   const patch = { file: "src/x.ts", before: "one", after: "two" };
   assert.equal(applyPatch("a one b", patch), "a two b");
   assert.throws(() => applyPatch("a b", patch), /src\/x.ts holds the following 0 times, not once/);

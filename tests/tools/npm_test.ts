@@ -5,16 +5,17 @@ import { currentSurroundings } from "../../tools/compile/denort.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";
 import { ran, sh, testWhere } from "../shell.ts";
 
-// Deno takes dependencies into its lock file, though not optional ones, and scripts for tasks. With a
-// script that prepares, npm installs from git a link to a folder that it then removes.
-Deno.test("package.json has the program's version, and nothing that Deno goes by", () => {
+// Deno would add non-optional dependencies to its lock file, and treat scripts as tasks. With a
+// `prepare` script, installing from Git would leave a link to a folder that npm then deletes.
+Deno.test("package.json has the program's version and no keys that affect Deno", () => {
   const manifest = JSON.parse(textOf("package.json"));
   assert.equal(manifest.version, VERSION);
   const read = ["dependencies", "devDependencies", "scripts", "workspaces", "imports", "exports"];
   assert.deepEqual(read.filter((key) => key in manifest), []);
 });
 
-// Breaks when a file is not packed, or the program cannot start itself, as the demo and report do.
+// Breaks when the package lacks a file, or the program cannot start a copy of itself as `demo` and
+// `report` do.
 testWhere("which npm", "what npm packs runs in the folder of another project", async (dir) => {
   const root = "a prefix/node_modules/bascule";
   await sh(

@@ -13,7 +13,8 @@ import { sh, testWhere } from "../shell.ts";
 
 const date = new Date("2026-01-01");
 
-// Breaks when a purge takes the key along, or the unit names another program than the package has.
+// Breaks when a purge deletes the cluster key, or the unit's ExecStart does not match the packaged
+// executable.
 testWhere(
   "which root dpkg",
   "dpkg installs, upgrades and purges; key and state stay",

@@ -6,13 +6,13 @@ function numbers(...args: string[]): number[] {
   return readSelection(args, MUTATIONS).mutations.map(({ number }) => number);
 }
 
-Deno.test("mutations are asked for by number, range and name, each once and in order", () => {
+Deno.test("mutations are selected by number, range or name, in order and without duplicates", () => {
   assert.deepEqual(numbers("3", "1-4", "quorum-too-small"), [1, 2, 3, 4, 42]);
   assert.deepEqual(numbers(), MUTATIONS.map(({ number }) => number));
   assert.equal(readSelection(["2", "--jobs", "3"], MUTATIONS).jobs, 3);
 });
 
-Deno.test("a command line of mutate that means nothing is refused with the reason", () => {
+Deno.test("invalid arguments of the mutate task are rejected with the reason", () => {
   for (
     const [args, why] of [
       [["4-2"], /no mutation has the number 4-2/],

@@ -9,17 +9,17 @@ import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
 import { freePort, type Running, Server } from "./processes.ts";
 import type { ServeOptions, ServeOrder } from "./serve.ts";
 
-/** What a plane says. */
+/** A message from a data plane process. */
 export interface Said {
   readonly ready?: { readonly engine: string; readonly reason: string };
   readonly report?: VolumeReport;
   readonly ask?: VolumeAsk;
   readonly fatal?: string;
-  /** When it was heard, `performance.now()`. */
+  /** The value of `performance.now()` when the message was received. */
   readonly at: number;
 }
 
-/** One data plane process, and its newest words. */
+/** A data plane process, and the messages that it has sent. */
 export class Plane {
   readonly server: Server;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
@@ -36,17 +36,17 @@ export class Plane {
     this.#send(options);
   }
 
-  /** One line to the process. */
+  /** Sends a command to the process. */
   tell(order: ServeOrder): void {
     this.#send(order);
   }
 
-  /** Words so far, for `from` of `until`. */
+  /** The number of messages so far, which can be passed to `until` as `from`. */
   get words(): number {
     return this.#said.length;
   }
 
-  /** The first word, of those after `from`, for which `find` gives something. */
+  /** Waits for the first message, from index `from` on, for which `find` returns a value. */
   async until<T>(find: (said: Said) => T | undefined, from = 0, patience = 30_000): Promise<T> {
     const deadline = performance.now() + patience;
     while (performance.now() < deadline) {
@@ -63,7 +63,7 @@ export class Plane {
     throw new Error(`the data plane says ${JSON.stringify(this.#said.at(-1))}`);
   }
 
-  /** Ends the process in order. */
+  /** Stops the process cleanly. */
   async stop(): Promise<void> {
     await this.#input.close();
     await this.server.child.status;
@@ -87,7 +87,7 @@ export class Plane {
   }
 }
 
-/** How to run our data planes. */
+/** The settings of the benchmarked volume and its data planes. */
 export interface PlaneOptions {
   readonly directory: string;
   readonly size: number;
@@ -165,7 +165,7 @@ export function benchVolume(options: PlaneOptions): VolumeConfig {
   };
 }
 
-/** Starts data planes of a volume, one node's at a time. */
+/** Returns a function that starts the volume's data plane for one node. */
 export function planeStarter(
   volume: VolumeConfig,
   engine: EngineName | undefined,
@@ -182,12 +182,12 @@ export function planeStarter(
   };
 }
 
-/** Where clients find it. */
+/** Returns the NBD URI of the volume's export. */
 export function exportUri({ name, export: { path, tcp } }: VolumeConfig): string {
   return tcp ? `nbd://${tcp.host}:${tcp.port}/${name}` : `nbd+unix:///${name}?socket=${path}`;
 }
 
-/** Starts one data plane for each node; the first is Primary of all. */
+/** Starts a data plane for each node, and promotes the first with all replicas in sync. */
 export async function startPlanes(
   { tree, ...options }: PlaneOptions,
 ): Promise<Running & { pids: number[] }> {

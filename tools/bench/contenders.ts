@@ -4,22 +4,21 @@ import { startPlanes, type Variant } from "./bascule.ts";
 import { compileBeside } from "./plain_copies.ts";
 import { Daemon, freePort, output, type Running, Server } from "./processes.ts";
 
-/** One that can be measured. */
+/** An NBD server that can be benchmarked. */
 export interface Contender {
   readonly name: string;
-  /** Programs that it needs. */
+  /** The programs that must be installed. */
   readonly needs: readonly string[];
-  /** Whether ours is compared with it; default true. */
+  /** Whether it counts when bascule is compared with the best other server. The default is true. */
   readonly rival?: boolean;
   /** Returns the same contender as a variant of bascule. Other products have no variants. */
   vary?(variant: Variant): Contender;
-  /** Says its version. */
   version(): Promise<string>;
-  /** Serves files that it makes in this directory. */
+  /** Creates the backing files in this directory and starts serving them. */
   start(directory: string, size: number): Promise<Running>;
 }
 
-/** What contenders are to do alike. */
+/** The settings that all contenders of a suite share. */
 export interface ContenderSettings {
   readonly io: "direct" | "buffered";
   readonly transport: "unix" | "tcp";
@@ -36,7 +35,7 @@ function emptyFile(path: string, size: number): void {
   file.close();
 }
 
-/** Our data planes, one for each node. */
+/** bascule as a contender, with one data plane for each node. */
 export function bascule(
   name: string,
   nodes: readonly string[],
@@ -94,7 +93,6 @@ function qemuCache(settings: ContenderSettings): string[] {
     : ["--cache=writeback", "--aio=io_uring"];
 }
 
-/** QEMU's server. */
 export function qemuNbd(settings: ContenderSettings): Contender {
   return {
     name: "qemu-nbd",
@@ -119,7 +117,8 @@ export function nbdkit(settings: ContenderSettings): Contender {
   return {
     name: "nbdkit file",
     needs: ["nbdkit"],
-    // Without direct I/O it answers before the disk has anything, and reads ahead.
+    // nbdkit has no direct I/O. It would still cache writes and read ahead, so the comparison would
+    // be unfair.
     rival: settings.io !== "direct",
     version: async () => firstLine(await output("nbdkit", ["--version"])),
     start(directory, size) {
@@ -129,7 +128,7 @@ export function nbdkit(settings: ContenderSettings): Contender {
       const listen = place.port === 0
         ? ["-U", place.path]
         : ["-i", "127.0.0.1", "-p", `${place.port}`];
-      // This is how it keeps the page cache clean.
+      // The closest equivalent of direct I/O is to evict the data from the page cache.
       const cache = settings.io === "direct" ? ["cache=none"] : [];
       const args = ["-f", ...listen, "-e", "bench", "file", image, ...cache];
       const detail = settings.io === "direct" ? "cache=none (has no direct I/O)" : "page cache";
@@ -144,7 +143,7 @@ export function nbdServer(settings: ContenderSettings): Contender {
     name: "nbd-server",
     needs: ["nbd-server"],
     version: async () => {
-      // It knows no option for this and says its version on top of its usage.
+      // Search both output streams, because the version may appear only in the usage text.
       const { stdout, stderr } = await new Deno.Command("nbd-server", { args: ["-V"] }).output();
       const text = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
       return /version [\w.-]+/.exec(text)?.[0] ?? firstLine(text);
@@ -168,7 +167,10 @@ export function nbdServer(settings: ContenderSettings): Contender {
   };
 }
 
-/** Two files, each behind a server of its own; a qemu-nbd writes to both and waits for both. */
+/**
+ * Replication with QEMU's quorum driver, which writes synchronously to two files that each have
+ * their own NBD server.
+ */
 export function qemuQuorum(kind: "qemu-nbd" | "nbdkit", settings: ContenderSettings): Contender {
   return {
     name: `quorum of two ${kind}`,
@@ -186,7 +188,7 @@ export function qemuQuorum(kind: "qemu-nbd" | "nbdkit", settings: ContenderSetti
       };
       const asQemu = ["-t", "-x", "bench", "-e", "8"];
       try {
-        // Over TCP its requests stall for 40 ms at a time; unix sockets show what it can do.
+        // Use Unix sockets, because over TCP the driver's requests stall for 40 ms at a time.
         const paths = [0, 1].map((copy) => `${directory}/${kind}-copy-${copy}.sock`);
         for (const path of paths) {
           const image = path.replace(".sock", ".img");
@@ -218,7 +220,9 @@ export function qemuQuorum(kind: "qemu-nbd" | "nbdkit", settings: ContenderSetti
   };
 }
 
-/** Two files that every write goes to, and nothing else: what this machine has to give. */
+/**
+ * A minimal C server that only writes each request to two files. It shows the limit of the machine.
+ */
 export function plainReplicas(): Contender {
   return {
     name: "plain copies in C",

@@ -1,10 +1,10 @@
 /** Measures copies of a whole volume with libnbd's nbdcopy. */
 import { output } from "./processes.ts";
 
-/** Request size that nbdcopy uses by itself, bytes. */
+/** The default request size of nbdcopy, in bytes. */
 const REQUEST = 256 * 1024;
 
-/** How a copy went: as a round without latencies. */
+/** The result of a copy, in the form of a round whose latencies are not measured. */
 export interface Copied {
   readonly iops: number;
   readonly mibPerSecond: number;
@@ -13,7 +13,7 @@ export interface Copied {
   readonly seconds: number;
 }
 
-/** Reads the whole export and forgets it. */
+/** Reads the whole export and discards the data. */
 export function copyOut(uri: string, size: number): Promise<Copied> {
   return timed(size, [uri, "null:"]);
 }
@@ -45,7 +45,7 @@ function makeFile(path: string, size: number): void {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
   }
   using file = Deno.openSync(path, { create: true, write: true, truncate: true });
-  // Not zeroes: nbdcopy does not send those as data.
+  // Use random data, because nbdcopy does not transfer zeroes.
   const piece = new Uint8Array(1 << 20);
   for (let at = 0; at < piece.length; at += 1 << 16) {
     crypto.getRandomValues(piece.subarray(at, at + (1 << 16)));

@@ -25,7 +25,7 @@ const VOLUMES: Record<string, Partial<PlaneOptions>> = {
   "two, encrypt": { encrypt: true },
 };
 
-/** Requests of a round, and what they are. */
+/** The number of requests per round and the fio options of each workload. */
 const WORKLOADS: Record<string, readonly [number, string]> = {
   "4k read, depth 1": [4000, "--rw=randread --bs=4k"],
   "4k write, depth 1": [4000, "--rw=randwrite --bs=4k"],

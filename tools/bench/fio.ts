@@ -1,7 +1,6 @@
 /** Runs one measurement with fio's NBD engine. */
 import { output } from "./processes.ts";
 
-/** What is measured. */
 export interface Workload {
   readonly name: string;
   readonly rw: "randread" | "randwrite" | "read" | "write";
@@ -9,7 +8,6 @@ export interface Workload {
   readonly depth: number;
 }
 
-/** What came out. */
 export interface Measurement {
   readonly iops: number;
   readonly mibPerSecond: number;
@@ -38,7 +36,7 @@ interface FioDirection {
   readonly clat_ns: { readonly percentile?: Readonly<Record<string, number>> };
 }
 
-/** Size of an export as libnbd, which fio uses, is told it, bytes. */
+/** The export's size in bytes according to libnbd, which fio uses. */
 export async function sizeSeen(uri: string): Promise<number> {
   return Number(await output("nbdinfo", ["--size", uri]));
 }

@@ -18,15 +18,15 @@ const PATIENCE = 60_000;
 /** What differs between measurements. */
 export interface LoadedClusterOptions {
   readonly name: string;
-  /** Milliseconds; nodes say five times in it that they live. */
+  /** The deadtime in milliseconds. The keepalive interval is a fifth of it. */
   readonly deadtime: number;
-  /** Of the volume, as the configuration takes it: `256MiB`. */
+  /** The volume's size in the syntax of the configuration, such as `256MiB`. */
   readonly size: string;
   /** Flags of Deno for the agents. */
   readonly flags?: readonly string[];
 }
 
-/** A cluster under load. What it starts ends with the site. */
+/** The agents are not stopped explicitly. They end with the site's namespaces. */
 export class LoadedCluster {
   readonly #site: Site;
   readonly #home: string;
@@ -48,7 +48,6 @@ export class LoadedCluster {
     return await this.#ready();
   }
 
-  /** What an agent says. */
   status(host: HostName): Promise<StatusDocument> {
     return request(runtimeOf(this.#home, host), "GET", "/v1/status") as Promise<StatusDocument>;
   }
@@ -60,7 +59,7 @@ export class LoadedCluster {
     return whole.map((line) => JSON.parse(line));
   }
 
-  /** What Deno itself has written for an agent. */
+  /** Returns the standard output of an agent, which contains V8's traces. */
   said(host: HostName): string {
     return Deno.readTextFileSync(`${this.#home}/${host}/agent.out`);
   }
@@ -105,7 +104,7 @@ export class LoadedCluster {
           const whole = volumes[0]?.upToDate.length === 2;
           if (served && whole && nodes.every(({ state }) => state === "online")) return host;
         } catch {
-          // It is still starting.
+          // The agent is still starting.
         }
       }
       if (performance.now() > deadline) throw new Error("the cluster did not start");
@@ -143,8 +142,8 @@ resources = ["volume:data", "ip:${this.#site.virtualAddress}/24"]
 }
 
 /**
- * Measures at a site of its own, in private namespaces and a new directory under `directory`; all is gone
- * afterwards. Gives the exit code.
+ * Runs a measurement at a temporary site, with private namespaces and a temporary directory under
+ * `directory`. Returns the exit code.
  */
 export async function atSite(
   directory: string,

@@ -15,7 +15,9 @@ import { runWith } from "./run.ts";
 import { watchStandstills } from "./standstill.ts";
 
 const USAGE = "deno task bench:memory [--seconds N] [--size SIZE] [--directory DIR]";
-/** A pause that a request would notice, milliseconds. */
+/**
+ * Pauses longer than this many milliseconds are counted, because they delay requests noticeably.
+ */
 const NOTICED = 5;
 const THREADS = ["agent", "data plane"];
 /** Writes 4 MiB in each GiB, so that every part of bitmap and log is used and the disk does not fill up. */
@@ -75,19 +77,19 @@ async function runtimeMiB(): Promise<number> {
   }
 }
 
-/** What V8 told of one thread's garbage. */
+/** The garbage collection statistics of one thread. */
 interface Garbage {
-  /** Milliseconds each. */
+  /** The length of each pause, in milliseconds. */
   readonly pauses: number[];
-  /** MiB. */
+  /** The total allocated memory, in MiB. */
   allocated: number;
-  /** What was left by the last collection, MiB. */
+  /** The heap size after the last collection, in MiB. */
   left: number;
 }
 
 /**
- * What V8 said with --trace-gc, by thread, in the order in which they began: the agent's own is the first, the
- * volume's data plane the second. Only what stands behind `from` counts.
+ * Parses the output of --trace-gc, counting only lines from offset `from` on. The threads are
+ * returned in order of appearance: the main thread, then the data plane.
  */
 function garbageOf(said: string, from: number): Garbage[] {
   const threads = new Map<string, Garbage>();

@@ -7,7 +7,7 @@ export async function dd(from: string, to: string, bytes: number): Promise<void>
   await output("dd", [`if=${from}`, `of=${to}`, `count=${bytes}`, ...how]);
 }
 
-/** Seconds that this takes. */
+/** Returns the duration of `work` in seconds. */
 export async function timed(work: () => Promise<unknown>): Promise<number> {
   const before = performance.now();
   await work();
@@ -23,7 +23,9 @@ const CONNECT = `use IO::Socket::INET; my $c; for (1 .. 500) { last if $c =
   select(undef, undef, undef, 0.01); } open(STDOUT, ">&", $c); print STDERR "go\\n";
   exec "dd", "if=$ARGV[1]", "bs=1M", "status=none";`;
 
-/** `dd` of a file through a TCP connection into another, stable at the end: seconds. */
+/**
+ * Copies a file with `dd` over a TCP connection, and returns the seconds until the copy is synced.
+ */
 export async function ddOverTcp(source: string, target: string): Promise<number> {
   const port = String(freePort());
   const end = (script: string, path: string) =>
@@ -32,7 +34,7 @@ export async function ddOverTcp(source: string, target: string): Promise<number>
   const receiver = end(ACCEPT, target);
   const sender = end(CONNECT, source);
   const said = sender.stderr.getReader();
-  // It says so when it is connected: what came before is no copying.
+  // Start timing only when the sender reports that it is connected.
   await said.read();
   const seconds = await timed(() => receiver.status);
   await said.cancel();
@@ -41,7 +43,7 @@ export async function ddOverTcp(source: string, target: string): Promise<number>
   return seconds;
 }
 
-/** A program in C that stands beside this file, compiled into a directory. */
+/** Compiles a C program of this folder into `directory`, and returns its path. */
 export async function compileBeside(
   name: "scattered_copy" | "plain_replica",
   directory: string,
@@ -52,7 +54,7 @@ export async function compileBeside(
   return program;
 }
 
-/** Blocks, ascending, that fio wrote according to the log of its requests. */
+/** Returns the sorted numbers of the blocks that fio wrote, according to its I/O log. */
 export function writtenBlocks(log: string): BigUint64Array {
   const blocks = new Set<number>();
   for (const line of log.split("\n")) {

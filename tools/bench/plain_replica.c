@@ -24,16 +24,16 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* Of one request; the page cache takes it in pieces, as the product's does. */
+/* The maximum request size, and the size of the pieces in which it is written, as in bascule. */
 #define MOST_BYTES (32 << 20)
 #define PIECE_BYTES (32 << 10)
 
-/* Of the NBD protocol, proto.md. */
+/* Constants of the NBD protocol (proto.md). */
 enum { OPT_ABORT = 2, OPT_INFO = 6, OPT_GO = 7 };
 enum { REP_ACK = 1, REP_INFO = 3 };
 enum { CMD_READ, CMD_WRITE, CMD_DISC };
 #define REP_ERR_UNSUP 0x80000001u
-/* Nothing but reads and writes. */
+/* The export offers only reads and writes. */
 #define HAS_FLAGS 1
 
 #define PACKED __attribute__((packed))
@@ -46,10 +46,10 @@ struct PACKED reply { uint32_t magic, error; uint64_t cookie; };
 struct copied { uint64_t cookie, offset, length; };
 
 static char data[MOST_BYTES];
-/* Who is served, and where its end leads. */
+/* The current client, and the place to jump to when it disconnects. */
 static int client = -1;
 static jmp_buf next_client;
-/* Writes that the second has not answered. */
+/* The number of writes that the second process has not acknowledged. */
 static int under_way;
 
 static void check(int good, const char *what) {

@@ -40,7 +40,7 @@ export class Server {
     });
   }
 
-  /** Ends it: by itself once its standard input ends, else by signals. */
+  /** Stops the process with SIGTERM, or with SIGKILL after a timeout. */
   async stop(): Promise<void> {
     if (!this.#ended) {
       const timer = setTimeout(() => this.#signal("SIGKILL"), PATIENCE);
@@ -64,7 +64,7 @@ export class Daemon {
     this.#pid = pid;
   }
 
-  /** The one that writes its process id to this file. */
+  /** Waits for the pid file and returns its daemon. */
   static async of(pidFile: string): Promise<Daemon> {
     for (let tries = 0;; tries++) {
       try {
@@ -78,7 +78,7 @@ export class Daemon {
     }
   }
 
-  /** CPU time so far, that of clients that have left included, in seconds. */
+  /** The CPU time so far in seconds, including that of children that have exited. */
   cpuSeconds(): number {
     const { own, children } = cpuSecondsOf(this.#pid);
     return own + children;
@@ -89,7 +89,6 @@ export class Daemon {
     await answers(address, () => Promise.resolve());
   }
 
-  /** Ends it. */
   stop(): Promise<void> {
     try {
       Deno.kill(this.#pid, "SIGTERM");
@@ -130,7 +129,9 @@ function cpuSecondsOf(pid: number): { own: number; children: number } {
   };
 }
 
-/** Runs a program to its end; throws with what it said if it fails. */
+/**
+ * Runs a program and returns its standard output. If it fails, throws an error with all its output.
+ */
 export async function output(command: string, args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await new Deno.Command(command, { args: [...args] }).output();
   const text = new TextDecoder().decode(stdout);
@@ -161,10 +162,10 @@ export function freePort(): number {
   return port;
 }
 
-/** A contender that serves. */
+/** A contender that has been started. */
 export interface Running {
   readonly uri: string;
-  /** How it serves, for the table. */
+  /** A description of its settings, for the report. */
   readonly detail: string;
   readonly servers: readonly (Server | Daemon)[];
   /** Ends its processes. */

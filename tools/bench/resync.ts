@@ -26,13 +26,16 @@ const MIB = 1 << 20;
 const NODES = ["a", "b"] as const;
 /** A resync that takes longer than this has failed, milliseconds. */
 const PATIENCE = 120_000;
-/** So long after their last request clients count as present, and a resync leaves them room, milliseconds. */
+/**
+ * The milliseconds to wait after the last client request, until the resync is no longer throttled
+ * in favour of clients.
+ */
 const CLIENTS_GONE = 1500;
 
 interface Round {
   readonly seconds: number;
   readonly wireBytes: number;
-  /** That were dirty. */
+  /** The number of dirty bytes. */
   readonly bytes: number;
 }
 
@@ -66,7 +69,7 @@ function settings(): Settings {
   };
 }
 
-/** Bytes that left through the loopback interface, of everybody on the machine. */
+/** The total number of bytes that all processes have sent through the loopback interface. */
 function loopbackBytes(): number {
   const line = Deno.readTextFileSync("/proc/net/dev").split("\n").find((one) =>
     /^\s*lo:/.test(one)
@@ -74,7 +77,7 @@ function loopbackBytes(): number {
   return Number(line!.trim().split(/[:\s]+/)[9]);
 }
 
-/** A Primary whose replica comes and goes. */
+/** A Primary, and a Secondary that is repeatedly stopped and started. */
 class Pair {
   readonly volume: VolumeConfig;
   readonly primary: Plane;
@@ -118,7 +121,10 @@ class Pair {
     return new Pair(volume, start, primary, ids, record);
   }
 
-  /** Starts the replica and waits until it has everything: how long the resync took, and its bytes. */
+  /**
+   * Starts the Secondary, waits until it is in sync, and returns the duration and size of the
+   * resync.
+   */
   async resync(): Promise<Round> {
     const { primary } = this;
     const from = primary.words;
@@ -139,14 +145,14 @@ class Pair {
     return { seconds: (ended.at - began.at) / 1000, wireBytes, bytes };
   }
 
-  /** Ends the replica; the Primary goes on alone. */
+  /** Stops the Secondary and removes it from the in-sync set. */
   async part(): Promise<void> {
     await this.#replica?.stop();
     this.#replica = null;
     this.#tell([this.#ids[0]!]);
   }
 
-  /** A new replica on the old one's disk, whose content counts for nothing. */
+  /** Recreates the Secondary's replica, so that it needs a full resync. */
   renew(): void {
     const { replicaId } = createReplica(this.volume, "b", { force: true, keepData: false });
     this.#ids = [this.#ids[0]!, replicaId];
@@ -191,8 +197,8 @@ async function scattered(directory: string, { size, rounds }: Settings): Promise
     const ours: Round[] = [];
     const plain: number[] = [];
     const contiguous: number[] = [];
-    // The same blocks in every round, with other content. The first round is none that counts: after
-    // it all disks have room for these blocks, as they have after any length of use.
+    // Every round writes new content to the same blocks. The first round is not counted, because it
+    // has to allocate them, unlike on a disk that has been in use.
     for (let round = 0; round <= rounds; round++) {
       await write(
         uri,

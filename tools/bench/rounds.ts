@@ -9,7 +9,7 @@ import { installed, type Running } from "./processes.ts";
 export interface Round {
   readonly iops: number;
   readonly mibPerSecond: number;
-  /** Percentiles of the completion latency, microseconds; 0 where nobody measures it. */
+  /** The percentiles of the completion latency in microseconds, or 0 if it is not measured. */
   readonly p50: number;
   readonly p99: number;
   /** Processor time of the servers in the round, seconds. */
@@ -22,13 +22,13 @@ export interface Round {
 export interface Cell {
   readonly suite: string;
   readonly contender: string;
-  /** Whether ours is compared with it. */
+  /** Whether the contender counts when bascule is compared with the best other server. */
   readonly rival: boolean;
   readonly workload: string;
   readonly rounds: Round[];
 }
 
-/** Who is measured with what, and how. */
+/** A set of contenders, and the workloads with which they are measured. */
 export interface Suite {
   readonly name: string;
   readonly contenders: readonly Contender[];
@@ -40,16 +40,19 @@ export interface Suite {
 /** What all suites of a run share. */
 export interface Run {
   readonly rounds: number;
-  /** Of one workload in one round. */
+  /** The duration of one workload in one round. */
   readonly seconds: number;
-  /** Bytes of an export. */
+  /** The size of each export in bytes. */
   readonly size: number;
   readonly directory: string;
   /** Only workloads whose name contains this. */
   readonly only: string;
 }
 
-/** Measures a suite. Who cannot be measured here is named in `facts`. */
+/**
+ * Measures a suite. The contenders' versions, or the reasons for skipping them, are added to
+ * `facts`.
+ */
 export async function runSuite(
   suite: Suite,
   run: Run,
@@ -80,7 +83,7 @@ export async function runSuite(
     const cells = new Map<string, Cell>();
     for (let round = 0; round < run.rounds; round++) {
       for (const { name, measured } of tasks) {
-        // Nobody is always first after another workload.
+        // Rotate the order, so that no contender is always the first after a change of workload.
         for (let n = 0; n < field.length; n++) {
           const { contender, running } = field[(n + round) % field.length]!;
           const key = `${contender.name}\0${name}`;

@@ -3,7 +3,10 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { printError } from "../../src/cli/base/output.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../../src/demo/namespaces.ts";
 
-/** Reads the settings and measures; where they make no sense, says how it is used. Gives the exit code. */
+/**
+ * Parses the settings and runs the measurement, or prints the usage if they are invalid. Returns
+ * the exit code.
+ */
 export async function runWith<Settings>(
   settings: () => Settings,
   usage: string,

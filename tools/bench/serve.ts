@@ -8,16 +8,16 @@ import { VolumeWorker, type VolumeWorkerOptions } from "../../src/dataplane/cont
 import { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
 import type { VolumeOrder } from "../../src/volume/types.ts";
 
-/** First line: how to start. `key` in hex. */
+/** The first line of input, which holds the data plane's options. `key` is in hex. */
 export type ServeOptions = Omit<VolumeWorkerOptions, "keys" | "moduleUrl" | "threads"> & {
   readonly key: string;
   readonly sharesThread: boolean;
 };
 
-/** Every further line. */
+/** The format of all further lines of input. */
 export interface ServeOrder {
   readonly order?: VolumeOrder;
-  /** A lease without end in this epoch. */
+  /** Grants an unlimited lease in this epoch. */
   readonly lease?: number;
 }
 

@@ -11,14 +11,17 @@ import { runInRealTime } from "../../src/os/process/scheduling.ts";
 
 const POLLIN = 1;
 
-/** Standstills of one processor, longer than what was asked for. */
+/** The stalls of one processor that exceeded the threshold. */
 export interface Standstills {
   readonly count: number;
-  /** Milliseconds. */
+  /** The longest stall in milliseconds. */
   readonly longest: number;
 }
 
-/** Watches every processor for standstills over `least` milliseconds; the result ends it. */
+/**
+ * Watches every processor for stalls of more than `least` milliseconds. The returned function stops
+ * watching and gives the results.
+ */
 export function watchStandstills(least: number): () => Promise<Standstills[]> {
   const self = new URL(import.meta.url).pathname;
   const watchers = Array.from(
@@ -37,7 +40,7 @@ export function watchStandstills(least: number): () => Promise<Standstills[]> {
     }));
 }
 
-/** Until standard input is closed. */
+/** Counts stalls until standard input is closed. */
 function watch(least: number): Standstills {
   const input = new Int32Array([0, POLLIN]);
   let [count, longest] = [0, 0];

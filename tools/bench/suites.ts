@@ -11,12 +11,12 @@ import {
 import { workloads } from "./fio.ts";
 import type { Suite } from "./rounds.ts";
 
-/** A bench. */
+/** The name of a benchmark. */
 export type SuiteName = "overview" | "nbd" | "replication" | "engine";
 
 /** The contender whose ratio to the best of the others is shown. */
 export const OURS = "bascule";
-/** Our export without a second copy, beside ours with one. */
+/** The label of an unreplicated bascule volume in the replication suite. */
 const ONE_COPY = "bascule, one copy";
 
 const ONE = ["a"];
@@ -55,7 +55,7 @@ function localSuite(
     bascule(OURS, ONE, settings),
     qemuNbd(settings),
     nbdkit(settings),
-    // It cannot go past the page cache.
+    // nbd-server does not support direct I/O.
     ...settings.io === "buffered" ? [nbdServer(settings)] : [],
   ];
   return { name, contenders, workloads: workloads(depths), copies };

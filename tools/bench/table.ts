@@ -5,19 +5,17 @@ import type { Cell, Round } from "./rounds.ts";
 const REQUESTS = 100_000;
 const GIB_IN_MIB = 1024;
 
-/** The middle of the sorted values; of an even number the mean of the two in the middle. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = sorted.length >> 1;
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-/** The geometric mean. */
 export function geometricMean(values: readonly number[]): number {
   return Math.exp(values.reduce((sum, value) => sum + Math.log(value), 0) / values.length);
 }
 
-/** One suite: medians of everybody, and how we stand against the best of the others. */
+/** Formats the medians of one suite, with bascule's ratio to the best other server. */
 export function suiteTable(cells: readonly Cell[], ours: string): string[] {
   const names = [...new Set(cells.map(({ workload }) => workload))];
   const ratios: number[] = [];
@@ -58,7 +56,10 @@ export function suiteTable(cells: readonly Cell[], ours: string): string[] {
   return lines;
 }
 
-/** A host may be ten times as slow for minutes: two medians could be of different times, one round is not. */
+/**
+ * Returns the median of the ratios within each round. A host can be ten times slower for minutes,
+ * so a ratio of two medians could compare different periods.
+ */
 function ratioByRound(own: Cell, other: Cell): number {
   return median(own.rounds.map((round, index) => rate(round) / rate(other.rounds[index]!)));
 }

@@ -15,10 +15,9 @@ import { bundle, selfContained } from "./bundle.ts";
 import { currentSurroundings, findDenort, type Surroundings } from "./denort.ts";
 import { compileLauncher, joinParts, writeExecutable } from "./executable_file.ts";
 
-/** Longest that `deno compile` may take, in milliseconds. */
+/** The timeout of `deno compile`, in milliseconds. */
 const DENO_COMPILE_DEADLINE = 120_000;
 
-/** What to compile. */
 export interface CompileOptions {
   /** Folder with deno.json. */
   readonly root: string;
@@ -26,17 +25,17 @@ export interface CompileOptions {
   readonly entry: string;
   /** Path of the executable to write; its folder is made. */
   readonly output: string;
-  /** Where denort may be. */
+  /** The settings that determine where to look for denort. */
   readonly surroundings: Surroundings;
-  /** Told, one line each, what is done and why. */
+  /** Receives progress messages. */
   readonly say: (line: string) => void;
 }
 
 /**
- * Makes the executable.
+ * Builds the executable.
  *
- * @returns which of the two forms it has
- * @throws with the reason and the mend when neither can be made
+ * @returns the method that was used
+ * @throws with the reason and the fix if neither method works
  */
 export async function compile(options: CompileOptions): Promise<"deno compile" | "launcher"> {
   const { root, entry, output, say } = options;

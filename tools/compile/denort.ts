@@ -6,7 +6,7 @@
  * @module
  */
 
-/** What decides where denort may be; the real values come from `currentSurroundings`. */
+/** The properties of a Deno installation that determine where denort can be found. */
 export interface Surroundings {
   /** Value of DENORT_BIN: the runtime's path as the user set it. */
   readonly denortBin: string | undefined;
@@ -18,7 +18,7 @@ export interface Surroundings {
   readonly target: string;
 }
 
-/** The surroundings of this process. */
+/** Describes the Deno installation that runs this process. */
 export async function currentSurroundings(): Promise<Surroundings> {
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["info", "--json"],
@@ -35,9 +35,9 @@ export async function currentSurroundings(): Promise<Surroundings> {
 }
 
 /**
- * The path of a denort that is on this machine already, or undefined.
+ * Returns the path of an installed denort, or undefined.
  *
- * @throws when DENORT_BIN names no file: the user meant it
+ * @throws if DENORT_BIN is set but is not a file, because an explicit setting must not be ignored
  */
 export function findDenort(at: Surroundings): string | undefined {
   if (at.denortBin !== undefined && at.denortBin !== "") {

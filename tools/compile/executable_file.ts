@@ -11,12 +11,15 @@ const OPTIONS_BYTES = 1024;
 const TRAILER_BYTES = 4 * 8 + 2 * OPTIONS_BYTES + 8 + 16;
 const MAGIC = "bascule-file-01\0";
 
-/** Where mapped parts may start: a multiple of every page size that Linux has on these machines. */
+/**
+ * The alignment of mapped parts, which is a multiple of every page size on the supported
+ * architectures.
+ */
 const PART_ALIGNMENT = 65536;
 
 /**
- * Arguments between `deno` and the program. The program is whole, so deno shall read no
- * configuration, lock file or package from wherever it is started, and keep no cache.
+ * Deno's command-line options. The program is self-contained, so Deno must not read a
+ * configuration, lock file or package from the working directory, or keep a cache.
  */
 const DENO_OPTIONS = [
   "run",
@@ -31,16 +34,16 @@ const DENO_OPTIONS = [
 ];
 
 /**
- * Set for deno alone; the main module's first lines put back what the user had. Deno shall ask no server
- * for newer versions of itself, read no package.json, put no `node` on the PATH of what the agent
- * starts, and keep its caches in memory: a path below a device can never be created.
+ * The environment for Deno itself. The main module restores the user's values afterwards. These
+ * variables disable the update check, package.json and the `node` shim on the PATH of children.
+ * DENO_DIR can never be created, which keeps the caches in memory.
  */
 const DENO_ENVIRONMENT: Readonly<Record<string, string>> = {
   DENO_NO_UPDATE_CHECK: "1",
   DENO_NO_PACKAGE_JSON: "1",
   DENO_DISABLE_NODE_SHIM: "1",
   DENO_DIR: "/dev/null/deno",
-  // On a terminal it would name each cache that it cannot create, with every command.
+  // Without this, every command would warn on a terminal about each cache that Deno cannot create.
   DENO_LOG: "error,deno::cache=off",
 };
 
@@ -138,7 +141,7 @@ function wordField(words: readonly string[]): Uint8Array {
   return field;
 }
 
-/** Bytes of zeros that follow `size` so that the next part is aligned. */
+/** Returns the zero bytes that align the next part after `size` bytes. */
 function padding(size: number): Uint8Array {
   return new Uint8Array((PART_ALIGNMENT - size % PART_ALIGNMENT) % PART_ALIGNMENT);
 }
@@ -186,7 +189,7 @@ export function joinParts({ launcher, deno, program }: Parts): Uint8Array[] {
   return [launcher, beforeDeno, deno, ...chunks, code, trailer];
 }
 
-/** Writes `parts` to an executable file, whole or not at all: a running older one is not disturbed. */
+/** Writes the executable atomically, so that a running copy of the old file is not affected. */
 export async function writeExecutable(path: string, parts: readonly Uint8Array[]): Promise<void> {
   const draft = `${path}.${Deno.pid}.tmp`;
   try {

@@ -7,7 +7,7 @@
  */
 import { linesOfCode } from "../source_tree.ts";
 
-/** Lines of the longest function, from its first line to its last. */
+/** The maximum length of a function, including its first and last line. */
 export const MOST_LINES = 69;
 
 const PROGRAM = /(^|\/)(src\/|tools\/|main\.ts$)/;
@@ -22,7 +22,7 @@ export const lengthRule: Deno.lint.Rule = {
       const lines = linesOfCode(text);
       if (lines <= MOST_LINES) return;
       ctx.report({
-        // All of it would fill the screen.
+        // Highlight only the first line, because the whole function would fill the screen.
         range: [start, start + text.indexOf("\n")],
         message: `function of ${lines} lines; ${MOST_LINES} are the most`,
         hint: "find the part that has a name of its own, and make it a function of that name",

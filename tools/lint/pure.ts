@@ -14,7 +14,10 @@ import { PURE_PATHS } from "../layers.ts";
 /** The one folder that may call foreign functions. */
 const FFI_HOME = /(^|\/)src\/os\//;
 
-/** Outside modules that compute and nothing else: the names a pure file may import; null: all. */
+/**
+ * The external modules that a pure file may import, each with its allowed names, or null for all
+ * names.
+ */
 export const PURE_BUILTINS: Readonly<Record<string, readonly string[] | null>> = {
   "@noble/hashes/hmac.js": ["hmac"],
   "@noble/hashes/sha2.js": ["sha256"],
@@ -38,7 +41,9 @@ const EFFECT = "return an effect and let the agent carry it out";
 const CHANCE = "take the random value from the event or the seed that carries it";
 const SYNC = "make it a plain function and take the later result as an event";
 
-/** Globals that reach outside: the mend for each. No local name may shadow these. */
+/**
+ * The impure globals, each with a hint on what to use instead. Local names must not shadow them.
+ */
 const FORBIDDEN: ReadonlyMap<string, string> = new Map([
   ["Deno", EFFECT],
   ["Promise", SYNC],
@@ -76,7 +81,7 @@ const FORBIDDEN_UNLESS_LOCAL: ReadonlyMap<string, string> = new Map([
   ["prompt", EFFECT],
 ]);
 
-/** A syntax node seen without its kind: what a rule looks at whatever the node is. */
+/** A syntax node of any kind, with untyped properties. */
 interface AnyNode {
   readonly type: string;
   readonly range: [number, number];
@@ -150,7 +155,7 @@ const DECLARING: ReadonlySet<string> = new Set([
   "TSMethodSignature",
 ]);
 
-/** Whether the file itself gives the name a meaning at this node. */
+/** Whether this identifier is being declared rather than referenced. */
 function isDeclaration(node: AnyNode): boolean {
   let child = node;
   let parent = asNode(node.parent);
@@ -175,16 +180,18 @@ function isDeclaration(node: AnyNode): boolean {
     ["id", "local", "name", "param"].some((key) => asNode(parent[key])?.range[0] === start);
 }
 
-/** Where an import leads from `importer`: a path, or the specifier itself if it is not relative. */
+/**
+ * Resolves a relative specifier against the importing file, and returns other specifiers unchanged.
+ */
 export function importTarget(importer: string, specifier: string): string {
   if (!/^\.{1,2}\//.test(specifier)) return specifier;
   return new URL(specifier, `file://${importer.startsWith("/") ? "" : "/"}${importer}`).pathname;
 }
 
-/** Reports a place in the code, what it holds, and the mend. */
+/** Reports a violation at a node, with a hint on how to fix it. */
 type Refuse = (node: { readonly range: [number, number] }, what: string, hint: string) => void;
 
-/** Pure files may import each other, and of the built-in modules what computes. */
+/** Checks that a pure file imports only pure files and the names in {@link PURE_BUILTINS}. */
 function checkImport(node: AnyNode, importer: string, refuse: Refuse): void {
   const source = asNode(node.source);
   if (source === undefined || typeof source.value !== "string") return;
@@ -283,13 +290,13 @@ export const pureRule: Deno.lint.Rule = {
 function mathIsChance(node: AnyNode, parent: AnyNode): boolean {
   if (parent.type === "TSTypeQuery") return false;
   if (parent.type !== "MemberExpression" || asNode(parent.object)?.range[0] !== node.range[0]) {
-    return true; // Math handed on whole may be asked for random anywhere
+    return true; // An alias of Math could call random anywhere.
   }
   const property = asNode(parent.property);
   return parent.computed === true || property?.name === "random";
 }
 
-/** Foreign functions are called behind one boundary. */
+/** The rule `bascule/ffi`, which allows `Deno.dlopen` only in src/os. */
 export const ffiRule: Deno.lint.Rule = {
   create(ctx) {
     if (FFI_HOME.test(ctx.filename) || /(^|\/)tests\/.*\/fixtures\//.test(ctx.filename)) return {};

@@ -127,7 +127,6 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
   ],
 ];
 
-/** In order of their numbers. */
 export const ATTACHMENT_MUTATIONS: readonly Mutation[] = ROWS.map(
   ([name, finder, file, before, after], index) => ({
     number: 1001 + index,

@@ -13,21 +13,24 @@ import { drawWorld, type Theme } from "../../src/sim/ground/themes.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { DirectedWorld } from "./mutation.ts";
 
-/** What came of it. */
+/** The result of searching for a world that detects a mutation. */
 export interface Hunt {
-  /** Worlds that were run. */
+  /** The number of worlds that were run. */
   readonly tried: number;
-  /** The one that broke a promise; null: none did. */
+  /** The seed of the world that violated a guarantee, or null if none did. */
   readonly seed: number | null;
   readonly violation: string | null;
-  /** How the code stumbled in a world that was passed over; null: it did not. */
+  /** The first programming error that caused a world to be skipped, or null. */
   readonly crash: string | null;
 }
 
-/** Errors of code that is no sound program: they say nothing about the rule that it breaks. */
+/**
+ * Matches errors that show that the mutated code is invalid. They do not count as detecting the
+ * broken rule.
+ */
 export const STUMBLES = /\b(?:SyntaxError|TypeError|ReferenceError): .*/;
 
-/** Runs up to `worlds` worlds of this quorum mode, of so many minutes of trouble. */
+/** Runs up to `worlds` worlds of this quorum mode, each with a fault phase of `minutes` minutes. */
 export function hunt(
   from: number,
   worlds: number,
@@ -53,7 +56,7 @@ export function hunt(
   return { tried, seed: null, violation: null, crash };
 }
 
-/** The world with these faults alone, one after the other. */
+/** Restricts a world to these kinds of fault, and makes them frequent. */
 function focused(options: Options, focus: readonly string[]): Options {
   if (focus.length === 0) return options;
   const weights = Object.fromEntries(
@@ -62,7 +65,7 @@ function focused(options: Options, focus: readonly string[]): Options {
   return { ...options, weights, faultInterval: 0.3 * options.deadtime, ambush: 0.5 };
 }
 
-/** A mutation may also make the simulation itself stumble. */
+/** Runs a world. A mutation can also make the simulator itself throw. */
 function violationOf(options: Options, faults: readonly TimedFault[] | null): string | null {
   try {
     return simulate(options, { faults }).violation;

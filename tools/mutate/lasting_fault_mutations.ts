@@ -136,7 +136,6 @@ const ROWS: readonly Row[] = [
   ],
 ];
 
-/** In order of their numbers. */
 export const LASTING_FAULT_MUTATIONS: readonly Mutation[] = [
   ...ROWS.map(([name, test, file, before, after], index) => {
     const patch: Patch = { file, before, after };

@@ -9,7 +9,6 @@ const ACCEPTOR = "src/cluster/register/acceptor.ts";
 const WINDOWS = "src/cluster/register/windows.ts";
 const LEASE = "src/cluster/groups/lease.ts";
 
-/** In order of their numbers. */
 export const LEASE_MUTATIONS: readonly Mutation[] = [
   {
     number: 46,
@@ -39,7 +38,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     number: 48,
     name: "own-vote-unchecked",
     seeds: 300,
-    // The taker asks as early as its own vote would have kept it from asking.
+    // The node also proposes the take early, at a time when its own voter would have refused it.
     patches: [{
       file: WINDOWS,
       before: "  if (taker === takes.node) return null;\n",
@@ -58,7 +57,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     number: 49,
     name: "no-wait-after-voter-restart",
     seeds: 20,
-    // The witness forgets whom it granted, just before the other node asks it.
+    // The witness restarts and forgets its grants, just before the other node tries to take the
+    // group.
     world: {
       options: {},
       faults: [
@@ -72,7 +72,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
       before: `  if (now < acceptor.restartedUntil) return "restarted";\n`,
       after: "",
     }, {
-      // A taker that asks a voter just restarted at once: that it waits a moment is no rule to rest on.
+      // Also remove the short delay before asking a restarted voter, because safety must not depend
+      // on it.
       file: "src/cluster/ownership/decide.ts",
       before: "input.quorumFor < input.delayPerRank",
       after: "input.quorumFor < 0",
@@ -157,7 +158,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     number: 56,
     name: "sole-while-grow-in-doubt",
     seeds: 100,
-    // The mark stands until the GROW is known to be chosen.
+    // The mutation keeps the sole mark until the GROW is known to be chosen.
     world: growInDoubt(),
     patches: [{
       file: "src/volume/source/joining.ts",
@@ -178,7 +179,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     name: "thaw-without-grants",
     seeds: 20,
     world: ONLY_THE_WITNESS_RETURNS,
-    // A frozen owner takes it for a grant that a voter heard it, whatever that voter accepted since.
+    // A frozen owner counts any acknowledged heartbeat as a grant, even if the voter has since
+    // accepted a new owner.
     patches: [{
       file: LEASE,
       before: "  for (const [name, given] of Object.entries(heartbeat.grants)) {\n",
@@ -206,7 +208,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     number: 65,
     name: "write-back-unchecked",
     seeds: 20,
-    // A take that only the taker's own voter accepted is found by a witness that reads after its start.
+    // Only the proposer's own voter accepts a take. The restarted witness then reads that value and
+    // writes it back.
     world: {
       options: {},
       faults: [
@@ -220,7 +223,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
       before: "    if (takes && !isClusterRecord(value)) {",
       after: "    if (takes && !isClusterRecord(value) && ballot.node === value.owner?.node) {",
     }, {
-      // The courtesy of refusing it early makes such values rare, and nothing else.
+      // Also remove the early refusal at PREPARE, which only makes such values rare.
       file: ACCEPTOR,
       before: "    const why = refusesTakes(state, register, message.takes, ballot.node);\n",
       after: "    const why = null as null | ReturnType<typeof refusesTakes>;\n",

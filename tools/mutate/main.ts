@@ -14,10 +14,13 @@ import { withMutatedTree } from "./mutated_tree.ts";
 import { type Hunt, STUMBLES } from "./hunt.ts";
 import { readSelection, UsageError } from "./selection.ts";
 
-/** Simulated minutes of trouble in each world. */
+/** The length of each world's fault phase, in simulated minutes. */
 const MINUTES = 5;
 const FIRST_SEED = 1;
-/** Real milliseconds that a hunt may take for each of its worlds: one that loops for ever is no find. */
+/**
+ * The real time allowed for each world, in milliseconds. An endless loop does not count as a
+ * detection.
+ */
 const PATIENCE = 10_000;
 
 const ROOT = new URL("../../", import.meta.url).pathname;
@@ -51,7 +54,7 @@ async function runHunt(
   return JSON.parse(decode(stdout)) as Hunt;
 }
 
-/** The first test of a file that fails in the tree in `folder`. */
+/** Runs a test file in the tree in `folder`, and reports the first test that fails. */
 async function runTests(folder: string, file: string): Promise<Hunt> {
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["test", "-A", "--no-check", "--fail-fast", file],
@@ -66,8 +69,8 @@ async function runTests(folder: string, file: string): Promise<Hunt> {
 }
 
 /**
- * Hunts one mutation. A world that breaks a promise without the mutation too proves nothing and is
- * passed over. Throws if the patches do not apply or the hunt cannot be run.
+ * Searches for a world that detects the mutation. A world that also fails without the mutation
+ * proves nothing and is skipped. Throws if the patches do not apply or the search cannot run.
  */
 export function huntMutation(mutation: Mutation): Promise<Hunt> {
   const { seeds } = mutation;
@@ -105,7 +108,7 @@ function row(mutation: Mutation, { tried, seed, violation, crash }: Hunt): strin
   ].join("  ");
 }
 
-/** A line for whoever still reads. */
+/** Prints a line, and exits if the reader has closed the pipe. */
 function say(line: string): void {
   try {
     Deno.stdout.writeSync(new TextEncoder().encode(line + "\n"));
@@ -122,7 +125,7 @@ async function main(args: readonly string[]): Promise<number> {
     return 0;
   }
   const queue = [...mutations];
-  // A patch that no longer applies is said before hours have passed.
+  // Check all patches first, so that a stale one is not discovered hours into the run.
   for (const mutation of queue) checkPatches(mutation);
   let survivors = 0;
   const worker = async () => {
@@ -132,7 +135,7 @@ async function main(args: readonly string[]): Promise<number> {
         if (found.seed === null && next.harmless === undefined) survivors++;
         say(row(next, found));
       } catch (error) {
-        // One that is no program any more proves nothing; the others are hunted all the same.
+        // A mutation that cannot run counts as undetected. Continue with the others.
         survivors++;
         say(`${next.number} ${next.name}: ${errorMessage(error)}`);
       }

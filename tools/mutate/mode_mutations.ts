@@ -5,13 +5,13 @@ import type { Mutation } from "./mutation.ts";
 const ALONE = "src/cluster/register/pair_quorum.ts";
 const FENCING = "src/cluster/voters/fencing.ts";
 
-/** In order of their numbers. */
 export const MODE_MUTATIONS: readonly Mutation[] = [
   {
     number: 58,
     name: "fences-after-boot",
     seeds: 1,
-    // Others back it up: who boots behind a cut knows no chosen record, and who reads one learns of `solo`.
+    // No world detects this, because other rules compensate. A node that boots in a partition knows
+    // no chosen record, and a node that reads one learns that its peer is solo.
     test: "tests/cluster/fencing_test.ts",
     patches: [{
       file: "src/cluster/state/pair_state.ts",
@@ -23,7 +23,7 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     number: 59,
     name: "unconfirmed-fence-counts",
     seeds: 40,
-    // The two lose each other, and most fences fail or say nothing.
+    // The nodes are partitioned, and most fencing requests fail or lose their reply.
     world: {
       options: { mode: "fencing", witnesses: 0, power: "many", fenceTrouble: 1 },
       faults: [{ at: 40_000, fault: "cut", routes: ["n1-n2"], for: 40_000 }],

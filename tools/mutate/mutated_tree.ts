@@ -3,7 +3,7 @@
 import { applyPatch, type Mutation } from "./mutation.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
-/** What the simulator needs. */
+/** The paths that are needed to run the simulator. */
 const COPIED = ["src", "tools/mutate", "main.ts", "deno.json", "deno.lock"];
 
 /** Makes the copy, calls `work` with its folder, and removes it again. */

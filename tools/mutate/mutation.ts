@@ -16,32 +16,44 @@ export interface Patch {
   readonly after: string;
 }
 
-/** A world in which a rule matters that drawn ones seldom need: where it differs from a plain one. */
+/**
+ * A world that is designed to exercise a rule that random worlds rarely need. Its options override
+ * the defaults.
+ */
 export interface DirectedWorld {
   readonly options: Partial<Options>;
-  /** What goes wrong, each time; nothing: what the options draw. */
+  /** The faults to replay. If this is absent, they are generated from the options. */
   readonly faults?: readonly TimedFault[];
 }
 
-/** One change of production code, and the worlds that show its harm. */
+/** A change to production code, and the worlds or test that must detect it. */
 export interface Mutation {
-  /** Of the protocol's list; above 100: of our own. */
+  /**
+   * The rule's number in the protocol's list of mutations. Numbers above 100 are additions to that
+   * list.
+   */
   readonly number: number;
   readonly name: string;
   readonly patches: readonly Patch[];
-  /** It has to be found within so many worlds, from seed 1 on. */
+  /** The number of worlds, starting at seed 1, within which the mutation must be detected. */
   readonly seeds: number;
-  /** Why nothing that is promised depends on the rule, so that it need not be found. */
+  /**
+   * If set, the mutation need not be detected. The text explains why no guarantee depends on the
+   * rule.
+   */
   readonly harmless?: string;
   /** Only worlds of this quorum mode are run; default: all. */
   readonly mode?: QuorumMode;
   /** Only worlds of this theme are run; default: those without one. */
   readonly theme?: Theme;
-  /** Only these faults happen, and often; default: as each world draws them. */
+  /** Restricts the worlds to these kinds of fault, and makes them frequent. */
   readonly focus?: readonly FaultName[];
-  /** This world is run, with chance of another seed each time; default: drawn ones. */
+  /** A world that is run with different seeds, instead of random worlds. */
   readonly world?: DirectedWorld;
-  /** This file of tests has to fail, in place of any world: for the shell, and for rules that others back up. */
+  /**
+   * A test file that must fail, instead of a world. This is for code outside the simulator, and for
+   * rules that other rules make redundant.
+   */
   readonly test?: string;
 }
 

@@ -20,7 +20,6 @@ import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
 import { ATTACHMENT_MUTATIONS } from "./attachment_mutations.ts";
 
-/** Those of all files beside this one. */
 export const MUTATIONS: readonly Mutation[] = [
   ...VOLUME_MUTATIONS,
   ...RESYNC_MUTATIONS,

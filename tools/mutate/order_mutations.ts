@@ -2,12 +2,11 @@
 import { PLAIN } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 
-/** Nothing goes wrong before the ending. */
+/** A world with these constraints, whose only fault is the final one. */
 function tiedBy(ties: string): DirectedWorld {
   return { options: { duration: 20_000, ties }, faults: [] };
 }
 
-/** Numbered from 231. */
 export const ORDER_MUTATIONS: readonly Mutation[] = [
   {
     number: 231,

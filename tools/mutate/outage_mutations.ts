@@ -4,15 +4,17 @@
 
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 
-/** Nothing goes wrong before the ending. */
+/** A world whose only fault is the final one. */
 const CALM: DirectedWorld = { options: { duration: 20_000 }, faults: [] };
-/** Two nodes are left that may take, and their clocks make them ask at almost the same time. */
+/**
+ * Two surviving nodes can take the group, and clock drift makes them propose at almost the same
+ * time.
+ */
 const RIVALS: DirectedWorld = {
   options: { duration: 20_000, runners: 3, deadtime: 8000, drift: 0.1 },
   faults: [],
 };
 
-/** Numbered after `OWN_MUTATIONS`. */
 export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {
     number: 127,

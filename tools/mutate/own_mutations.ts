@@ -17,7 +17,6 @@ import {
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
 const GROWTH = "src/volume/size/growth.ts";
 
-/** In order of their numbers. */
 export const OWN_MUTATIONS: readonly Mutation[] = [
   {
     number: 101,
@@ -163,7 +162,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     number: 116,
     name: "nobody-resyncs-first",
     seeds: 20,
-    // The disk of one volume fails on the owner, the other volume's replica is left behind.
+    // One volume's disk fails on the active node, and the other volume's Secondary falls out of
+    // sync.
     world: {
       options: { volumes: 2, together: true, clients: 3, think: 100 },
       faults: [

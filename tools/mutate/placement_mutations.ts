@@ -80,7 +80,6 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
   ],
 ];
 
-/** In order of their numbers. */
 export const PLACEMENT_MUTATIONS: readonly Mutation[] = ROWS.map(
   ([name, finder, file, before, after], index) => ({
     number: 861 + index,

@@ -9,7 +9,6 @@ import { LOG_ROTS, PROMISES_THEN_RESTARTS, PROPOSES_TWICE, SWAPS } from "./world
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
 const REGISTER = "src/cluster/register/proposer.ts";
 
-/** In order of their numbers. */
 export const REGISTER_MUTATIONS: readonly Mutation[] = [
   {
     number: 34,
@@ -131,7 +130,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     number: 43,
     name: "voters-change-without-those-before",
     seeds: 200,
-    // One comes and one goes: majorities before and after need not meet by themselves.
+    // When one voter replaces another, the old and new majorities do not necessarily intersect.
     world: SWAPS,
     patches: [{
       file: "src/cluster/register/voter_swap.ts",

@@ -14,7 +14,7 @@ const STORIES = { seeds: 1, test: "tests/cluster/restart_test.ts" };
 const GUARDS = { seeds: 1, test: "tests/resource/guard_test.ts" };
 const LAST_OUT = { seeds: 1, test: "tests/cluster/staggered_shutdown_test.ts" };
 
-/** Five voters, and a group without a volume, which anybody may take at any time. */
+/** Five voters, and a group without a volume, which any data node can take at any time. */
 const QUICK = {
   guards: true,
   keepalive: 250,
@@ -25,7 +25,10 @@ const QUICK = {
   volumes: 0,
 };
 
-/** Only the witnesses hold the group for its owner, which does not come back. */
+/**
+ * The active node restarts in place with a hold that only the witnesses granted, and does not
+ * return in time.
+ */
 function held(options: Partial<Options>, ...more: TimedFault[]): Pick<Mutation, "seeds" | "world"> {
   const faults: TimedFault[] = [
     { at: 6500, fault: "cut", routes: ["n1-n2", "n1-n3"], for: null },
@@ -34,7 +37,10 @@ function held(options: Partial<Options>, ...more: TimedFault[]): Pick<Mutation, 
   return { seeds: 20, world: { options: { ...QUICK, ...options }, faults: [...faults, ...more] } };
 }
 
-/** The new run stands still with its clock, while the others have the group and give it up. */
+/**
+ * The restarted agent's machine is frozen, including its clock, while other nodes take and release
+ * the group.
+ */
 const ASLEEP: DirectedWorld = {
   options: QUICK,
   faults: [
@@ -45,7 +51,6 @@ const ASLEEP: DirectedWorld = {
   ],
 };
 
-/** In order of their numbers. */
 export const RESTART_MUTATIONS: readonly Mutation[] = [
   {
     number: 201,

@@ -9,7 +9,10 @@ const MEETING = "src/volume/source/meeting.ts";
 const PROMOTION = "src/volume/history/promotion.ts";
 const ROLES = "src/volume/roles/roles.ts";
 
-/** Where an operation counts those that it waits for, and where one that ends is counted no more. */
+/**
+ * The code that counts the operations that block a new one, and the code that decrements that
+ * count.
+ */
 const WAITS = `        other.offset < end && op.offset < other.offset + other.length &&
         (writes || other.writes) && meet(op, other)
       ) {
@@ -19,7 +22,6 @@ const WAITED_FOR =
       ) {
         other.blockers--;`;
 
-/** In order of their numbers. */
 export const RESYNC_MUTATIONS: readonly Mutation[] = [
   {
     number: 20,
@@ -89,7 +91,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     number: 25,
     name: "reconnect-ends-the-doubt",
     seeds: 200,
-    // The session is lost, which settles nothing.
+    // Losing the replication session does not reveal whether the GROW was chosen.
     world: growInDoubt({ at: 44_400, fault: "kill", node: "n2", down: 300 }),
     patches: [{
       file: "src/volume/join_state.ts",
@@ -101,7 +103,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     number: 26,
     name: "unclean-replica-eligible",
     seeds: 20,
-    // What it had in its cache is gone, and the other, which has it, is not up yet.
+    // n2 loses its unflushed writes, and n1, which still has them, stays down.
     world: {
       options: { power: "many", clients: 3, think: 50 },
       faults: [
@@ -138,7 +140,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     number: 28,
     name: "writes-do-not-wait",
     seeds: 200,
-    // Overlapping writes that run together have no order that both replicas would keep.
+    // Concurrent overlapping writes may be applied in different orders on the two replicas.
     patches: [{
       file: IN_FLIGHT,
       before: WAITS,
@@ -158,8 +160,8 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     number: 29,
     name: "flush-during-resync",
     seeds: 40,
-    // A member that lost its cache cannot be given it back, for the owner's disk reads nothing; then the
-    // owner loses its own, and may not come first.
+    // The Secondary loses its cache and cannot be resynced, because reads fail on the Primary. The
+    // Primary then loses its cache too, and is put in standby mode.
     world: {
       options: {
         power: "many",

@@ -2,24 +2,25 @@
 
 import type { Mutation } from "./mutation.ts";
 
-/** How it is used. */
 export const USAGE = "usage: deno task mutate [--list] [--jobs N] [NUMBER | FIRST-LAST | NAME]...";
 
 /** The mutations that are to be run, and how many at a time. */
 export interface Selection {
-  /** Only say what there is. */
+  /** Lists the mutations instead of running them. */
   readonly list: boolean;
-  /** How many are hunted at a time; null: one a core. */
+  /** The number of mutations to run in parallel, or null for one per core. */
   readonly jobs: number | null;
   readonly mutations: readonly Mutation[];
 }
 
-/** Thrown for a command line that asks for nothing that there is. */
+/** Thrown for invalid command-line arguments. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-/** Reads the command line. No number, range or name: all. Throws a {@linkcode UsageError}. */
+/**
+ * Parses the arguments, or throws a {@linkcode UsageError}. By default, all mutations are selected.
+ */
 export function readSelection(args: readonly string[], all: readonly Mutation[]): Selection {
   let list = false;
   let jobs: number | null = null;

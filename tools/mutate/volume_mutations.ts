@@ -22,14 +22,13 @@ const TARGET = "src/volume/target/target_link.ts";
 const WRITES = "src/volume/requests/write.ts";
 const GROUP = "src/cluster/groups/lifecycle.ts";
 
-/** The second line of defence: who was written apart from the source is not copied to unasked. */
+/** Disables a second safeguard, which prevents a resync from overwriting a diverged replica. */
 const GENERATIONS: Patch = {
   file: "src/volume/history/sync_decision.ts",
   before: `    return { verdict: "split-brain", reason, tracked: bound };`,
   after: "    return byBitmap(source, target, reason);",
 };
 
-/** In order of their numbers. */
 export const VOLUME_MUTATIONS: readonly Mutation[] = [
   {
     number: 1,
@@ -101,7 +100,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
         if (link !== this.#link) return;
         context.superblock.update({`,
     }, {
-      // What a resync copied was flushed before: then there is little left for a JOIN.
+      // Also skip the resync's own flushes, which would leave the JOIN almost nothing to flush.
       file: "src/volume/copying/resync.ts",
       before: `    op.localDone = true;
     this.#host.send(op);`,

@@ -1,7 +1,6 @@
 /** Mutations of the rules by which voters change and a quorum is forced. */
 import type { Mutation } from "./mutation.ts";
 
-/** In order of their numbers. */
 export const VOTER_MUTATIONS: readonly Mutation[] = [
   {
     number: 420,

@@ -5,24 +5,30 @@ import { type FaultName, FAULTS } from "../../src/sim/ground/fault_kinds.ts";
 import type { Options } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld } from "./mutation.ts";
 
-/** Faults of these kinds alone, all the time, and at moments at which something is decided. */
+/** Options that enable only these kinds of fault, and often inject them at critical moments. */
 function only(...names: readonly FaultName[]): Partial<Options> {
   const weights = FAULTS.map((name) => [name, names.includes(name) ? 1 : 0]);
   return { duration: 200_000, ambush: 0.5, weights: Object.fromEntries(weights) };
 }
 
-/** Many clients that read what few of them write. */
+/** Many clients that mostly read. */
 const READERS = { clients: 12, think: 50, writes: 0.05 } as const;
 
-/** Writes all over a volume whose log has room for few extents, and power that may go at any time. */
+/**
+ * Writes are spread over more extents than the activity log holds, and the power can fail at any
+ * time.
+ */
 const SCATTERED = { power: "many", blocks: 14_336, hotBlocks: 5000 } as const;
 
-/** Half a second on these ways. */
+/** Delays packets on these routes by about half a second. */
 function slow(...routes: readonly RoutePattern[]): TimedFault {
   return weather(routes, [400, 600]);
 }
 
-/** So long for every message that ticks of the agents do not change the order in which they come. */
+/**
+ * Adds a constant delay that is long enough that the agents' tick timing cannot reorder the
+ * messages.
+ */
 function steady(...routes: readonly RoutePattern[]): TimedFault {
   return weather(routes, [800, 800]);
 }
@@ -31,7 +37,10 @@ function weather(routes: readonly RoutePattern[], delay: readonly [number, numbe
   return { at: 30_000, fault: "weather", routes, loss: 0, duplication: 0, delay, for: 60_000 };
 }
 
-/** Writes need new entries of the log all the time, and the owner's disk is slow with them until it is killed. */
+/**
+ * Writes constantly need new activity log entries, which the Primary's disk stores slowly until its
+ * agent is killed.
+ */
 export const SLOW_LOG: DirectedWorld = {
   options: { duration: 60_000, blocks: 14_336, hotBlocks: 64, clients: 3, depth: 4, think: 100 },
   faults: [
@@ -50,8 +59,8 @@ export const SLOW_JOIN: DirectedWorld = {
 };
 
 /**
- * The owner loses everybody, the other node takes over and serves, then the replication link alone is
- * mended: the old Primary meets the new one, or the one that has just restarted.
+ * The active node is isolated and the other node takes over. Then only the replication link is
+ * repaired, so that the old Primary connects to the new one, which `more` may have restarted.
  */
 export function pastMeetsPresent(...more: readonly TimedFault[]): DirectedWorld {
   return {
@@ -64,7 +73,10 @@ export function pastMeetsPresent(...more: readonly TimedFault[]): DirectedWorld 
   };
 }
 
-/** A GROW is chosen, its owner is cut off before it hears of that; `more` happens to the replica then. */
+/**
+ * A GROW is chosen, but the active node is isolated before it learns that. `more` adds faults of
+ * the Secondary.
+ */
 export function growInDoubt(...more: readonly TimedFault[]): DirectedWorld {
   return {
     options: { clients: 3, think: 50, writes: 0.8 },
@@ -78,8 +90,8 @@ export function growInDoubt(...more: readonly TimedFault[]): DirectedWorld {
 }
 
 /**
- * An owner is killed with a write under way that only its own disk has, comes back, shows it, and goes
- * before the other replica has left the set.
+ * The active node is killed during a write that reached only its own disk. It restarts, serves that
+ * data, and is killed again before the other replica has left the in-sync set.
  */
 export const RETAKES: DirectedWorld = {
   options: READERS,
@@ -91,7 +103,7 @@ export const RETAKES: DirectedWorld = {
   ],
 };
 
-/** All power is lost when a replica has just joined; then it comes first. */
+/** Both nodes lose power just after a replica has joined. That replica's node restarts first. */
 export const JOINS_THEN_POWER: DirectedWorld = {
   options: {
     duration: 75_000,
@@ -100,7 +112,8 @@ export const JOINS_THEN_POWER: DirectedWorld = {
     hotBlocks: 1000,
     clients: 12,
     depth: 4,
-    // Few FLUSHes after the JOIN, and what is lost is read before it is written anew.
+    // A low request rate means few flushes after the JOIN, and lost blocks are read before they are
+    // overwritten.
     think: 1000,
     writes: 0.8,
   },
@@ -118,7 +131,10 @@ export const JOINS_THEN_POWER: DirectedWorld = {
   ],
 };
 
-/** A replica that lost its cache while it was away takes over; a log with room for few extents. */
+/**
+ * A replica loses its cache while it is disconnected, and later takes over. The activity log is
+ * small.
+ */
 export const AWAY_WITHOUT_POWER: DirectedWorld = {
   options: {
     ...SCATTERED,
@@ -153,7 +169,10 @@ export const RELEASE_UNANSWERED: DirectedWorld = {
   ],
 };
 
-/** An owner is killed with a write that only its disk has; another node takes over, shows nothing of it, and goes. */
+/**
+ * The active node is killed during a write that reached only its own disk. The other node takes
+ * over, serves the older data, and is killed too.
+ */
 export const TAKEOVER_SHOWS: DirectedWorld = {
   options: READERS,
   faults: [
@@ -165,8 +184,8 @@ export const TAKEOVER_SHOWS: DirectedWorld = {
 };
 
 /**
- * A replica takes over with writes in its cache that no log of its own names, copies them to the other,
- * and loses its power; then it is to take over once more.
+ * A replica takes over with unflushed writes that its activity log does not cover, resyncs them to
+ * its peer, and loses power. It then has to take over again.
  */
 export const SERVES_FROM_CACHE: DirectedWorld = {
   options: {
@@ -183,7 +202,7 @@ export const SERVES_FROM_CACHE: DirectedWorld = {
   ],
 };
 
-/** A witness is replaced, again and again, while nodes lose each other. */
+/** Configurations that replace a witness are pushed repeatedly during network partitions. */
 export const SWAPS: DirectedWorld = {
   options: {
     ...only("configure", "isolate", "pairCut", "oneWay", "kill", "heal"),
@@ -192,7 +211,7 @@ export const SWAPS: DirectedWorld = {
   },
 };
 
-/** Much is decided, in bad weather, by voters that are killed all the time. */
+/** Records change frequently, on a lossy network and with voters that keep crashing. */
 export const CHURN: DirectedWorld = {
   options: {
     ...only("kill", "fuse", "weather", "linkWeather", "move", "standby", "oneWay", "heal"),
@@ -203,14 +222,15 @@ export const CHURN: DirectedWorld = {
 };
 
 /**
- * An owner proposes its release and is killed before its own voter has accepted that. The next run meets
- * only the node that missed the record before, and writes that one back, at a ballot just as high.
+ * The active node proposes its release, and is killed before its own voter accepts it. After the
+ * restart it reaches only the node that missed the previous record, and writes that record back
+ * with the same ballot number.
  */
 export const PROPOSES_TWICE: DirectedWorld = {
   options: { clients: 1, think: 1000 },
   faults: [
     { at: 40_000, fault: "cut", routes: ["n2-*"], for: 15_100 },
-    // The stop is so many effects before the vote: one more or less in some worlds.
+    // This is the number of effects from the stop to the vote. It differs by one in some worlds.
     { at: 55_000, fault: "fuse", node: "n1", effects: 17, power: false, down: 100 },
     { at: 55_000, fault: "shutdown", node: "n1", down: null, reboot: false },
     { at: 55_100, fault: "cut", routes: ["w1-*"], for: 10_000 },
@@ -218,15 +238,16 @@ export const PROPOSES_TWICE: DirectedWorld = {
 };
 
 /**
- * The witness promises a ballot to one node while another's ACCEPT at a lower one is on its way, and is
- * started again before that comes. The ACCEPT that it promised to wait for comes last: one version, two values.
+ * The witness promises a ballot while an ACCEPT with a lower ballot is in flight, and restarts
+ * before that arrives. The ACCEPT for the promised ballot arrives last, so a forgotten promise lets
+ * two values be chosen for one version.
  */
 export const PROMISES_THEN_RESTARTS: DirectedWorld = {
   options: { clients: 1, think: 1000 },
   faults: [
     steady("n1>w1/0", "n2>w1/0"),
     { at: 40_000, fault: "cut", routes: ["n1-n2/0"], for: 20_000 },
-    // Each reads, prepares and proposes: three times the way to the witness.
+    // Each command needs three trips to the witness: a read, a PREPARE and an ACCEPT.
     { at: 40_000, fault: "command", node: "n1", command: { type: "move", group: "web" } },
     { at: 40_300, fault: "command", node: "n2", command: { type: "cleanup", group: "web" } },
     { at: 42_250, fault: "kill", node: "w1", down: 50 },
@@ -245,8 +266,8 @@ export const GRANTED_AFTER_THE_PROMISE: DirectedWorld = {
 };
 
 /**
- * An owner's change is chosen by its own vote and the witness's, and it goes before anybody is told so. Who
- * takes the group next knows only the version before, and finds the change in the witness's promise.
+ * The active node and the witness choose a change, and the active node is killed before announcing
+ * it. Its successor knows only the previous version, and finds the change in the witness's promise.
  */
 export const CHOSEN_UNTOLD: DirectedWorld = {
   options: { clients: 1, think: 1000 },
@@ -260,8 +281,8 @@ export const CHOSEN_UNTOLD: DirectedWorld = {
 };
 
 /**
- * A replica leaves the in-sync set by the votes of its owner and the witness. The witness's log rots where
- * that stands, and the owner goes before it has heard the witness again: who is left missed it, too.
+ * The active node and the witness remove a replica from the in-sync set. That record is then
+ * corrupted in the witness's log, and the active node is killed, so neither remaining voter has it.
  */
 export const LOG_ROTS: DirectedWorld = {
   options: { clients: 3, think: 300 },
@@ -273,8 +294,8 @@ export const LOG_ROTS: DirectedWorld = {
 };
 
 /**
- * What was held up on a connection comes in the midst of the next one, when the same blocks have been
- * written anew; then the replica that it came to takes over.
+ * Frames of an old connection arrive during the next one, after the same blocks have been
+ * rewritten. The receiving replica then takes over.
  */
 export const LATE_FRAMES: DirectedWorld = {
   options: { lateFrames: 1, clients: 12, depth: 4, think: 1000, hotBlocks: 32, writes: 0.1 },
@@ -284,7 +305,10 @@ export const LATE_FRAMES: DirectedWorld = {
   ],
 };
 
-/** What an owner has asked of its slow disk ends after another node has taken over and copied to it. */
+/**
+ * The old Primary's slow writes complete after the other node has taken over and resynced those
+ * blocks.
+ */
 export const LATE_IO: DirectedWorld = {
   options: { clients: 3, depth: 4, think: 50, writes: 0.9 },
   faults: [
@@ -293,7 +317,10 @@ export const LATE_IO: DirectedWorld = {
   ],
 };
 
-/** A group is moved while a write is under way that only its owner's disk has; the new owner goes soon. */
+/**
+ * A group is moved during a write that reached only the Primary's disk. The new active node is
+ * killed soon afterwards.
+ */
 export const MOVES: DirectedWorld = {
   options: READERS,
   faults: [
@@ -304,7 +331,7 @@ export const MOVES: DirectedWorld = {
   ],
 };
 
-/** A machine is replaced by a clone of the one that serves, which then writes on and goes. */
+/** A machine is replaced by a clone of the active node, which keeps writing and is then killed. */
 export const COPIED_DISK: DirectedWorld = {
   options: {},
   faults: [{
@@ -318,7 +345,10 @@ export const COPIED_DISK: DirectedWorld = {
   }],
 };
 
-/** One node goes on, then both are down; the witness is put back to before, and the wrong node comes first. */
+/**
+ * One node continues alone, and then both are down. The witness is restored from an older backup,
+ * and the outdated node starts first.
+ */
 export const RESTORED_VOTER: DirectedWorld = {
   options: {},
   faults: [
@@ -329,7 +359,7 @@ export const RESTORED_VOTER: DirectedWorld = {
   ],
 };
 
-/** The owner's disk is put back to a snapshot, and it returns before anybody has taken over. */
+/** The active node's disk is restored from a backup, and its agent restarts before a failover. */
 export const RESTORED_DISK: DirectedWorld = {
   options: { duration: 160_000, keepalive: 200, deadtime: 1000 },
   faults: [
@@ -339,8 +369,8 @@ export const RESTORED_DISK: DirectedWorld = {
 };
 
 /**
- * An owner that was cut off hears the witness again, whose answer to its read is slow. Neither of
- * them hears its successor: a word of that, or a grant to it, would end the lease by itself.
+ * An isolated owner reconnects to the witness, which answers its read slowly. Neither hears the
+ * successor, because a message from it or a grant to it would end the lease anyway.
  */
 export const ONLY_THE_WITNESS_RETURNS: DirectedWorld = {
   options: {},

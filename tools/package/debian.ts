@@ -26,7 +26,7 @@ const DOC = "usr/share/doc/bascule";
 const NEEDRESTART = "etc/needrestart/conf.d/bascule.conf";
 const SCRIPTS = ["postinst", "prerm", "postrm"];
 
-/** Writes the package into a folder, whole or not at all, and gives its path. */
+/** Writes the package atomically into a folder, and returns its path. */
 export async function writePackage(
   release: Release,
   folder: string,
@@ -44,7 +44,7 @@ export async function writePackage(
       await Deno.writeFile(`${tree}/${path}`, Buffer.from(data), { mode });
     }
     await Deno.mkdir(`${tree}/etc/bascule`);
-    // Whatever the umask is.
+    // Make the modes independent of the umask.
     await outputOf(["chmod", "-R", "u=rwX,go=rX", tree], "coreutils");
     await outputOf(
       ["dpkg-deb", "--root-owner-group", `-Z${compressor}`, "-z2", "-b", tree, draft],
@@ -61,16 +61,16 @@ export async function writePackage(
   }
 }
 
-/** No file in /etc/bascule is the package's: a purge would take it along. */
+/** The package's files. None may be in /etc/bascule, because a purge would delete it. */
 function contentOf({ version, date, executable }: Release): Files {
   const packed = (text: string) => gzipSync(text, { level: 9 });
-  // In their places, so that their links lead somewhere.
+  // Keep the repository's layout, so that relative links between the pages work.
   const samples = filesUnder("config").filter((path) => !path.endsWith(".service"));
   const pages = ["README.md", ...samples, ...filesUnder("docs")];
   return {
     [EXECUTABLE]: executable,
     [NEEDRESTART]: textOf("tools/package/debian/needrestart.conf"),
-    // Its first lines say how it is installed by hand.
+    // Remove the unit's leading comment, which describes manual installation.
     "lib/systemd/system/bascule.service": textOf("config/bascule.service")
       .replace(/^(#.*\n)*\[Unit\]\n/, "[Unit]\nDocumentation=man:bascule(8) man:bascule.toml(5)\n")
       .replaceAll("/usr/local/bin/bascule", `/${EXECUTABLE}`),

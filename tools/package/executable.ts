@@ -5,7 +5,10 @@ import { compileLauncher, joinParts } from "../compile/executable_file.ts";
 import { ROOT } from "../source_tree.ts";
 import { outputOf } from "./programs.ts";
 
-/** By Debian's names: the package of npm with Deno for it, the cross compiler and its packages. */
+/**
+ * For each Debian architecture: the npm package of Deno, the cross compiler, and the Debian
+ * packages that provide it.
+ */
 const FOREIGN = {
   amd64: {
     deno: "@deno/linux-x64-glibc",
@@ -19,13 +22,16 @@ const FOREIGN = {
   },
 } as const;
 
-/** A processor, as Debian calls it. */
+/** Debian's name for a processor architecture. */
 export type Architecture = keyof typeof FOREIGN;
 
-/** That of this machine. */
+/** The architecture of this machine. */
 export const NATIVE: Architecture = Deno.build.arch === "aarch64" ? "arm64" : "amd64";
 
-/** Always with the launcher, so that a package does not depend on what Deno's cache holds. */
+/**
+ * Builds the executable. It always uses the launcher, so that the result does not depend on Deno's
+ * cache.
+ */
 export async function executableFor(architecture: Architecture): Promise<Uint8Array> {
   const runtime = architecture === NATIVE
     ? { launcher: await compileLauncher(), deno: await Deno.readFile(Deno.execPath()) }

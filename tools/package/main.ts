@@ -17,7 +17,10 @@ import { writePackage } from "./debian.ts";
 import { executableFor, NATIVE } from "./executable.ts";
 import { outputOf } from "./programs.ts";
 
-/** When the sources were committed; now, if they were changed since or are in no repository. */
+/**
+ * Returns the date of the last commit, or the current time if the tree is modified or is not a
+ * repository.
+ */
 async function dateOfSources(): Promise<Date> {
   const git = (...args: string[]) => outputOf(["git", ...args], "git", { cwd: ROOT });
   const changes = await git("status", "--porcelain").catch(() => null);
@@ -40,7 +43,7 @@ const { architecture, output } = runSync(
 try {
   await Deno.mkdir(output, { recursive: true });
   const date = await dateOfSources();
-  // So apt takes the package of a later commit for an upgrade.
+  // The date in the version makes apt treat the package of a later commit as an upgrade.
   const version = `${VERSION}+${date.toISOString().replace(/\D/g, "").slice(0, 14)}`;
   const executable = await executableFor(architecture);
   printLine(await writePackage({ version, date, architecture, executable }, resolve(output)));

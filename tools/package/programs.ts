@@ -1,9 +1,9 @@
 /** Runs the external programs that are needed to build a package. */
 
 /**
- * What a program prints.
+ * Runs a program and returns its standard output.
  *
- * @throws with what it said when it fails, and with the Debian package `from` when it is missing
+ * @throws with its error output if it fails, or with the Debian package `from` if it is missing
  */
 export async function outputOf(
   [program = "", ...args]: readonly string[],

@@ -1,7 +1,7 @@
 /** Runs the bascule agent processes of a test site. */
 import type { HostName, Site } from "./site.ts";
 
-/** The program of this repository. */
+/** The path of bascule's main module. */
 export const MAIN = new URL("../../../main.ts", import.meta.url).pathname;
 /** Hosts of a site that run an agent. */
 export const AGENTS = ["a", "b", "witness"] as const;
@@ -12,8 +12,8 @@ export function runtimeOf(home: string, host: HostName): string {
 }
 
 /**
- * Starts the agent of a host; `home` holds `bascule.toml`, and what the agents leave. Deno takes the
- * `flags`; what it says itself is kept in `agent.out`.
+ * Starts a host's agent from the source. `home` holds `bascule.toml` and the agents' files. `flags`
+ * are passed to Deno, whose standard output goes to `agent.out`.
  */
 export function runAgent(
   site: Site,

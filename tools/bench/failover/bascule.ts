@@ -9,8 +9,8 @@ import { responder } from "./responder.ts";
 import { type HostName, type NodeName, otherNode, type Site } from "./site.ts";
 
 /**
- * Bascule with this dead time; it says that it lives five times in it. Its group is an address and a
- * process, or the address alone, as with the others.
+ * bascule with this deadtime and five heartbeats per deadtime. Without `movesService`, the group
+ * has only the address, as with the other contenders.
  */
 export function bascule(deadtime: number, movesService = true): Contender {
   return {
@@ -65,7 +65,7 @@ resources = [
 class BasculeCluster implements Cluster {
   readonly #site: Site;
   readonly #directory: string;
-  /** The guard is part of it. */
+  /** The compiled executable is used because it includes the guard. */
   readonly #executable: string;
 
   constructor(site: Site, directory: string, executable: string) {

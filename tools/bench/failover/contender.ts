@@ -3,33 +3,36 @@ import type { NodeName, Site } from "./site.ts";
 
 /** One kind of cluster with its settings. */
 export interface Contender {
-  /** For the table. */
+  /** The name shown in the results. */
   readonly name: string;
   /** Configured dead time, milliseconds. */
   readonly deadtime: number;
-  /** Whether it starts and stops the service; otherwise one answers at both nodes all the time. */
+  /**
+   * Whether the cluster starts and stops the service. Otherwise the service always runs on both
+   * nodes.
+   */
   readonly movesService: boolean;
-  /** Programs that it needs. */
+  /** The programs that must be installed. */
   readonly needs: readonly string[];
-  /** Its version, one line. */
+  /** Returns the product's version as one line. */
   version(): Promise<string>;
   /** Makes its files in `directory` and prepares it to run at the site. Starts nothing. */
   prepare(site: Site, directory: string): Promise<Cluster>;
 }
 
-/** A contender at its site. */
+/** A contender that has been set up at a site. */
 export interface Cluster {
   /** Starts everything on a node. */
   start(node: NodeName): Promise<void>;
-  /** What is not on one of the two nodes; the address goes to `a` first where that can be said. */
+  /** Performs the remaining setup after both nodes have started, such as starting a witness. */
   startRest(): Promise<void>;
   /** Whether `active` has the address and `standby` is able to take it. */
   ready(active: NodeName, standby: NodeName): Promise<boolean>;
-  /** Hands the address over to the other node in order. */
+  /** Performs a switchover of the address to the other node. */
   handOver(active: NodeName): Promise<void>;
   /** The node that handed over becomes a standby again. */
   rejoin(node: NodeName): Promise<void>;
-  /** Begins to put a new program in the place of the agent's, as after an upgrade of its package. */
+  /** Begins to restart the node's agent, as a package upgrade would. */
   upgrade(node: NodeName): Promise<void>;
   /** The agent's processes on a node. */
   agents(node: NodeName): Promise<number[]>;

@@ -83,7 +83,7 @@ class Heartbeat implements Cluster {
   }
 
   rejoin(): Promise<void> {
-    // It takes no second stand-by so soon after the first.
+    // Heartbeat refuses a standby request that follows the previous one too closely.
     return sleep(2000);
   }
 

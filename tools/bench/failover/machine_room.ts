@@ -5,7 +5,10 @@
 import { sleep } from "../../../src/os/process/timers.ts";
 import type { NodeName, Site } from "./site.ts";
 
-/** Runs as the last thing before the program: `$1` host name, `$2` root, then directories up to `--`. */
+/**
+ * The script that sets up the namespaces and executes the program. Its arguments are the host name,
+ * the root, the private directories, `--` and the command.
+ */
 const ENTER = `set -e
 hostname "$1"; root=$2; shift 2
 mount --make-rprivate /
@@ -22,13 +25,13 @@ shift
 ulimit -l unlimited 2>/dev/null || true
 exec "$@"`;
 
-/** The rooms of both nodes of a contender. */
+/** The isolated environments of a contender's two nodes. */
 export class MachineRoom {
   readonly #site: Site;
   readonly #directory: string;
   readonly #own: readonly string[];
 
-  /** @param own directories that each node has for itself; what the system has there is copied */
+  /** @param own the system directories of which each node gets a private copy */
   constructor(site: Site, directory: string, own: readonly string[]) {
     this.#site = site;
     this.#directory = directory;
@@ -40,7 +43,7 @@ export class MachineRoom {
     return `${this.#directory}/${node}`;
   }
 
-  /** Makes a node's directories as the system has them. */
+  /** Creates the node's private copies of the system directories. */
   furnish(node: NodeName): void {
     for (const path of this.#own) {
       const target = `${this.root(node)}${path}`;
@@ -52,7 +55,7 @@ export class MachineRoom {
     Deno.writeTextFileSync(`${this.root(node)}/log`, "");
   }
 
-  /** Starts a program in the node's room; what it says is kept. */
+  /** Starts a program in a new sandbox of the node, and appends its output to the node's log. */
   run(node: NodeName, command: readonly string[]): void {
     const keepLog = 'log=$1; shift; exec "$@" >>"$log" 2>&1';
     const [program = "", ...args] = this.inside(node, [
@@ -66,19 +69,22 @@ export class MachineRoom {
     new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "null" }).spawn();
   }
 
-  /** What the programs of a node have said. */
+  /** Returns the output of the node's programs. */
   log(node: NodeName): string {
     return Deno.readTextFileSync(`${this.root(node)}/log`);
   }
 
-  /** Command line that makes a room for `command`. */
+  /** Returns the command line that runs `command` in a new sandbox. */
   inside(node: NodeName, command: readonly string[]): string[] {
     const unshare = ["unshare", "--uts", "--mount", "--ipc", "sh", "-c", ENTER, "sh"];
     const room = [`node-${node}`, this.root(node), ...this.#own, "--"];
     return this.#site.on(node, [...unshare, ...room, ...command]);
   }
 
-  /** Runs a program to its end in the room of a running one; gives its output, or null if it fails. */
+  /**
+   * Runs a command in the namespaces of the process named `anchor`. Returns its output, or null on
+   * failure.
+   */
   async ask(node: NodeName, anchor: string, command: readonly string[]): Promise<string | null> {
     const [pid] = await this.processes(node, [anchor]);
     if (pid === undefined) return null;
@@ -89,7 +95,10 @@ export class MachineRoom {
     return success ? new TextDecoder().decode(stdout) : null;
   }
 
-  /** Tells the oldest process of this name to end, and waits half a minute for all of that name. */
+  /**
+   * Sends SIGTERM to the oldest process with this name, and waits up to 30 s for all of them to
+   * exit.
+   */
   async stop(node: NodeName, name: string): Promise<void> {
     const running = () => this.processes(node, [name]);
     Deno.kill(Math.min(...await running()), "SIGTERM");
@@ -98,7 +107,9 @@ export class MachineRoom {
     }
   }
 
-  /** Processes of a node with one of these names; without names, all but the service. */
+  /**
+   * Returns the node's processes with these names or, by default, all except the benchmark's own.
+   */
   async processes(node: NodeName, names: readonly string[] = []): Promise<number[]> {
     const pids = await this.#site.pids(node);
     return pids.filter((pid) => {

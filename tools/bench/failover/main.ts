@@ -142,20 +142,20 @@ async function rounds(how: Settings, trials: readonly Trial[], results: Results)
     const count = ["idle", "partition", "pause"].includes(scenario) ? 1 : how.rounds;
     for (let round = 0; round < count; round++) {
       for (let n = 0; n < trials.length; n++) {
-        // Nobody is always first after another.
+        // Rotate the order, so that no contender always runs first.
         const trial = trials[(n + round) % trials.length]!;
         const row = rowOf(results, trial.contender);
         if (row.failure !== undefined) continue;
         try {
           await once(scenario, trial, row);
         } catch (error) {
-          // The others go on without it.
+          // Drop this contender and continue with the others.
           row.failure = `${scenario}: ${errorMessage(error)}`;
           printError(`${label(trial.contender)}: ${row.failure}`);
         }
       }
       printError(`${scenario}: round ${round + 1} of ${count}`);
-      // A run that is cut short has not been for nothing.
+      // Save after each round, so that an interrupted run keeps its results.
       if (how.json !== undefined) {
         Deno.writeTextFileSync(how.json, `${JSON.stringify(results, null, 2)}\n`);
       }

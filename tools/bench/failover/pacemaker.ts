@@ -94,7 +94,10 @@ op monitor interval=10s
     await sleep(3000);
   }
 
-  /** As a restart of the units; by hand, in maintenance-mode, resources would stay where they are. */
+  /**
+   * Restarts both services, as their units would. A manual upgrade in maintenance mode would not
+   * move the resources.
+   */
   async upgrade(node: NodeName): Promise<void> {
     for (const name of ["pacemakerd", "corosync"]) await this.#room.stop(node, name);
     await this.start(node);

@@ -5,22 +5,22 @@ import type { Site } from "./site.ts";
 
 /** What a client saw between `start` and `stop`. */
 export interface ProbeReport {
-  /** Silences between two answers. */
+  /** The intervals in which no reply arrived. */
   readonly gaps: readonly {
     readonly from: number;
     readonly ms: number;
-    /** For so long of it the client itself did not run. */
+    /** The part of the gap in which the client itself was not scheduled. */
     readonly late: number;
     readonly before: string;
     readonly after: string;
   }[];
-  /** Who answered, each once for every time that the answers changed over to it. */
+  /** The nodes that replied, with a new entry each time the node changed. */
   readonly runs: readonly { readonly who: string; readonly from: number }[];
   readonly sent: number;
   readonly answers: number;
   /** Milliseconds since the last answer. */
   readonly silentAtEnd: number;
-  /** How late the latest probe was sent, milliseconds: no shorter gap means anything. */
+  /** The largest delay in sending a probe, in milliseconds. Shorter gaps are measurement noise. */
   readonly latestProbe: number;
 }
 
@@ -52,12 +52,12 @@ export class Probe {
     this.#lines = this.#child.stdout.pipeThrough(new TextDecoderStream()).getReader();
   }
 
-  /** Begins to ask. */
+  /** Starts sending probes. */
   start(): Promise<void> {
     return this.#order("start");
   }
 
-  /** Stops asking and tells what was heard. */
+  /** Stops sending probes and returns the report. */
   async stop(): Promise<ProbeReport> {
     await this.#order("stop");
     for (;;) {

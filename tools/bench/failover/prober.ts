@@ -14,14 +14,14 @@ import type { ProbeReport } from "./probe.ts";
 
 /** Milliseconds between two probes. */
 const PERIOD = 2;
-/** A silence longer than this is a gap, milliseconds. */
+/** The minimum time between two replies that is recorded as a gap, in milliseconds. */
 const GAP_LEAST = 10;
 const AF_INET = 2;
 const SOCK_DGRAM = 2;
 const MSG_DONTWAIT = 0x40;
 const POLLIN = 1;
 
-/** What was heard since `start`. */
+/** The probes and replies since the last `start` command. */
 class Log {
   #last: { at: number; who: string } | null = null;
   readonly #gaps: ProbeReport["gaps"][number][] = [];
@@ -29,10 +29,10 @@ class Log {
   sent = 0;
   answers = 0;
   latest = 0;
-  /** Since the last answer. */
+  /** The total delay in sending probes since the last reply. */
   #late = 0;
 
-  /** A probe leaves so much too late. */
+  /** Records a probe that was sent `late` milliseconds after it was due. */
   asked(late: number): void {
     this.sent++;
     this.latest = Math.max(this.latest, late);
@@ -83,7 +83,7 @@ function main(): void {
   for (;;) {
     const now = monotonicMs();
     if (log !== null && now >= next) {
-      // A node that is down, or has no such service, is an answer that does not come.
+      // Send errors are ignored, because they show up as missing replies.
       libc.sendto(socket, probe, 1, MSG_DONTWAIT, target, target.length);
       log.asked(now - next);
       next = next + PERIOD < now ? now + PERIOD : next + PERIOD;

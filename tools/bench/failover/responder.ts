@@ -7,12 +7,13 @@
 /** Port of the service. */
 export const SERVICE_PORT = 7777;
 
-/** sched_setscheduler(2). */
+/** The system call number of sched_setscheduler(2). */
 const SET_SCHEDULER = Deno.build.arch === "x86_64" ? 144 : 119;
 
 /**
- * Without modules, which take longer to load than all the rest; the numbers are Linux's. It runs in real
- * time (SCHED_FIFO) where it may, as the client does: load on the machine must not look like an outage.
+ * The script uses numeric Linux constants, because loading Perl modules would dominate its start
+ * time. Like the client, it requests SCHED_FIFO so that load on the machine does not look like an
+ * outage.
  */
 const PROGRAM = `
 my $priority = pack('i', 50);
@@ -27,7 +28,10 @@ while (1) {
   send($socket, $name, 0, $from);
 }`;
 
-/** Command line of the service; it binds the address before it is there. No name: what its agent says. */
+/**
+ * Returns the service's command line. It can bind the address before the node has it. An empty name
+ * selects $BASCULE_NODE.
+ */
 export function responder(name: string, address: string): string[] {
   return ["perl", "-e", PROGRAM, name, address, `${SERVICE_PORT}`];
 }

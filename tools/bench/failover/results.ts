@@ -2,7 +2,7 @@
 import { formatTable } from "../../../src/cli/base/output.ts";
 import type { AgentEnd, Idle, Measured, Ordeal } from "./trial.ts";
 
-/** One contender with one setting. */
+/** The results of one contender with one deadtime. */
 export interface Row {
   readonly name: string;
   readonly deadtime: number;
@@ -13,25 +13,25 @@ export interface Row {
   killed?: AgentEnd[];
   upgraded?: AgentEnd[];
   idle?: Idle;
-  /** Why it was measured no further. */
+  /** The error that ended this contender's measurements. */
   failure?: string;
 }
 
-/** All of them. */
+/** The results of all contenders. */
 export interface Results {
-  /** By name of the contender: its version, or why it is not there. */
+  /** The version of each contender, or the reason why it was skipped. */
   readonly versions: Record<string, string>;
   readonly rows: Row[];
 }
 
-/** The median; NaN of nothing. */
+/** Returns NaN for an empty list. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = sorted.length >> 1;
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-/** The tables, line by line. */
+/** Formats the results as lines of text. */
 export function tables({ versions, rows }: Results): string[] {
   return [
     ...Object.entries(versions).map(([name, version]) => `${name}: ${version}`),

@@ -6,9 +6,7 @@
 import { type Host, Namespaces } from "../../../src/demo/namespaces.ts";
 import { output } from "../processes.ts";
 
-/** The two nodes. */
 export const NODES = ["a", "b"] as const;
-/** One of them. */
 export type NodeName = typeof NODES[number];
 /** Every host of a site. */
 export type HostName = NodeName | "witness" | "client";
@@ -16,7 +14,6 @@ export type HostName = NodeName | "witness" | "client";
 const NUMBER: Record<HostName, number> = { a: 1, b: 2, client: 3, witness: 9 };
 const HOSTS = Object.keys(NUMBER) as HostName[];
 
-/** The other node. */
 export function otherNode(node: NodeName): NodeName {
   return node === "a" ? "b" : "a";
 }
@@ -43,7 +40,6 @@ function hostName(site: number, name: HostName): string {
 
 /** One switch with its hosts. */
 export class Site {
-  /** The address that moves. */
   readonly virtualAddress: string;
   readonly #namespaces: Namespaces;
   readonly #index: number;
@@ -69,18 +65,18 @@ export class Site {
     return this.#namespaces.on(hostName(this.#index, host), command);
   }
 
-  /** Switch port down, then SIGKILL for every process: nothing that dies can still speak. */
+  /** Disconnects the node before killing its processes, so that their exit sends no packets. */
   async powerCut(node: NodeName): Promise<void> {
     await this.#namespaces.plug(hostName(this.#index, node), false);
     await this.#namespaces.powerCut(hostName(this.#index, node));
   }
 
-  /** Ends all that runs here, so that nothing writes to a directory that is to be removed. */
+  /** Kills all processes of the site, so that its directory can be removed safely. */
   async switchOff(): Promise<void> {
     for (const host of HOSTS) await this.#namespaces.powerCut(hostName(this.#index, host));
   }
 
-  /** The machine is there again, with nothing running and nothing but its own address. */
+  /** Reconnects a node after a power cut, with only its own address configured. */
   async powerOn(node: NodeName): Promise<void> {
     const { nic } = this;
     await this.ip(node, "address", "flush", "dev", nic);
@@ -88,7 +84,9 @@ export class Site {
     await this.#namespaces.plug(hostName(this.#index, node), true);
   }
 
-  /** Cuts the two nodes apart, or joins them; both reach everybody else. */
+  /**
+   * Sets whether the two nodes are partitioned from each other. Both still reach all other hosts.
+   */
   async isolate(on: boolean): Promise<void> {
     for (const node of NODES) {
       const port = `${hostName(this.#index, node)}-p${this.#index}`;
@@ -102,7 +100,7 @@ export class Site {
     return text.split("\n").map(Number).filter((pid) => pid > 1);
   }
 
-  /** Whether the moving address is on a node now. */
+  /** Whether the node currently has the virtual IP address. */
   async holds(node: NodeName): Promise<boolean> {
     const shown = await this.ip(node, "-o", "-4", "address", "show");
     return shown.includes(`${this.virtualAddress}/`);
@@ -113,7 +111,7 @@ export class Site {
     return output("ip", ["-n", hostName(this.#index, host), ...args]);
   }
 
-  /** Keeps the client from asking anew for an address that it knows. */
+  /** Prevents the client's ARP entries from expiring. */
   async pinClient(): Promise<void> {
     const neigh = `net.ipv4.neigh.${this.nic}`;
     const settings = [`${neigh}.base_reachable_time_ms=7200000`, `${neigh}.gc_stale_time=86400`];

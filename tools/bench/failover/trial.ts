@@ -6,46 +6,49 @@ import { responder } from "./responder.ts";
 import { type NodeName, NODES, otherNode, type Site } from "./site.ts";
 import { AddressWatch } from "./watch.ts";
 
-/** How long a cluster may take for anything, milliseconds. */
+/** The timeout for any change of the cluster's state, in milliseconds. */
 const PATIENCE = 60_000;
-/** How long the client listens on after a takeover, milliseconds. */
+/** How long the client keeps probing after a failover, in milliseconds. */
 const AFTERMATH = 600;
 /**
- * A shorter silence is no outage, milliseconds: a hypervisor whose guest has spent its share takes a core
- * away for 10 or 20 ms. Where it is the client's own, or it waits for a core, its lateness is left out.
+ * The shortest gap that counts as an outage, in milliseconds. A hypervisor can take a core away for
+ * 10 or 20 ms. Time in which the client itself was not scheduled is subtracted first.
  */
 const OUTAGE_LEAST = 25;
 
-/** What one blow cost. */
+/** The result of one crash or switchover. */
 export interface Measured {
-  /** The longest silence that the client saw, milliseconds. */
+  /** The client's longest gap across the change of nodes, in milliseconds. */
   readonly outage: number;
-  /** Lateness of the latest probe: no difference below it means anything. */
+  /** The largest delay in sending a probe. Smaller differences are not significant. */
   readonly noise: number;
 }
 
-/** What a partition or a pause cost. */
+/** The result of a partition or a pause. */
 export interface Ordeal {
-  /** All outages together while it lasted and in the 10 s after it, milliseconds. */
+  /**
+   * The total outage during the fault and, in the next field, in the 10 s after it, in
+   * milliseconds.
+   */
   readonly dark: number;
   readonly darkAfter: number;
   /** For how long both nodes had the address, milliseconds. */
   readonly both: number;
-  /** How often the client was answered by another node than before. */
+  /** How often the replying node changed. */
   readonly switches: number;
 }
 
-/** What the end of an agent cost. */
+/** The result of killing or upgrading an agent. */
 export interface AgentEnd {
-  /** All outages together, milliseconds. */
+  /** The total outage in milliseconds. */
   readonly dark: number;
-  /** Nodes that have something of the group when it is over: the address, or the service that moves. */
+  /** The number of nodes that have the address or the managed service afterwards. */
   readonly copies: number;
 }
 
-/** What it costs to do nothing. */
+/** The resource usage of an idle cluster. */
 export interface Idle {
-  /** Of both nodes and, where there is one, the witness. */
+  /** The usage on both nodes, and on the witness if there is one. */
   readonly hosts: readonly {
     readonly host: string;
     readonly processes: number;
@@ -55,7 +58,7 @@ export interface Idle {
   }[];
 }
 
-/** The runs of one contender. */
+/** Runs the scenarios against one contender. */
 export class Trial {
   readonly contender: Contender;
   readonly #site: Site;
@@ -70,7 +73,7 @@ export class Trial {
     this.#probe = new Probe(site);
   }
 
-  /** Starts the cluster and waits until it is whole. */
+  /** Starts the cluster and waits until it has an active node and a standby. */
   static async begin(contender: Contender, site: Site, directory: string): Promise<Trial> {
     const cluster = await contender.prepare(site, directory);
     const trial = new Trial(contender, site, cluster);
@@ -80,7 +83,7 @@ export class Trial {
     return trial;
   }
 
-  /** Ends the client; what runs at the site ends with the site. */
+  /** Stops the client. The other processes end when the site is switched off. */
   end(): Promise<void> {
     return this.#probe.end();
   }
@@ -95,7 +98,7 @@ export class Trial {
     return measured;
   }
 
-  /** The active node hands over in order. */
+  /** Measures a switchover. */
   async graceful(): Promise<Measured> {
     const giver = this.#active;
     const measured = await this.#measure(() => this.#cluster.handOver(giver));
@@ -104,7 +107,7 @@ export class Trial {
     return measured;
   }
 
-  /** SIGKILL for the agent of the active node, which nobody starts again. */
+  /** Measures the effect of killing the active node's agent without restarting it. */
   async killed(): Promise<AgentEnd> {
     const victim = this.#active;
     const end = await this.#endAgent(async () =>
@@ -117,7 +120,7 @@ export class Trial {
     return end;
   }
 
-  /** The active node gets a new program. */
+  /** Measures an upgrade of the active node's agent. */
   async upgraded(): Promise<AgentEnd> {
     const end = await this.#endAgent(() => this.#cluster.upgrade(this.#active));
     await this.#settled();
@@ -138,7 +141,7 @@ export class Trial {
     return await this.#ordeal(milliseconds, () => signal("SIGSTOP"), () => signal("SIGCONT"));
   }
 
-  /** Nothing happens for so long. */
+  /** Measures memory and processor usage over an idle period. */
   async idle(milliseconds: number): Promise<Idle> {
     const hosts = ["a", "b", "witness"] as const;
     const before = await Promise.all(hosts.map((host) => this.#accounts(host)));
@@ -171,11 +174,11 @@ export class Trial {
     new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "null" }).spawn();
   }
 
-  /** Does something that moves the address, and gives the longest silence. */
+  /** Runs an action that moves the address, and measures the outage. */
   async #measure(blow: () => Promise<void>): Promise<Measured> {
     const from = this.#active;
     await this.#probe.start();
-    // At any moment of a heartbeat's period.
+    // Wait a random time, so that the action can fall anywhere between two heartbeats.
     await sleep(400 + Math.random() * this.contender.deadtime);
     await Promise.all([blow(), this.#moved(from)]);
     await sleep(AFTERMATH);
@@ -222,7 +225,7 @@ export class Trial {
         const held = await this.#site.holds(active) && !await this.#site.holds(otherNode(active));
         if (held && await this.#cluster.ready(active, otherNode(active))) {
           this.#active = active;
-          // What follows a return, such as announcements, is not to fall into the next blow.
+          // Let announcements and other activity finish before the next measurement.
           return await sleep(500);
         }
       }
@@ -268,7 +271,7 @@ export class Trial {
   }
 }
 
-/** Milliseconds of outage, the one that is not over included. */
+/** The total outage in milliseconds, including one that is still in progress. */
 function darkness({ gaps, silentAtEnd }: ProbeReport): number {
   const silences = [...gaps.map(({ ms, late }) => ms - late), silentAtEnd];
   return silences.filter((ms) => ms >= OUTAGE_LEAST).reduce((sum, ms) => sum + ms, 0);
@@ -279,7 +282,7 @@ function signalAll(agents: readonly number[], which: Deno.Signal): void {
     try {
       Deno.kill(pid, which);
     } catch {
-      // It was one of a moment.
+      // The process has already exited.
     }
   }
 }
@@ -300,7 +303,7 @@ function runTime(pid: number): number {
       sum += Number(readOr(`/proc/${pid}/task/${name}/schedstat`, "0").split(" ")[0]);
     }
   } catch {
-    // It ended.
+    // The process has exited.
   }
   return sum;
 }

@@ -5,7 +5,7 @@
 import { installed } from "../processes.ts";
 import { type NodeName, NODES, type Site } from "./site.ts";
 
-/** One change. */
+/** The addition or removal of the address on one node. */
 interface Change {
   readonly at: number;
   readonly node: NodeName;
@@ -23,10 +23,10 @@ export class AddressWatch {
     this.#address = address;
   }
 
-  /** Begins; the state at the beginning counts as changes of that moment. */
+  /** Starts watching, and records each node's initial state as its first change. */
   static async begin(site: Site): Promise<AddressWatch> {
     const watch = new AddressWatch(site.virtualAddress);
-    // `ip` notes when it reads, not when it happened: it must not wait for a core.
+    // `ip` timestamps an event when it reads it, so it needs real-time priority.
     const priority = installed("chrt") ? ["chrt", "-f", "50"] : [];
     const follow = [...priority, "ip", "-ts", "-o", "monitor", "address"];
     for (const node of NODES) {
@@ -40,13 +40,15 @@ export class AddressWatch {
     return watch;
   }
 
-  /** Ends; gives the milliseconds for which both nodes had the address, and who had it when. */
+  /**
+   * Stops watching. Returns the changes, and the milliseconds for which both nodes had the address.
+   */
   async end(): Promise<{ bothMs: number; changes: readonly Change[] }> {
     for (const child of this.#children) {
       try {
         child.kill("SIGKILL");
       } catch {
-        // It ended with its node.
+        // The process was already killed with its node.
       }
       await child.status;
     }
@@ -77,7 +79,10 @@ export class AddressWatch {
   }
 }
 
-/** The kernel also tells when a lifetime was renewed. */
+/**
+ * Whether the event changed the node's state. The kernel also reports each renewal of the address's
+ * lifetime.
+ */
 function isNews(changes: readonly Change[], change: Change, index: number): boolean {
   const before = changes.slice(0, index).findLast(({ node }) => node === change.node);
   return (before?.there ?? false) !== change.there;

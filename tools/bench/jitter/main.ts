@@ -13,7 +13,7 @@ import type { Site } from "../failover/site.ts";
 import { atSite, LoadedCluster } from "../loaded_cluster.ts";
 import { runWith } from "../run.ts";
 
-/** Rules of the journal that say that load was taken for something else. */
+/** The logged events that show that load was mistaken for a failure. */
 const ALARMS = [
   "peer-late",
   "peer-dead",
@@ -22,7 +22,7 @@ const ALARMS = [
   "take",
   "lost-connection",
 ] as const;
-/** Warnings of each node that are shown. */
+/** The maximum number of warnings printed for each node. */
 const SHOWN = 20;
 const USAGE = "deno task bench:jitter [--seconds N] [--deadtime MS] [--directory DIR]";
 
@@ -49,7 +49,7 @@ function settings(): Settings {
   return { seconds, deadtime, directory: values.directory };
 }
 
-/** Gives the exit code: 0 if load was taken for load. */
+/** Runs the measurement. The exit code is 1 if a node was declared dead or a failover began. */
 async function play({ seconds, deadtime }: Settings, home: string, site: Site): Promise<number> {
   const cluster = new LoadedCluster(site, home, { name: "jitter", deadtime, size: "256MiB" });
   const owner = await cluster.start();
@@ -98,7 +98,10 @@ async function saturated<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Silences as each node heard the others, one column each. */
+/**
+ * Formats a histogram of the intervals between received frames, with a column for each receiver and
+ * sender.
+ */
 async function histogram(cluster: LoadedCluster): Promise<string[]> {
   const columns: { name: string; counts: readonly number[]; longest: number; step: number }[] = [];
   for (const host of AGENTS) {
