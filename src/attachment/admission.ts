@@ -29,11 +29,11 @@ interface Connection<Link> {
   readonly node: string;
   state: "new" | "waiting" | "admitted" | "evicted" | "closed";
   ticket: Ticket | null;
-  /** The size in its last ATTACHED. */
+  /** The volume size in the last ATTACHED that was sent on this connection. */
   size: number;
-  /** A PING has shown that the requests which it had to resend have arrived. */
+  /** Whether a PING has shown that the requests which the relay had to resend have arrived. */
   isProven: boolean;
-  /** Its requests that have no answer yet. */
+  /** The number of unanswered requests from this connection. */
   requests: number;
 }
 
@@ -139,7 +139,7 @@ export class Admission<Link> {
     this.#queue.push({ id: -1, kind, offset, length, fua, buffer, from, seq });
   }
 
-  /** The volume answers a request. */
+  /** Handles the volume's answer to a forwarded request. */
   answer(id: number, errno: number): void {
     const { from, kind, seq, offset, length, buffer } = this.#submitted.get(id)!;
     this.#submitted.delete(id);

@@ -22,7 +22,7 @@ interface Clients {
   epoch: number;
   continuity: string | null;
   fault: AttachmentFault | null;
-  /** The ids of the orders that have no answer yet. */
+  /** The ids of the commands that have not been answered yet. */
   opening: number | null;
   closing: number | null;
 }
@@ -89,7 +89,7 @@ export class Relay {
     if (ticket !== null && !this.#hasLease && this.#link === "up") this.#heardAt = this.#running;
   }
 
-  /** Carries out an order of the main thread. */
+  /** Executes a command from the main thread. */
   order(order: RelayOrder): void {
     if (order.type === "assign") return this.#assign(order.assignment);
     if (order.type === "open") {

@@ -1,11 +1,11 @@
-/** The orders that a relay receives, and the interface through which it acts. */
+/** The commands that a relay receives, and the interface through which it acts. */
 import type { Assignment, AttachmentEvent, AttachmentFault } from "../protocol/shared.ts";
 import type { VolumeIo } from "../volume/types.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
 import type { BacklogIo } from "./backlog.ts";
 import type { AttachmentStatus } from "./types.ts";
 
-/** Orders from the main thread. `open` and `close` are answered with their `id`. */
+/** Commands from the main thread. `open` and `close` are answered with their `id`. */
 export type RelayOrder =
   | { readonly type: "assign"; readonly assignment: Assignment }
   /**

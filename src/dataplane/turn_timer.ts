@@ -16,7 +16,7 @@ const SLACK = 20;
 export class TurnTimer {
   /** The number of client requests that have no answer yet. */
   requests = 0;
-  /** The time of the last order, answer or change of state. */
+  /** The time of the last command, answer or change of state. */
   activeAt = 0;
   readonly #idlePeriod: number;
   #isSettled = false;

@@ -1,4 +1,4 @@
-/** Carries out the orders about snapshots on both replicas. No write waits for these messages. */
+/** Executes snapshot commands on both replicas. No write waits for these messages. */
 import type { SnapshotOrder } from "../volume/layer_types.ts";
 import type { VolumeIo } from "../volume/types.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
@@ -22,7 +22,7 @@ export class Coordinator {
     this.#onPeerChange = onPeerChange;
   }
 
-  /** Carries out an order of the agent. */
+  /** Executes a command from the agent. */
   order(
     order: Exclude<SnapshotOrder, { what: "rollback" | "restore" | "abandon" | "hold" }>,
     done: Outcome,

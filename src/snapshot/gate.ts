@@ -14,11 +14,11 @@ import type { Outcome } from "./types.ts";
 export interface HeldWrite {
   readonly offset: number;
   readonly end: number;
-  /** When it began to wait. */
+  /** When the write began to wait. */
   readonly since: number;
-  /** Submits it. */
+  /** Submits the write to the disk. */
   start(): void;
-  /** Completes it with an error. */
+  /** Completes the write with an error. */
   refuse(): void;
 }
 

@@ -47,7 +47,7 @@ export class Keeper implements StoreHost {
   #arrears = 0;
   #copied = 0;
   #reported = { at: 0, used: 0, hung: false };
-  /** It remains during further attempts, until one of them succeeds. */
+  /** The failure stays reported during further attempts to open the store, until one succeeds. */
   #failure: { readonly at: number; readonly why: string } | null = null;
   #droppedTotal = 0;
   #lastDrop: string | null = null;

@@ -75,9 +75,9 @@ export interface LayerPort {
 
 /** The latest rollback that this node has led. */
 export interface RollbackProgress {
-  /** Present while it runs. */
+  /** Present while the rollback runs. */
   readonly rollingBack?: { readonly doneBytes: number; readonly totalBytes: number };
-  /** Why it stopped before its end. */
+  /** Why the rollback stopped before its end. */
   readonly rollbackFailure?: string;
 }
 
@@ -96,7 +96,7 @@ export interface SnapshotsReport extends StoreReport, RollbackProgress, History 
 /** Ends a rollback before it writes: after its checks, or after it has marked the volume. */
 export type RollbackStage = "check" | "mark";
 
-/** An order of the agent to the layer. */
+/** A command from the agent to the snapshot layer. */
 export type SnapshotOrder =
   /** Takes a snapshot on the Primary, and on the Secondary if it is in sync. */
   | {

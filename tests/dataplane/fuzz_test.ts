@@ -1,4 +1,4 @@
-/** A server behind its socket, fed with streams that are almost right. */
+/** Sends slightly corrupted NBD streams to a real export. */
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
 import { fuzzStreams } from "../nbd/fuzzer.ts";
@@ -8,11 +8,13 @@ import { ENGINES, MIB, randomBytes, Replica, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 import { sized } from "../size.ts";
 
-/** How long a slice takes, in milliseconds. */
+/** The duration of one fuzzing run, in milliseconds. */
 const SLICE = sized(3000, 6000);
 const CLIENTS = 12;
 
-/** Says one stream, hears what comes, and goes, now in order and now not. */
+/**
+ * Sends one stream and discards the replies. A `hasty` client disconnects without waiting for them.
+ */
 async function converse(replica: Replica, stream: Uint8Array, hasty: boolean): Promise<void> {
   const conn = await Deno.connect({ transport: "unix", path: replica.socket });
   const listening = (async () => {
@@ -39,12 +41,15 @@ function descriptors(): number {
   return [...Deno.readDirSync("/proc/self/fd")].length;
 }
 
-/** For a slice many clients say such streams at once; `away`: nobody may be there for a moment. */
+/**
+ * Sends fuzzed streams from many concurrent clients. With `away`, the socket may be missing at
+ * times.
+ */
 async function besiege(replica: Replica, away = false): Promise<void> {
   const streams = fuzzStreams(SEED);
   const began = performance.now();
   let conversations = 0;
-  // A busy machine gets the time for some of them.
+  // On a busy machine, continue until enough streams have been sent.
   const goesOn = () => {
     const passed = performance.now() - began;
     return passed < SLICE || conversations <= 50 && passed < 10 * SLICE;
@@ -55,7 +60,7 @@ async function besiege(replica: Replica, away = false): Promise<void> {
         await converse(replica, streams.next().value!, conversations % 3 === 0);
         conversations++;
       } catch (error) {
-        // The socket goes with the role, and with a data plane that breaks down.
+        // The socket disappears after a demotion, but also if the data plane crashes.
         const nobody = error instanceof Deno.errors.NotFound ||
           error instanceof Deno.errors.ConnectionRefused ||
           error instanceof Deno.errors.ConnectionReset;
@@ -82,12 +87,12 @@ async function despiteLimit<T>(request: () => Promise<T>): Promise<T> {
 }
 
 for (const engine of ENGINES) {
-  Deno.test(`${engine}: damaged streams leave nothing behind and harm nobody`, () =>
+  Deno.test(`${engine}: corrupted streams do not crash the server or leak buffers or descriptors`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine, size: 80 * MIB });
       const before = descriptors();
       await besiege(replica);
-      // All buffers can be had again, and all descriptors are back.
+      // Check that all buffers are available again and that all descriptors were closed.
       const client = await NbdConnection.open(replica.socket, "data");
       const data = randomBytes(32 * MIB);
       await Promise.all([client.write(0, data), client.write(40 * MIB, data)]);
@@ -100,7 +105,7 @@ for (const engine of ENGINES) {
       }
     }));
 
-  Deno.test(`${engine}: the same while the volume freezes for too long and loses its role`, () =>
+  Deno.test(`${engine}: corrupted streams during freezes and role changes leave the replicas identical`, () =>
     withRig(async (rig) => {
       const pair = await Pair.start(rig, { engine, freezeLimit: 150 });
       const { a } = pair;
@@ -109,7 +114,8 @@ for (const engine of ENGINES) {
       let over = false;
       const siege = besiege(a, true).finally(() => over = true);
       for (let round = 0; !over; round++) {
-        // Ticks of the server, which sees to the limit, are a second apart.
+        // The server checks freeze_limit once a second, so only the longer freeze is sure to
+        // trigger it.
         a.worker.lease(pair.epoch, 0);
         await sleep(round % 2 === 0 ? 1300 : 100);
         a.worker.lease(pair.epoch, Infinity);

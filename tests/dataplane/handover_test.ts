@@ -1,4 +1,4 @@
-/** A volume that changes hands under its clients. */
+/** Tests switchovers of a volume while clients are using it. */
 import assert from "node:assert/strict";
 import type { ExportConfig } from "../../src/config/types.ts";
 import { NbdConnection, NbdRequestError } from "../../src/nbd_client/nbd_connection.ts";
@@ -11,19 +11,22 @@ import { QemuIo } from "./qemu_io.ts";
 
 const BLOCK = 4096;
 
-/** One address for whichever replica is Primary, as a group's address gives it. */
+/** An export address that both replicas use while they are Primary, like a virtual IP address. */
 function commonExport(): ExportConfig {
   const port = freePort();
   const tcp = { host: "127.0.0.1", port, tls: null, allow: [] };
   return { address: `tcp://127.0.0.1:${port}`, path: "", tcp };
 }
 
-/** Writes numbered blocks without pause, connects again whenever it has to, and checks them all. */
+/**
+ * A client that writes numbered blocks continuously, reconnects when necessary, and can verify its
+ * writes.
+ */
 class ReconnectingClient {
   readonly acknowledged = new Map<number, number>();
   readonly errors = new Set<number>();
   reconnects = -1;
-  /** Writes that were answered. */
+  /** The number of acknowledged writes. */
   answers = 0;
   #stopped = false;
   readonly #where: Deno.ConnectOptions;
@@ -83,7 +86,7 @@ class ReconnectingClient {
     }
   }
 
-  /** Every acknowledged write, or a later one, is there. */
+  /** Checks that each block holds its last acknowledged write or a later one. */
   check(read: Uint8Array): void {
     for (const [block, round] of this.acknowledged) {
       const found = new DataView(read.buffer, read.byteOffset + block * BLOCK).getUint32(0);
@@ -111,7 +114,7 @@ async function readAll(where: Deno.ConnectOptions, length: number): Promise<Uint
 }
 
 for (const engine of ENGINES) {
-  Deno.test(`${engine}: clients that reconnect go on across handovers, and lose nothing`, () =>
+  Deno.test(`${engine}: reconnecting clients see no errors and lose no writes across switchovers`, () =>
     withRig(async (rig) => {
       const where = commonExport();
       const { tcp } = where;
@@ -121,7 +124,9 @@ for (const engine of ENGINES) {
       await pair.connected();
       const clients = [0, 1, 2].map((n) => new ReconnectingClient(target, n * 256, 256));
       let [primary, secondary] = [pair.a, pair.b];
-      /** All have written since they connected for the last time. */
+      /**
+       * Waits until every client has reconnected often enough and has completed 100 more writes.
+       */
       const underLoad = async (reconnects: number) => {
         const since = clients.map((client) => client.answers);
         await primary.until(
@@ -153,7 +158,10 @@ for (const engine of ENGINES) {
     }));
 }
 
-/** A client that speaks without reading, then reads what came until the end. */
+/**
+ * Sends a burst of writes and demotes the replica halfway. Returns the number of replies, which
+ * must all be successes.
+ */
 async function burst(replica: Replica, requests: number): Promise<number> {
   const conn = await Deno.connect({ transport: "unix", path: replica.socket });
   const readable = conn.readable.getReader();
@@ -185,7 +193,7 @@ async function burst(replica: Replica, requests: number): Promise<number> {
   const half = frames.length / 2;
   await writer.write(Uint8Array.from(frames.slice(0, half).flatMap((frame) => [...frame])));
   replica.worker.order(order);
-  // The server may be gone by then.
+  // The server may already have closed the connection.
   await writer.write(Uint8Array.from(frames.slice(half).flatMap((frame) => [...frame]))).catch(
     () => {},
   );
@@ -201,7 +209,7 @@ async function burst(replica: Replica, requests: number): Promise<number> {
   return answers;
 }
 
-Deno.test("a demotion answers what is under way, nothing that follows, and hangs up in order", () =>
+Deno.test("a demotion answers the requests in progress, and then closes the connection without an error reply", () =>
   withRig(async (rig) => {
     const replica = await rig.serve();
     const answers = await burst(replica, 400);
@@ -212,7 +220,7 @@ Deno.test("a demotion answers what is under way, nothing that follows, and hangs
 
 toolTest(
   ["qemu-io"],
-  "qemu with reconnect-delay sees a pause, not an error",
+  "QEMU with reconnect-delay continues without errors after a switchover",
   () =>
     withRig(async (rig) => {
       const where = commonExport();
@@ -229,7 +237,7 @@ toolTest(
         for (const [pattern, at] of patterns.slice(0, 12)) {
           await qemu.done(`write -P ${pattern} ${at}k 64k`);
         }
-        // The volume goes while writes come in, many at a time.
+        // Demote the volume while many writes are in progress.
         let going = false;
         const load = (async () => {
           for (let n = 0; !going; n++) await qemu.begun(`aio_write -q ${2048 + n % 99 * 64}k 64k`);
@@ -241,7 +249,7 @@ toolTest(
         await load;
         const [next, ...rest] = patterns.slice(12);
         const waiting = qemu.done(`write -P ${next![0]} ${next![1]}k 64k`);
-        // It has come back once, and found nobody who serves.
+        // Let one of QEMU's reconnection attempts fail before the new Primary serves.
         const nobody = Deno.listen({ hostname: "127.0.0.1", port: where.tcp!.port });
         (await nobody.accept()).close();
         nobody.close();
@@ -261,7 +269,7 @@ toolTest(
 
 toolTest(
   ["nbdkit", "nbdcopy", "cmp"],
-  "nbdkit's retry filter carries a copy across a handover",
+  "a copy through nbdkit's retry filter survives a switchover",
   () =>
     withRig(async (rig) => {
       const where = commonExport();
@@ -292,7 +300,7 @@ toolTest(
     }),
 );
 
-Deno.test("a client between two requests is let go at once", () =>
+Deno.test("a demotion disconnects an idle client immediately", () =>
   withRig(async (rig) => {
     const replica = await rig.serve();
     const leaves = async () => {
@@ -312,7 +320,8 @@ Deno.test("a client between two requests is let go at once", () =>
       await idle.close();
       return took;
     };
-    // Who is not let go leaves after two seconds each time; a busy machine is as slow now and then.
+    // A broken server would take two seconds every time. A busy machine is that slow only
+    // occasionally, so retry.
     let took = await leaves();
     for (let tries = 1; tries < 5 && took >= 1500; tries++) {
       await rig.promote(replica);

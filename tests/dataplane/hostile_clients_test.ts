@@ -6,7 +6,7 @@ import { NBD_CMD } from "../../src/nbd/mod.ts";
 import { ENGINES, MIB, randomBytes, Replica, withRig } from "./fixtures.ts";
 import { RawClient, request } from "./raw_client.ts";
 
-/** A good client is served as ever. */
+/** Checks that a well-behaved client can still write and read. */
 async function assertServes(replica: Replica, length = 100_000): Promise<void> {
   const client = await NbdConnection.open(replica.socket, "data");
   try {
@@ -20,7 +20,7 @@ async function assertServes(replica: Replica, length = 100_000): Promise<void> {
 }
 
 for (const engine of ENGINES) {
-  Deno.test(`${engine}: garbage in the handshake ends that connection only`, () =>
+  Deno.test(`${engine}: garbage in the handshake closes only that connection`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       const pieces = [
@@ -40,7 +40,7 @@ for (const engine of ENGINES) {
       await assertServes(replica);
     }));
 
-  Deno.test(`${engine}: garbage and lengths beyond all bounds in place of requests`, () =>
+  Deno.test(`${engine}: garbage or an oversized WRITE closes the connection, and other invalid requests get errors`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       const endings = [
@@ -54,7 +54,8 @@ for (const engine of ENGINES) {
         await client.ended();
         client.close();
       }
-      // Wrong, but in step: answered with an error, and the connection goes on.
+      // These requests are invalid but correctly framed, so they get an error and the connection
+      // stays open.
       const client = await RawClient.established(replica);
       const wrong = [
         request(NBD_CMD.READ, 0, 0xffff_ffff),
@@ -74,9 +75,9 @@ for (const engine of ENGINES) {
       await assertServes(replica);
     }));
 
-  Deno.test(`${engine}: garbage after more requests than there are places for`, () =>
+  Deno.test(`${engine}: garbage behind more requests than there are slots closes only that connection`, () =>
     withRig(async (rig) => {
-      // The refusal before it waits to be sent when the connection is closed.
+      // The error reply before the garbage is still queued when the connection is closed.
       const replica = await rig.serve({ engine });
       const reads = Array.from({ length: 200 }, (_, n) => request(NBD_CMD.READ, n, 1, n));
       for (let n = 0; n < 10; n++) {
@@ -88,11 +89,11 @@ for (const engine of ENGINES) {
       await assertServes(replica);
     }));
 
-  Deno.test(`${engine}: clients that hang up within a WRITE leave no buffer behind`, () =>
+  Deno.test(`${engine}: clients that disconnect during a WRITE leak no buffers`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine, size: 80 * MIB });
       await assertServes(replica, 5 * MIB);
-      // More than all buffers together, had they been kept.
+      // If these buffers leaked, they would exhaust the pool.
       for (let i = 0; i < 40; i++) {
         const client = await RawClient.established(replica);
         await client.write(request(NBD_CMD.WRITE, 40 * MIB, 4 * MIB));
@@ -109,7 +110,7 @@ for (const engine of ENGINES) {
       }
     }));
 
-  Deno.test(`${engine}: clients that hang up before their answers leave no buffer behind`, () =>
+  Deno.test(`${engine}: clients that disconnect before their replies leak no buffers`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       for (let i = 0; i < 20; i++) {
@@ -120,7 +121,7 @@ for (const engine of ENGINES) {
       await assertServes(replica, 32 * MIB);
     }));
 
-  Deno.test(`${engine}: a client that does not read is held back, and loses nothing`, () =>
+  Deno.test(`${engine}: a client that does not read is throttled, and later gets all its replies`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       const greedy = await RawClient.established(replica);
@@ -130,7 +131,7 @@ for (const engine of ENGINES) {
           await greedy.write(request(NBD_CMD.READ, (n % 64) * 4096, 64 * 1024, n));
         }
       })();
-      // Another one is served meanwhile.
+      // Another client is served in the meantime.
       await assertServes(replica);
       const cookies = new Set<number>();
       for (let n = 0; n < count; n++) {
@@ -144,7 +145,7 @@ for (const engine of ENGINES) {
       greedy.close();
     }));
 
-  Deno.test(`${engine}: more clients than there are places are refused, not served badly`, () =>
+  Deno.test(`${engine}: clients beyond the connection limit are refused until others disconnect`, () =>
     withRig(async (rig) => {
       const replica = await rig.serve({ engine });
       const crowd: RawClient[] = [];
@@ -167,7 +168,7 @@ for (const engine of ENGINES) {
     }));
 }
 
-Deno.test("clients that read slowly keep nobody waiting, however much they ask for, and lose nothing", () =>
+Deno.test("clients that read large replies slowly do not delay others, and get all their data", () =>
   withRig(async (rig) => {
     const replica = await rig.serve({ size: 160 * MIB, io: "direct" });
     const slow = await Promise.all(Array.from({ length: 6 }, () => RawClient.established(replica)));
@@ -184,7 +185,7 @@ Deno.test("clients that read slowly keep nobody waiting, however much they ask f
       }
       assert.deepEqual(replica.notes.filter(({ rule }) => rule === "export-client"), []);
       for (const each of slow) await each.read(reads.length * (16 + MIB));
-      // Its one answer came in chunks, each with 28 bytes before the data.
+      // The reply to this READ comes in 32 chunks, each with a header of 28 bytes.
       await chunked.read(32 * (28 + MIB));
     } finally {
       await other.close();
@@ -192,16 +193,16 @@ Deno.test("clients that read slowly keep nobody waiting, however much they ask f
     }
   }));
 
-Deno.test("clients that sit on all buffers and do not read their answers are let go when others wait", () =>
+Deno.test("a client that holds all read buffers without reading is disconnected when others wait", () =>
   withRig(async (rig) => {
     const replica = await rig.serve({ size: 80 * MIB });
-    // All that READs may borrow.
+    // This READ takes the whole shared budget for reads.
     const greedy = await RawClient.established(replica);
     await greedy.write(request(NBD_CMD.READ, 0, 32 * MIB));
     const patient = await RawClient.established(replica);
     const late = setTimeout(() => patient.close(), 45_000);
     try {
-      // More than the memory that is its own.
+      // This READ exceeds the client's private memory, so it needs the shared budget.
       await patient.write(request(NBD_CMD.READ, 40 * MIB, 2 * MIB));
       await patient.read(16 + 2 * MIB);
       await replica.until(
@@ -214,11 +215,11 @@ Deno.test("clients that sit on all buffers and do not read their answers are let
     }
   }));
 
-Deno.test("long WRITEs that come in slowly keep nobody waiting, and are whole in the end", () =>
+Deno.test("long WRITEs that arrive slowly do not delay others, and are written completely", () =>
   withRig(async (rig) => {
     const replica = await rig.serve({ size: 160 * MIB });
     const data = new Uint8Array(32 * MIB).map((_, i) => i * 2654435761 >>> 24);
-    // More than all clients may borrow. One begins within a block.
+    // Together, these writes exceed the shared budget. One of them is not aligned to a block.
     const offsets = [0, 32 * MIB + 512, 65 * MIB, 97 * MIB];
     const slow: RawClient[] = [];
     for (const offset of offsets) {
@@ -246,7 +247,7 @@ Deno.test("long WRITEs that come in slowly keep nobody waiting, and are whole in
     }
   }));
 
-Deno.test("a client that does not come to an end with its handshake is let go", () =>
+Deno.test("a client that does not finish its handshake is disconnected", () =>
   withRig(async (rig) => {
     const replica = await rig.serve();
     const dawdler = await RawClient.connect(replica);

@@ -1,4 +1,4 @@
-/** A thread of a volume that the kernel stops, as it does to who writes to a disk that hangs. */
+/** Tests a Worker whose thread the kernel blocks in a buffered write to a hung disk. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { FailingDisk, writePieces } from "./failing_disk.ts";
@@ -7,12 +7,13 @@ import { Pair } from "./pair.ts";
 
 toolTest(
   ["nbdkit", "nbdfuse", "fusermount3", "losetup"],
-  "a data plane that the kernel holds is given up when another node can go on",
+  "a Worker that is blocked in the kernel is abandoned if the peer can take over",
   () =>
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
-        // Twice `timeout` after the session began a mark goes to the superblock. Should the disk be silent by
-        // then, the thread leaves its writes to others, and is not stopped.
+        // The long timeout postpones the periodic superblock update, which comes after twice that
+        // time. If it hung first, the engine would pass later writes to kernel threads, and the
+        // Worker would not block.
         const times = { diskTimeout: 12_000, timeout: 120_000 };
         const pair = await Pair.start(rig, { diskA: disk.path, ...times });
         await pair.promote(pair.a);
@@ -20,8 +21,8 @@ toolTest(
         const client = await NbdConnection.open(pair.a.socket, "data");
         let answered = false;
         try {
-          // The activity log has all extents from here on: a new one would wait for the disk, and the
-          // thread, which others write for while the disk does nothing, would not be stopped itself.
+          // Put all extents into the activity log first. A hung log write would likewise keep the
+          // Worker from blocking.
           await writePieces(client, 0, 200);
           await client.flush();
           disk.cache = 4 * MIB;
@@ -31,7 +32,7 @@ toolTest(
           assert.ok(pair.a.report.unresponsive, "the hung disk was reported in the meantime");
           assert.match(pair.a.fatal!, /is blocked in the kernel/);
           assert.equal(answered, false);
-          // When the kernel lets it go it ends, and answers nobody.
+          // When the thread resumes, it must end without acknowledging the writes.
           disk.silent = false;
           await writes;
           assert.equal(answered, false);

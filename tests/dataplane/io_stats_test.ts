@@ -1,4 +1,4 @@
-/** Counters and latencies of a volume. */
+/** Tests the counters and latency histograms of a volume. */
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
 import fc from "../property.ts";
@@ -35,7 +35,7 @@ Deno.test("a reader of the shared memory sees what the writer counted", () => {
   assert.equal(trim.microseconds.replica.length, 13);
 });
 
-Deno.test("every duration falls into the bucket that holds it", () => {
+Deno.test("each latency is counted in the bucket whose range contains it", () => {
   fc.assert(fc.property(fc.double({ min: 0, max: 1e9, noNaN: true }), (duration) => {
     const stats = new IoStats();
     stats.now = duration;
@@ -48,7 +48,7 @@ Deno.test("every duration falls into the bucket that holds it", () => {
   }));
 });
 
-Deno.test("quantiles are the upper ends of buckets", () => {
+Deno.test("a quantile is reported as the upper bound of its bucket", () => {
   assert.equal(quantile([], 0.5), null);
   assert.equal(quantile([0, 0, 10], 0.5), 4);
   assert.equal(quantile([98, 0, 0, 1, 1], 0.5), 1);
@@ -74,7 +74,7 @@ Deno.test("a replicated volume counts and times each kind of request, on both no
       IO_KINDS.map((kind) => [kind, [requests[kind].requests, requests[kind].bytes]]),
     );
     assert.deepEqual(counts, {
-      // What never got to the volume is not counted.
+      // The read beyond the end never reached the volume, so it is not counted.
       read: [10, 10 * 4096],
       write: [20, 20 * 8192],
       flush: [1, 0],
@@ -99,7 +99,7 @@ Deno.test("a replicated volume counts and times each kind of request, on both no
     await pair.a.until("nobody", () => pair.a.worker.stats().clients === 0);
   }));
 
-Deno.test("clients are told what the peer may lack", () =>
+Deno.test("the x-bascule:dirty context lists the blocks that the peer is missing", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig);
     await pair.promote(pair.a);
@@ -123,7 +123,7 @@ Deno.test("clients are told what the peer may lack", () =>
     const client = await NbdConnection.open(pair.a.socket, "data", options);
     await client.write(MIB, randomBytes(8192));
     await client.write(3 * MIB + 100, randomBytes(10));
-    // The block before an answer is known to be missed there: its mark comes with the shrink.
+    // The dirty bits appear once the peer has been removed from the in-sync set, so poll for them.
     for (let tries = 0; (await dirty(client, 0, pair.a.size)).length < 5; tries++) {
       assert.ok(tries < 200, JSON.stringify(await dirty(client, 0, pair.a.size)));
       await sleep(50);

@@ -1,4 +1,4 @@
-/** Volumes as devices of the kernel, where it has the module nbd. */
+/** Tests a volume as a kernel block device. This needs the nbd module. */
 import assert from "node:assert/strict";
 import { KernelDevice } from "../../src/agent/volumes/kernel_device.ts";
 import { whyNoNbdModule } from "../../src/agent/volumes/nbd_module.ts";
@@ -6,7 +6,7 @@ import { endConnection } from "../../src/os/net/sockets.ts";
 import { MIB, randomBytes, type Replica, withRig } from "./fixtures.ts";
 
 const NAME = "the kernel has a volume as a device, through a lost connection, until it is closed";
-/** Hardly anybody has so many. */
+/** A high device number, which is unlikely to be in use. */
 const PATH = "/dev/nbd15";
 
 function deviceOf(state: string, notes: string[] = []): KernelDevice {
@@ -16,7 +16,7 @@ function deviceOf(state: string, notes: string[] = []): KernelDevice {
   return new KernelDevice(settings, (level, rule, text) => notes.push(`${level} ${rule}: ${text}`));
 }
 
-/** Writes past the page cache's reach: what is read comes from the volume. */
+/** Writes 1 MiB to the device, syncs it to the volume, and reads it back. */
 async function writeAndRead(offset: number): Promise<void> {
   const data = randomBytes(MIB);
   using file = await Deno.open(PATH, { read: true, write: true });
@@ -29,7 +29,7 @@ async function writeAndRead(offset: number): Promise<void> {
   assert.deepEqual(read, data);
 }
 
-/** Hands the server's end of each connection out. */
+/** Returns a list that collects the server's descriptor of each connection from the kernel. */
 function watchConnections(replica: Replica): number[] {
   const connections: number[] = [];
   const adopt = replica.worker.adopt.bind(replica.worker);
@@ -67,14 +67,15 @@ else {
         await writeAndRead(2 * MIB);
 
         const user = await Deno.open(PATH);
-        // This process is not looked for, and has it open: it is told of afterwards.
+        // The search for users ignores this process, so its open descriptor is reported only after
+        // the detach.
         await device.detach(false);
         assert.match(notes.join("\n"), /device-open: .* was disconnected while it was open/);
         user.close();
         await device.attach();
         await writeAndRead(4 * MIB);
 
-        // A successor with the same state directory.
+        // Simulate a restarted agent, which has the same state directory.
         const successor = deviceOf(rig.directory, notes);
         await successor.sweep();
         await successor.close();

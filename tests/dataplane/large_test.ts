@@ -1,4 +1,4 @@
-/** Volumes beyond what 31 bits can number. */
+/** Tests a volume whose block numbers exceed 31 bits. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
@@ -7,10 +7,10 @@ import { Pair } from "./pair.ts";
 import { freePort } from "../ports.ts";
 
 const TIB = 2 ** 40;
-/** More than 2^31 blocks; a file of ext4 holds less than 16 TiB. */
+/** This is more than 2^31 blocks, but below the file size limit of ext4, which is 16 TiB. */
 const SIZE = 9 * TIB;
 
-Deno.test("a volume of 9 TiB in sparse files: its far blocks are replicated and resynced", () =>
+Deno.test("blocks at high offsets of a 9 TiB volume are replicated and resynchronized", () =>
   withRig(async (rig) => {
     const port = freePort();
     const proxy = new LinkProxy(port);
@@ -27,7 +27,7 @@ Deno.test("a volume of 9 TiB in sparse files: its far blocks are replicated and 
         await client.flush();
         proxy.open = false;
         proxy.cut();
-        // What b misses becomes dirty bits in the far half of the bitmap.
+        // The writes that b misses set dirty bits up to the end of the bitmap.
         await Promise.all(places.map((at, i) => i % 2 === 1 && client.write(at, data[i]!)));
         await client.write(SIZE - 128 * 1024, data[4]!);
         const { a } = pair;

@@ -8,7 +8,7 @@ Deno.test("both sides of a lease cell see the same lease", () => {
   assert.deepEqual(reader.read(), { epoch: 0, until: 0 });
   writer.write(7, 1234.5678, 0);
   assert.equal(reader.read().epoch, 7);
-  // Never longer than it was given.
+  // The end is rounded down, so the lease is never extended.
   assert.equal(reader.read().until, 1234.567);
   writer.write(7, Infinity, 0);
   assert.deepEqual(reader.read(), { epoch: 7, until: Infinity });
@@ -19,7 +19,7 @@ Deno.test("both sides of a lease cell see the same lease", () => {
   assert.throws(() => writer.write(7, -2, 0), RangeError);
 });
 
-Deno.test("a reader is woken when its lease ended, came back or changed its epoch", () => {
+Deno.test("write requests a wake-up when the lease ends, returns or changes its epoch, but not for a renewal", () => {
   const cell = new LeaseCell();
   assert.equal(cell.write(1, 200, 100), true, "the first");
   assert.equal(cell.write(1, 300, 150), false, "a renewal in time");
@@ -28,7 +28,7 @@ Deno.test("a reader is woken when its lease ended, came back or changed its epoc
   assert.equal(cell.write(2, 600, 460), true, "another epoch");
 });
 
-Deno.test("an end is never paired with another epoch", async () => {
+Deno.test("a concurrent reader never sees the end of one epoch's lease with another epoch", async () => {
   const cell = new LeaseCell();
   const source = `
     self.onmessage = ({ data }) => {

@@ -1,26 +1,26 @@
-/** A TCP relay that can be cut, stopped, and made to damage what goes through. */
+/** A TCP proxy that can cut, pause and corrupt connections. */
 
 import { freePort } from "../ports.ts";
 
 /** Relays connections to a port of this machine. */
 export class LinkProxy {
   readonly port: number;
-  /** Bytes that went towards the target. */
+  /** The number of bytes forwarded to the target. */
   forwarded = 0;
-  /** Whether this byte pattern went by, in one piece. */
+  /** Whether the pattern `watchFor` has appeared within a single read. */
   seen = false;
   watchFor: Uint8Array | null = null;
-  /** New connections are refused while this is off. */
+  /** New connections are closed immediately while this is false. */
   open = true;
-  /** Connections that were not passed on. */
+  /** The number of connections that were closed instead of being forwarded. */
   refused = 0;
-  /** Turns one bit over in the first piece towards the target that is longer than this; once. */
+  /** One bit is flipped in the next chunk for the target that is longer than this. */
   damageAbove = Infinity;
   readonly #listener: Deno.TcpListener;
   readonly #target: number;
   readonly #connections = new Set<Deno.TcpConn>();
   readonly #tasks = new Set<Promise<void>>();
-  /** Pending while nothing may pass. */
+  /** Set while forwarding is paused. */
   #held: PromiseWithResolvers<void> | null = null;
 
   constructor(target: number) {
@@ -30,18 +30,17 @@ export class LinkProxy {
     this.#track(this.#serve());
   }
 
-  /** Ends all connections. */
+  /** Closes all current connections. */
   cut(): void {
     for (const connection of this.#connections) closeQuietly(connection);
     this.#connections.clear();
   }
 
-  /** Keeps connections, but lets nothing pass until `resume`. */
+  /** Pauses forwarding until `resume`, but keeps the connections open. */
   hold(): void {
     this.#held ??= Promise.withResolvers();
   }
 
-  /** Lets bytes pass again. */
   resume(): void {
     this.#held?.resolve();
     this.#held = null;
@@ -92,7 +91,7 @@ export class LinkProxy {
         for (let at = 0; at < count;) at += await to.write(buffer.subarray(at, count));
       }
     } catch {
-      // Cut, or the other end went away: both ends hear of it.
+      // The connection was cut or one end has closed it. Both ends are closed below.
     } finally {
       closeQuietly(from);
       closeQuietly(to);

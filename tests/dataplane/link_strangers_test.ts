@@ -1,12 +1,12 @@
-/** Connections to a replica's port that are nobody's. */
+/** Tests unauthenticated connections to the replication port. */
 import { sleep } from "../../src/os/process/timers.ts";
 import { withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
-/** As many as take all places twice. */
+/** Twice the number of link slots. */
 const STRANGERS = 32;
 
-Deno.test("strangers who connect again and again, and say nothing, keep no replica out", () =>
+Deno.test("repeated idle connections to the replication port do not lock the peer out", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig);
     let over = false;
@@ -16,13 +16,16 @@ Deno.test("strangers who connect again and again, and say nothing, keep no repli
         const connection = await Deno.connect({ hostname: "127.0.0.1", port: pair.ports.b });
         open.add(connection);
         try {
-          while (await connection.read(new Uint8Array(4096)) !== null) { /* It says nothing. */ }
+          while (
+            await connection.read(new Uint8Array(4096)) !== null
+          ) { /* Read and discard, without ever sending anything. */ }
         } catch {
-          // It was cut off.
+          // The replica has reset the connection.
         }
         open.delete(connection);
         connection.close();
-        // A peer that proves itself within a third of a second is not overtaken.
+        // At this rate, the real peer has about a third of a second to authenticate before it is
+        // displaced.
         if (!over) await sleep(1000);
       }
     };

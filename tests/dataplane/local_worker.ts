@@ -1,6 +1,6 @@
 /**
- * A data plane whose volume only passes requests on to the local disk: the module that tests start
- * as a Worker to look at the NBD side, the engine and the disk without replication.
+ * A Worker module whose volume passes requests straight to the local disk. Tests use it to exercise
+ * the NBD server, the engine and the disk without replication.
  */
 import type { DataPlane } from "../../src/dataplane/data_plane.ts";
 import { serveDataPlane } from "../../src/dataplane/worker.ts";

@@ -5,7 +5,7 @@ import { NetworkClients } from "../../src/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
 import { type ConnectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
 
-Deno.test("a client whose connection ended while its address was away hears of it when that is back", async () => {
+Deno.test("a client that was disconnected while the address was missing gets tickle ACKs when it returns", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { hostname, port } = listener.addr as Deno.NetAddr;
   const where = encodeInetSockaddr(hostname, port);

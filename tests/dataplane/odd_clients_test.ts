@@ -1,4 +1,4 @@
-/** What clients may do, though hardly any does it; and what the server says to those it must refuse. */
+/** Tests valid but unusual behaviour of NBD clients, and the server's refusals. */
 import assert from "node:assert/strict";
 import { bytes, hex, infoData, option, reply } from "../nbd/fixtures.ts";
 import { NbdConnection, NbdRequestError } from "../../src/nbd_client/nbd_connection.ts";
@@ -9,13 +9,13 @@ import { RawClient, request } from "./raw_client.ts";
 
 const GIB = 1024 * MIB;
 
-Deno.test("a client in its handshake is told that the server goes; one that is silent is let go", () =>
+Deno.test("after a demotion, a client in its handshake gets ERR_SHUTDOWN, and an idle one is disconnected", () =>
   withRig(async (rig) => {
     const replica = await rig.serve();
     const asking = await RawClient.greeted(replica);
     const silent = await RawClient.greeted(replica);
     try {
-      // Whoever has been answered has been taken.
+      // A reply to an option proves that the server has accepted the connection.
       for (const client of [asking, silent]) {
         await client.write(option(8));
         assert.equal(hex(await client.read(20)), hex(reply(8, 1)));
@@ -36,12 +36,12 @@ Deno.test("a client in its handshake is told that the server goes; one that is s
     }
   }));
 
-Deno.test("a client that takes leave and hangs up half-way still gets every answer", () =>
+Deno.test("a client that sends DISC and half-closes the connection still gets every reply", () =>
   withRig(async (rig) => {
     const replica = await rig.serve();
     const client = await RawClient.established(replica);
     try {
-      // More than there are places for, so that some wait when the end is heard.
+      // Send more requests than there are slots, so that some are still queued at the half-close.
       const reads = Array.from({ length: 500 }, (_, n) => request(NBD_CMD.READ, n * 512, 512, n));
       await client.write(bytes(...reads, request(NBD_CMD.DISC, 0, 0)));
       await client.endSending();
@@ -58,7 +58,7 @@ Deno.test("a client that takes leave and hangs up half-way still gets every answ
     }
   }));
 
-Deno.test("long writes that follow each other without a pause lose no header between them", () =>
+Deno.test("back-to-back long writes are all parsed and written correctly", () =>
   withRig(async (rig) => {
     const replica = await rig.serve();
     const client = await RawClient.established(replica);
@@ -79,7 +79,7 @@ Deno.test("long writes that follow each other without a pause lose no header bet
     }
   }));
 
-Deno.test("with extended headers one request zeroes more than 4 GiB, and one extent tells of it", () =>
+Deno.test("with extended headers, one request zeroes more than 4 GiB, which is reported as one extent", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig, { size: 6 * GIB });
     await pair.promote(pair.a);
@@ -88,7 +88,7 @@ Deno.test("with extended headers one request zeroes more than 4 GiB, and one ext
     const client = await NbdConnection.open(pair.a.socket, "data", options);
     const data = randomBytes(64 * 1024);
     const end = 5 * GIB + data.length / 2;
-    // Around both ends of the range, and where 32 bits are used up.
+    // Test both ends of the range, and the 4 GiB boundary.
     const places = [0, 4 * GIB - data.length / 2, 5 * GIB];
     try {
       assert.equal(client.info.extended, true);
@@ -120,9 +120,9 @@ Deno.test("with extended headers one request zeroes more than 4 GiB, and one ext
     }
   }));
 
-Deno.test("zeroes that a file system has to write are refused where they must be fast", () =>
+Deno.test("FAST_ZERO fails with ENOTSUP if the file system would have to write the zeroes", () =>
   withRig(async (rig) => {
-    // A tmpfs makes holes, and has no other way to zero.
+    // tmpfs can punch holes, but cannot zero a range that stays allocated.
     const disk = Deno.makeTempFileSync({ dir: "/dev/shm", prefix: "bascule-" });
     try {
       const replica = await rig.serve({ disk, size: 8 * MIB });

@@ -1,4 +1,7 @@
-/** Two replicas with real Workers over loopback, and a record that stands in for the cluster. */
+/**
+ * Two replicas with real Workers that replicate over loopback, with a minimal substitute for the
+ * cluster.
+ */
 import assert from "node:assert/strict";
 import type { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
 import type { ExportConfig, ReplicationProtocol } from "../../src/config/types.ts";
@@ -16,24 +19,26 @@ export interface PairOptions {
   readonly io?: "direct" | "buffered";
   readonly freezeLimit?: number;
   readonly diskTimeout?: number;
-  /** Where the Primary, whichever it is, serves the volume. Default: a socket of each one's own. */
+  /** An export for both replicas. By default, each has its own Unix socket. */
   readonly export?: ExportConfig;
-  /** Reach b at this port in place of its own. */
+  /** The port of a proxy through which replica a connects to replica b. */
   readonly through?: number;
-  /** The link is encrypted. */
   readonly encrypt?: boolean;
   readonly authenticate?: boolean;
-  /** Further ports at which a may reach b, in order of preference. */
+  /** Fallback ports through which replica a may connect to replica b, in order of preference. */
   readonly throughMore?: readonly number[];
-  /** Where b listens; default: any free port. */
+  /** The replication port of replica b. The default is any free port. */
   readonly portB?: number;
-  /** Disk of a, formatted by `formatReplica`, in place of a file of its own. */
+  /** An existing disk for replica a, formatted by `formatReplica`. The default is a new file. */
   readonly diskA?: string;
-  /** Disk of b, in place of a file of its own. */
+  /** Like `diskA`, for replica b. */
   readonly diskB?: string;
 }
 
-/** What the cluster would do: one record, changed as the Primary asks. */
+/**
+ * Plays the cluster for two replicas: it keeps their record and changes it at the Primary's
+ * request.
+ */
 export class Pair {
   readonly rig: Rig;
   readonly ports: { readonly a: number; readonly b: number };
@@ -43,9 +48,9 @@ export class Pair {
   version = 0;
   generation = "";
   upToDate: string[] = [];
-  /** Asks that were answered, for tests to look at. */
+  /** All messages that the replicas have sent to the cluster. */
   readonly asked: VolumeAsk[] = [];
-  /** Answer asks; off: only write them down. */
+  /** If false, the Primary's requests are recorded but not granted. */
   answering = true;
   #options: PairOptions;
   #primary: Replica | null = null;
@@ -69,7 +74,7 @@ export class Pair {
     return pair;
   }
 
-  /** Starts the replicas that an earlier run left, with the record that it left. */
+  /** Starts both replicas on their existing disks, with the record from an earlier process. */
   static async resume(
     rig: Rig,
     left: { epoch: number; version: number; generation: string; upToDate: string[] },
@@ -94,7 +99,7 @@ export class Pair {
     this.b = this.#start("b", this.ports.b, { node: "a", port: this.ports.a }, keepDisk);
   }
 
-  /** Both have said what they are. */
+  /** Waits for the first report of both replicas. */
   async reported(): Promise<void> {
     for (const replica of [this.a, this.b]) {
       await replica.until(
@@ -105,7 +110,7 @@ export class Pair {
     }
   }
 
-  /** Makes one of them Primary in a new epoch. */
+  /** Promotes a replica in a new epoch. */
   async promote(replica: Replica): Promise<void> {
     this.epoch++;
     this.version++;
@@ -144,7 +149,7 @@ export class Pair {
     await primary.until("connected", () => primary.report.peers[0]?.connection === "Connected");
   }
 
-  /** Both files hold the same data. */
+  /** Asserts that both disks hold the same data. */
   assertSame(): void {
     const [a, b] = [this.a, this.b].map((replica) =>
       Deno.readFileSync(replica.disk).subarray(0, replica.size)

@@ -1,4 +1,4 @@
-/** Several addresses of a replica, and peers that are there without answering. */
+/** Tests replicas with several addresses, and peers that stay connected without responding. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { randomBytes, withRig } from "./fixtures.ts";
@@ -46,7 +46,7 @@ async function writeAll(client: NbdConnection, count: number): Promise<Uint8Arra
   return data;
 }
 
-Deno.test("the next address is used when the first goes silent, and the first again later", () =>
+Deno.test("replication switches to the second address when the first hangs, and returns when it recovers", () =>
   withPaths(async (pair, first, second, client) => {
     await writeAll(client, 50);
     assert.ok(first.forwarded > 50 * PIECE);
@@ -74,7 +74,7 @@ Deno.test("the next address is used when the first goes silent, and the first ag
     pair.assertSame();
   }));
 
-Deno.test("an address that refuses connections is passed over at once", () =>
+Deno.test("an address that refuses connections is skipped without degrading the volume", () =>
   withPaths(async (pair, first, second, client) => {
     await writeAll(client, 20);
     first.open = false;
@@ -88,7 +88,7 @@ Deno.test("an address that refuses connections is passed over at once", () =>
     pair.assertSame();
   }));
 
-Deno.test("a peer that reads nothing more is given up, however much is on its way", () =>
+Deno.test("a peer that stops reading is removed from the in-sync set, even with full socket buffers", () =>
   withRig(async (rig) => {
     const port = freePort();
     const proxy = new LinkProxy(port);
@@ -99,7 +99,8 @@ Deno.test("a peer that reads nothing more is given up, however much is on its wa
       const client = await NbdConnection.open(pair.a.socket, "data");
       try {
         await writeAll(client, 10);
-        // Far more than the sockets' buffers take: the window closes with frames half sent.
+        // Write far more than the socket buffers hold, so that the TCP window closes in the middle
+        // of a frame.
         proxy.hold();
         const began = performance.now();
         const data = await writeAll(client, 2000);

@@ -1,13 +1,13 @@
-/** qemu-io, told one command after the other. */
+/** Drives an interactive qemu-io process, one command at a time. */
 export class QemuIo {
-  /** All that it said. */
+  /** All output so far. */
   said = "";
   readonly #child: Deno.ChildProcess;
   readonly #commands: WritableStreamDefaultWriter<Uint8Array<ArrayBuffer>>;
   readonly #reading: Promise<void>;
   #heard = () => {};
 
-  /** Starts it by this command. */
+  /** Starts the process with this command line. */
   constructor([command, ...args]: readonly [string, ...string[]]) {
     this.#child = new Deno.Command(command, {
       args,
@@ -19,12 +19,15 @@ export class QemuIo {
     this.#reading = this.#read();
   }
 
-  /** Carries a read or write out; rejects when its end is not told in 40 seconds. */
+  /** Runs a read or write command, and throws if it does not complete within 40 seconds. */
   done(command: string): Promise<void> {
     return this.#say(command, "ops/sec");
   }
 
-  /** Has it begin with something. It looks at one line of its input at a time, and forgets the next. */
+  /**
+   * Sends a command and waits for the next prompt, because qemu-io loses a line that is sent too
+   * early.
+   */
   begun(command: string): Promise<void> {
     return this.#say(command, "qemu-io> ");
   }
@@ -43,7 +46,7 @@ export class QemuIo {
     }
   }
 
-  /** Ends it. */
+  /** Quits qemu-io and waits for it to exit. */
   async quit(): Promise<void> {
     await this.#commands.write(new TextEncoder().encode("quit\n"));
     await this.#commands.close();

@@ -1,4 +1,4 @@
-/** NBD byte by byte, for what no good client says. */
+/** A byte-level NBD client, for sending what a normal client would not. */
 import { encodeRequest, REQUEST_BYTES } from "../../src/nbd/mod.ts";
 import { option, text } from "../nbd/fixtures.ts";
 import type { Replica } from "./fixtures.ts";
@@ -6,7 +6,6 @@ import type { Replica } from "./fixtures.ts";
 /** A replica's own socket, or a TCP port. */
 type Where = Pick<Replica, "socket"> | Deno.ConnectOptions;
 
-/** A client that says what it likes. */
 export class RawClient {
   readonly #conn: Deno.UnixConn | Deno.TcpConn;
 
@@ -22,7 +21,7 @@ export class RawClient {
     );
   }
 
-  /** In the midst of the handshake: the next word is an option. */
+  /** Connects and exchanges the greeting, so that the server expects an option next. */
   static async greeted(where: Where): Promise<RawClient> {
     const client = await RawClient.connect(where);
     await client.read(18);
@@ -30,7 +29,7 @@ export class RawClient {
     return client;
   }
 
-  /** A client behind its handshake, with structured replies. */
+  /** Connects and completes the handshake with structured replies. */
   static async chunked(where: Where): Promise<RawClient> {
     const client = await RawClient.greeted(where);
     await client.write(option(8));
@@ -38,7 +37,7 @@ export class RawClient {
     return await client.#enter();
   }
 
-  /** Through the handshake by EXPORT_NAME, which is the shortest. */
+  /** Connects and completes the shortest handshake, which uses EXPORT_NAME. */
   static async established(where: Where): Promise<RawClient> {
     const client = await RawClient.greeted(where);
     return await client.#enter();
@@ -64,7 +63,10 @@ export class RawClient {
     return bytes;
   }
 
-  /** Reads until the server hangs up; fails if it does not within so many milliseconds. */
+  /**
+   * Discards input until the server closes the connection. Throws after the timeout in
+   * milliseconds.
+   */
   async ended(patience = 30_000): Promise<void> {
     const sink = new Uint8Array(65536);
     const timer = setTimeout(() => this.close(), patience);
@@ -81,7 +83,7 @@ export class RawClient {
     throw new Error("the server goes on talking");
   }
 
-  /** Says that it will send nothing more; it still listens. */
+  /** Half-closes the connection, so that replies can still be read. */
   endSending(): Promise<void> {
     return this.#conn.closeWrite();
   }
@@ -95,7 +97,7 @@ export class RawClient {
   }
 }
 
-/** The header of a request. */
+/** Encodes the header of a request. */
 export function request(type: number, offset: number, length: number, cookie = 1): Uint8Array {
   const bytes = new Uint8Array(REQUEST_BYTES);
   const fields = { type, flags: 0, cookieHi: 0, cookieLo: cookie, offset, length };

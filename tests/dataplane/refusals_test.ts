@@ -1,4 +1,4 @@
-/** Disks that must not be served, and what the operator is told. */
+/** Tests the errors for disks and addresses that cannot be used. */
 import assert from "node:assert/strict";
 import { metadataSize } from "../../src/volume/disk/layout.ts";
 import {
@@ -33,18 +33,18 @@ function sparse(path: string, size: number, content: [number, Uint8Array][] = []
 const WHOLE = 64 * MIB + metadataSize(64 * MIB, "auto");
 const text = (value: string) => new TextEncoder().encode(value);
 
-Deno.test("a disk that is not there", () =>
+Deno.test("a missing disk is refused with the command that creates it", () =>
   withRig(async (rig) => {
     assert.match(await refusal(rig, {}), /a\.img does not exist\. .*bascule volume create/);
   }));
 
-Deno.test("a disk that is a directory", () =>
+Deno.test("a directory is refused as a disk", () =>
   withRig(async (rig) => {
     const said = await refusal(rig, { disk: rig.directory });
     assert.match(said, /neither a regular file nor a block device/);
   }));
 
-Deno.test("a disk that is too small", () =>
+Deno.test("a disk that is too small is refused with the required size", () =>
   withRig(async (rig) => {
     const disk = sparse(`${rig.directory}/small`, 64 * MIB);
     const said = await refusal(rig, { disk });
@@ -56,14 +56,14 @@ Deno.test("a disk that is too small", () =>
 
 toolTest(
   ["losetup"],
-  "past the page cache, a disk whose sectors are larger than blocks",
+  "direct I/O is refused on a disk whose sectors are larger than 4 KiB",
   () =>
     withRig(async (rig) => {
       const image = `${rig.directory}/large.img`;
       formatReplica(image, 64 * MIB);
       const args = ["--find", "--show", "--sector-size", "16384", image];
       const { code, stdout } = await run("losetup", args);
-      // Kernels before 6.15 have no such disks.
+      // Kernels before 6.15 cannot create such a loop device.
       if (code !== 0) return;
       const disk = stdout.trim();
       try {
@@ -75,13 +75,13 @@ toolTest(
     }),
 );
 
-Deno.test("a disk without metadata", () =>
+Deno.test("a disk without metadata is refused with the command that creates it", () =>
   withRig(async (rig) => {
     const disk = sparse(`${rig.directory}/empty`, WHOLE);
     assert.match(await refusal(rig, { disk }), /no metadata.*volume create/);
   }));
 
-Deno.test("a disk that holds something else", () =>
+Deno.test("a disk with foreign content is refused, and the content is named", () =>
   withRig(async (rig) => {
     const ext4 = sparse(`${rig.directory}/ext4`, WHOLE, [[0x438, Uint8Array.of(0x53, 0xef)]]);
     assert.match(
@@ -92,7 +92,7 @@ Deno.test("a disk that holds something else", () =>
     assert.match(await refusal(rig, { disk: luks }), /a LUKS container.*Correct the disk/);
   }));
 
-Deno.test("a replica of another size", () =>
+Deno.test("a replica whose metadata is not at the configured size is refused", () =>
   withRig(async (rig) => {
     const disk = `${rig.directory}/other`;
     formatReplica(disk, 64 * MIB);
@@ -101,19 +101,19 @@ Deno.test("a replica of another size", () =>
     assert.match(said, /no metadata|was made for/);
   }));
 
-Deno.test("a disk that another Worker serves", () =>
+Deno.test("a disk that another Worker has locked is refused until that Worker ends", () =>
   withRig(async (rig) => {
     const first = await rig.serve();
     const said = await refusal(rig, { node: "b", disk: first.disk });
     assert.match(said, /a\.img is in use by another process/);
-    // The first is none the worse, and lets go of the disk when it ends.
+    // The first Worker is unaffected, and unlocks the disk when it ends.
     assert.equal(first.fatal, null);
     await first.worker.close();
     const second = rig.start({ node: "b", disk: first.disk, keepDisk: true });
     await second.until("ready", () => second.ready !== null);
   }));
 
-Deno.test("an address that is taken", () =>
+Deno.test("a Worker whose replication port is in use fails and releases its disk", () =>
   withRig(async (rig) => {
     const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     try {
@@ -121,7 +121,7 @@ Deno.test("an address that is taken", () =>
       formatReplica(`${rig.directory}/a.img`, 64 * MIB);
       const said = await refusal(rig, { port });
       assert.match(said, new RegExp(`bind 127.0.0.1:${port}: EADDRINUSE`));
-      // Nothing is held any more.
+      // The failed Worker must have unlocked the disk.
       const again = rig.start({ keepDisk: true });
       await again.until("ready", () => again.ready !== null);
     } finally {
@@ -129,7 +129,7 @@ Deno.test("an address that is taken", () =>
     }
   }));
 
-Deno.test("a path for the export that is no socket stays what it is", () =>
+Deno.test("a regular file at the export's path causes an error and is not replaced", () =>
   withRig(async (rig) => {
     Deno.writeTextFileSync(`${rig.directory}/a.sock`, text("mine").toHex());
     const replica = rig.start();

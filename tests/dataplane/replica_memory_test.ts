@@ -1,4 +1,4 @@
-/** Disks that say of themselves that they are whole, and are not the ones of the last time. */
+/** Tests the detection of disks that look intact but were replaced or restored from an old copy. */
 import assert from "node:assert/strict";
 import { ChangeDetector } from "../../src/disk/change_detector.ts";
 import { openReplicaDisk } from "../../src/disk/replica_disk.ts";
@@ -9,7 +9,7 @@ import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { MIB, randomBytes, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
-Deno.test("an old copy of a replica's disk is refused: its peer would only send what it missed since", () =>
+Deno.test("an old copy of a replica's disk is refused", () =>
   withRig(async (rig) => {
     const pair = await Pair.start(rig);
     await pair.promote(pair.a);
@@ -37,7 +37,7 @@ Deno.test("an old copy of a replica's disk is refused: its peer would only send 
     pair.assertSame();
   }));
 
-Deno.test("another disk under metadata of their own is refused, and taken when told so", () =>
+Deno.test("a replaced data disk with separate metadata is refused until the state file is removed", () =>
   withRig((rig) => {
     const size = 4 * MIB;
     const [disk, metaDisk] = [`${rig.directory}/data`, `${rig.directory}/meta`];
@@ -75,7 +75,7 @@ Deno.test("another disk under metadata of their own is refused, and taken when t
     begin();
     assert.deepEqual(memory.sizes, [size]);
 
-    // The inode stays in use, so that the new file cannot get it again.
+    // Keep the old file, so that the new one cannot reuse its inode number.
     const replaced = open();
     Deno.renameSync(disk, `${disk}.old`);
     assert.match(replaced.room(2 * size, 0)!, /data cannot be enlarged to 8388608 bytes: No such/);

@@ -24,7 +24,7 @@ async function withClient(replica: Replica, use: (client: NbdConnection) => Prom
   }
 }
 
-/** All sorts of requests, many at once, at random places. */
+/** Sends concurrent requests of all kinds at random offsets, and then flushes. */
 async function churn(client: NbdConnection, size: number, rounds: number): Promise<void> {
   const random = new SeededRandom(SEED);
   for (let round = 0; round < rounds; round++) {
@@ -45,7 +45,7 @@ async function churn(client: NbdConnection, size: number, rounds: number): Promi
 
 for (const engine of ENGINES) {
   for (const protocol of ["A", "B", "C"] as const) {
-    Deno.test(`${engine}, protocol ${protocol}: both replicas hold the same`, () =>
+    Deno.test(`${engine}, protocol ${protocol}: both replicas are identical after random requests`, () =>
       withRig(async (rig) => {
         const pair = await Pair.start(rig, { engine, protocol });
         await pair.promote(pair.a);
@@ -61,7 +61,7 @@ for (const engine of ENGINES) {
       }));
   }
 
-  Deno.test(`${engine}: a lost replica is dropped from the set, and only its gap is copied back`, () =>
+  Deno.test(`${engine}: a stopped replica leaves the in-sync set, and gets only a partial resync when it returns`, () =>
     withRig(async (rig) => {
       const pair = await Pair.start(rig, { engine, timeout: 800 });
       await pair.promote(pair.a);
@@ -84,7 +84,7 @@ for (const engine of ENGINES) {
       });
     }));
 
-  Deno.test(`${engine}: the other one takes over with every acknowledged write`, () =>
+  Deno.test(`${engine}: after a switchover, the new Primary has every acknowledged write`, () =>
     withRig(async (rig) => {
       const pair = await Pair.start(rig, { engine });
       await pair.promote(pair.a);
@@ -105,7 +105,7 @@ for (const engine of ENGINES) {
 
 toolTest(
   ["losetup"],
-  "a disk with larger sectors than the other replica's takes every write",
+  "a Secondary with larger sectors than the Primary applies every write",
   () =>
     withRig(async (rig) => {
       const disks: string[] = [];
@@ -122,7 +122,7 @@ toolTest(
         await pair.connected();
         await withClient(pair.a, async (client) => {
           await churn(client, pair.a.size, 2);
-          // Neighbours within one sector, at the same time.
+          // Write adjacent parts of the same large sectors concurrently.
           await Promise.all(
             Array.from({ length: 64 }, (_, n) => client.write(512 * n, randomBytes(512))),
           );

@@ -13,11 +13,11 @@ import { RawClient, request } from "./raw_client.ts";
 
 const NAMES = ["alpha", "beta", "gamma"];
 
-/** Three volumes that share a socket, with what ties them together in the agent. */
+/** Three volumes on one socket, connected through `ExportSockets` as in the agent. */
 class Sharing {
   readonly sockets: ExportSockets;
   readonly replicas: readonly Replica[];
-  /** What was ever served. */
+  /** Every export that has been served so far. */
   readonly served: NbdExport[] = [];
   readonly where: string | Deno.ConnectOptions;
   readonly #rig: Rig;
@@ -91,7 +91,7 @@ function onTcp(): ExportConfig {
   return { address: `tcp://127.0.0.1:${port}`, path: "", tcp };
 }
 
-/** Tries until it works: what happens on the main thread and in Workers takes a moment. */
+/** Retries a check until it passes, because changes reach the Workers asynchronously. */
 async function soon(what: string, check: () => Promise<void>): Promise<void> {
   for (let tries = 0;; tries++) {
     const failure = await check().then(() => null, (error: unknown) => error);
@@ -103,11 +103,12 @@ async function soon(what: string, check: () => Promise<void>): Promise<void> {
 
 for (const engine of ENGINES) {
   for (const [kind, where] of [["a unix socket", onUnix], ["TCP", onTcp]] as const) {
-    Deno.test(`${engine}: clients of three volumes on ${kind} get the one that they name`, () =>
+    Deno.test(`${engine}: when three volumes share ${kind}, each client reaches the volume that it names`, () =>
       withSharing(where, async (sharing) => {
         for (const index of NAMES.keys()) await sharing.serve(index);
         await soon("all are there", async () => (await sharing.open("gamma")).disconnect());
-        // Whichever Worker takes a connection, many of them go through every pair.
+        // Any Worker may accept a connection, so use enough clients to exercise handovers between
+        // all of them.
         const clients = await Promise.all(
           Array.from({ length: 24 }, (_, n) => sharing.open(NAMES[n % 3]!)),
         );
@@ -130,7 +131,7 @@ for (const engine of ENGINES) {
   }
 }
 
-Deno.test("a volume is on the shared socket while it is Primary, and the socket while one is", () =>
+Deno.test("a shared socket offers only Primary volumes, and exists only while there is one", () =>
   withSharing(onUnix, async (sharing) => {
     const path = sharing.where as string;
     const there = () => {
@@ -145,7 +146,7 @@ Deno.test("a volume is on the shared socket while it is Primary, and the socket 
     await soon("beta", async () => (await sharing.open("beta")).disconnect());
     assert.equal(Deno.lstatSync(path).mode! & 0o777, 0o600);
     await assert.rejects(sharing.open("alpha"), /no export has this name/);
-    // The empty name would mean something else when the next volume comes.
+    // There is no default export, because it would change when another volume starts.
     await assert.rejects(sharing.open(""), /no export has this name/);
     await sharing.serve(0);
     await soon("alpha", async () => (await sharing.open("alpha")).disconnect());
@@ -160,12 +161,12 @@ Deno.test("a volume is on the shared socket while it is Primary, and the socket 
     await soon("gamma", async () => (await sharing.open("gamma")).disconnect());
   }));
 
-Deno.test("a client that says more before it is answered loses nothing on its way to the other", () =>
+Deno.test("requests that are pipelined behind the handshake survive the handover to another Worker", () =>
   withSharing(onUnix, async (sharing) => {
     await sharing.serve(0);
     await sharing.serve(1);
     await soon("beta", async () => (await sharing.open("beta")).disconnect());
-    // Client flags, GO for beta without waiting for anything, then a READ and a FLUSH.
+    // Send the client flags, GO for beta, a READ and a FLUSH without waiting for any reply.
     const name = new TextEncoder().encode("beta").toHex();
     const go = `00000003 49484156454f5054 00000007 0000000a 00000004 ${name} 0000`;
     const read = "25609513 0000 0000 0000000000000001 0000000000000000 00000010";
@@ -175,7 +176,7 @@ Deno.test("a client that says more before it is answered loses nothing on its wa
       const conn = await Deno.connect({ transport: "unix", path: sharing.where as string });
       try {
         await conn.write(stream);
-        // Greeting, one information reply, ACK, then two replies, in any order.
+        // Expect the greeting, one information reply, the ACK, and then both replies in any order.
         const expected = 18 + 32 + 20 + 32 + 16;
         const got = new Uint8Array(expected);
         for (let at = 0; at < expected;) {
@@ -191,23 +192,23 @@ Deno.test("a client that says more before it is answered loses nothing on its wa
     }
   }));
 
-Deno.test("a volume that goes takes no client along that has yet to choose another one", () =>
+Deno.test("demoting one volume does not disconnect clients that have not selected an export yet", () =>
   withSharing(onUnix, async (sharing) => {
     await sharing.serve(0);
     await sharing.serve(1);
     await soon("beta", async () => (await sharing.open("beta")).disconnect());
     const replica = { socket: sharing.where as string };
-    // Of so many, each of the two Workers has taken some.
+    // With this many clients, both Workers have accepted some.
     const clients = await Promise.all(
       Array.from({ length: 24 }, () => RawClient.greeted(replica)),
     );
     try {
       await sharing.demote(0);
-      // A list that was on its way meanwhile.
+      // Simulate an outdated list of exports that arrives after the demotion.
       sharing.replicas[0]!.worker.exports(sharing.served);
       await soon("alpha gone", () => assert.rejects(sharing.open("alpha"), /no export has/));
       for (const [n, client] of clients.entries()) {
-        // The one that goes is unknown by now, and the next option is heard all the same.
+        // The demoted volume is now unknown, but the client can still select another one.
         if (n % 2 === 0) {
           await client.write(option(7, infoData("alpha")));
           const refusal = await client.read(20);
@@ -222,7 +223,7 @@ Deno.test("a volume that goes takes no client along that has yet to choose anoth
     }
   }));
 
-Deno.test("a volume that has all the clients it takes turns away none of the others'", () =>
+Deno.test("a volume at its connection limit does not turn away the clients of other volumes", () =>
   withSharing(onUnix, async (sharing) => {
     await sharing.serve(0);
     await sharing.serve(1);
@@ -230,7 +231,7 @@ Deno.test("a volume that has all the clients it takes turns away none of the oth
     const clients: NbdConnection[] = [];
     try {
       for (let n = 0; n < 64; n++) clients.push(await sharing.open("alpha"));
-      // Its Worker hears of it when it next looks after the socket.
+      // The full Worker stops accepting at its next periodic check.
       await sleep(1500);
       for (let n = 0; n < 20; n++) clients.push(await sharing.open("beta"));
       await assert.rejects(sharing.open("alpha"));
@@ -244,7 +245,7 @@ Deno.test("a volume that has all the clients it takes turns away none of the oth
 
 toolTest(
   ["nbdinfo"],
-  "other makes of clients list the exports of a shared socket",
+  "nbdinfo lists all exports of a shared socket",
   () =>
     withSharing(onUnix, async (sharing) => {
       for (const index of NAMES.keys()) await sharing.serve(index);

@@ -1,4 +1,4 @@
-/** Exports over TCP, in the clear and within TLS. */
+/** Tests exports over TCP, with and without TLS. */
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
@@ -11,7 +11,7 @@ import { RawClient, request } from "./raw_client.ts";
 import { nextNotes, STARTTLS, tcpExport, withTls } from "./tls_export.ts";
 
 for (const engine of ENGINES) {
-  Deno.test(`${engine}: an export over TCP, IPv4 and IPv6, for many clients`, () =>
+  Deno.test(`${engine}: a TCP export serves several clients over IPv4 and IPv6`, () =>
     withRig(async (rig) => {
       for (const host of ["127.0.0.1", "::1"]) {
         const port = freePort();
@@ -32,14 +32,14 @@ for (const engine of ENGINES) {
     }));
 }
 
-Deno.test("before an address goes its clients are told, whatever they do, and nobody comes in", () =>
+Deno.test("vacating an address disconnects idle, negotiating and stalled clients, and refuses new ones", () =>
   withRig(async (rig) => {
     const where = { hostname: "127.0.0.1", port: freePort() };
     const replica = await rig.serve({ export: tcpExport(where.port), io: "direct" });
     const idle = await RawClient.established(where);
     const slow = await RawClient.greeted(where);
     const busy = await RawClient.established(where);
-    // It reads nothing of the answer, which holds the end of the connection up.
+    // This client does not read its reply, which prevents a graceful close.
     await busy.write(request(NBD_CMD.READ, 0, 32 * MIB));
     await replica.until("it is answered", () => replica.worker.stats().requests.read.requests > 0);
     await replica.worker.vacate(where.hostname);
@@ -57,7 +57,7 @@ Deno.test("before an address goes its clients are told, whatever they do, and no
     for (const each of [idle, slow, busy]) each.close();
   }));
 
-/** How a connection from this address begins: the server's greeting, or its end. */
+/** Connects from this local address, and returns the start of the server's greeting or "closed". */
 function greeting(port: number, localAddress: string): Promise<string> {
   return new Promise((resolve) => {
     const socket: Socket = connect({ port, host: "127.0.0.1", localAddress });
@@ -70,7 +70,7 @@ function greeting(port: number, localAddress: string): Promise<string> {
   });
 }
 
-Deno.test("clients from networks that are not on the list are refused, and the log says who", () =>
+Deno.test("clients outside the allow list are refused, and their address is logged", () =>
   withRig(async (rig) => {
     const port = freePort();
     const allow = [{ bytes: [127, 0, 0, 0], prefix: 31 }, { bytes: [127, 9, 0, 0], prefix: 16 }];
@@ -90,7 +90,7 @@ Deno.test("clients from networks that are not on the list are refused, and the l
 
 toolTest(
   ["openssl", "nbdinfo", "nbdcopy", "qemu-io"],
-  "within TLS other makes of clients work",
+  "libnbd and QEMU can use a TLS export, and clients without TLS cannot",
   () =>
     withRig(async (rig) => {
       const { directory, tls } = await makeCertificates(`${rig.directory}/pki`);
@@ -114,7 +114,7 @@ toolTest(
         ]);
         assert.doesNotMatch(said, /Pattern verification failed|error/i);
 
-        // In the clear nothing is told, not even names.
+        // Without TLS, the server does not even reveal the names of its exports.
         const plain = await run("nbdinfo", ["--list", `nbd://localhost:${port}/`]);
         assert.notEqual(plain.code, 0);
         assert.doesNotMatch(plain.output, /data|67108864/);
@@ -122,7 +122,7 @@ toolTest(
           NbdConnection.open({ hostname: "127.0.0.1", port }, "data"),
           /served over TLS only/,
         );
-        // Garbage in place of TLS ends that connection only.
+        // Garbage instead of a TLS handshake closes only that connection.
         const noise = connect({ port, host: "127.0.0.1" });
         noise.on("error", () => {});
         noise.on("data", () => {});
@@ -130,7 +130,7 @@ toolTest(
         await sleep(300);
         noise.write(randomBytes(100_000));
         await new Promise((resolve) => noise.once("close", resolve));
-        // A client that trusts another authority goes away, and the next one is served as ever.
+        // A client that trusts a different CA fails, and the next client is served normally.
         const strangers = await makeCertificates(`${rig.directory}/others`);
         const other = `nbds://localhost:${port}/data?tls-certificates=${strangers.directory}`;
         assert.notEqual((await run("nbdinfo", [other])).code, 0);
@@ -141,14 +141,14 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "handshakes that get nowhere end by themselves, and the place is free again",
+  "stalled handshakes time out and free their connection slots",
   () =>
     withRig(async (rig) => {
       const { tls } = await makeCertificates(`${rig.directory}/pki`);
       await withTls(rig, tls, async ({ port, notes }) => {
         const began = performance.now();
         const ends: Promise<number>[] = [];
-        // One that says nothing, one that stops within its options, one that stops within TLS.
+        // The clients stall before sending anything, within an option, and at the start of TLS.
         for (const words of [STARTTLS.subarray(0, 0), STARTTLS.subarray(0, 8), STARTTLS]) {
           const socket = connect({ port, host: "127.0.0.1" });
           socket.on("error", () => {});
@@ -162,7 +162,7 @@ toolTest(
         }
         const times = await Promise.all(ends);
         assert.ok(times.every((time) => time > 8000 && time < 60_000), times.join(" "));
-        // All three places can be had again.
+        // All three connection slots are free again.
         const again = await Promise.all(
           Array.from({ length: 3 }, () => greeting(port, "127.0.0.1")),
         );
@@ -177,7 +177,7 @@ toolTest(
 
 toolTest(
   ["openssl", "nbdinfo"],
-  "a certificate that cannot be read is told; a new one is taken",
+  "an unreadable certificate is logged, and a new one is used without a restart",
   () =>
     withRig(async (rig) => {
       const directory = `${rig.directory}/pki`;
@@ -197,7 +197,7 @@ toolTest(
         Deno.renameSync(directory, `${rig.directory}/old`);
         await makeCertificates(directory);
         await must("nbdinfo", [uri]);
-        // A key that others could have read serves nobody.
+        // A key file that other users can read is refused.
         Deno.chmodSync(files.key, 0o644);
         assert.notEqual((await run("nbdinfo", [uri])).code, 0);
         assert.match(

@@ -1,4 +1,4 @@
-/** Who is let in by certificates and by pre-shared keys, with other makes of clients. */
+/** Tests client authentication by certificates and pre-shared keys, with third-party clients. */
 import assert from "node:assert/strict";
 import { NBD_CMD } from "../../src/nbd/mod.ts";
 import { bytes, option, text } from "../nbd/fixtures.ts";
@@ -11,7 +11,7 @@ const BORROWED = new URL("./borrowed_certificate.py", import.meta.url).pathname;
 
 toolTest(
   ["openssl", "nbdinfo", "qemu-img", "python3"],
-  "with ca clients need a certificate of that authority, and its key",
+  "with ca set, a client needs a valid certificate from that CA and the matching key",
   () =>
     withRig(async (rig) => {
       const { directory, tls } = await makeCertificates(`${rig.directory}/pki`);
@@ -32,7 +32,10 @@ toolTest(
           ...["--image-opts", `driver=nbd,host=localhost,port=${port},export=data,tls-creds=tls0`],
         ]);
 
-        /** A client that trusts this server and shows what is in these files, or nothing. */
+        /**
+         * Asserts that a client with this certificate, or without one, is refused for the given
+         * reason.
+         */
         const refused = async (name: string, certificate: string | null, why: RegExp) => {
           const files = `${rig.directory}/${name}`;
           Deno.mkdirSync(files);
@@ -68,7 +71,7 @@ toolTest(
         assert.match(await nextNotes(notes), /: bad signature$/);
         await served();
 
-        // The authority takes one back that is still valid.
+        // The CA revokes a certificate that has not expired.
         await certify(directory, "lost");
         const list = await revoke(directory, "lost");
         Deno.writeTextFileSync(ca, `${Deno.readTextFileSync(ca)}${list}`);
@@ -79,7 +82,7 @@ toolTest(
 
 toolTest(
   ["openssl", "nbdinfo", "nbdcopy", "qemu-img"],
-  "with psk clients need their key, and one that is withdrawn opens nothing more",
+  "with psk set, a client needs its key, and a removed key is refused",
   () =>
     withRig(async (rig) => {
       const { directory } = await makeCertificates(`${rig.directory}/pki`);
@@ -133,7 +136,7 @@ toolTest(
 
 toolTest(
   ["openssl", "nbdinfo"],
-  "clients that talk rubbish do not fill the log",
+  "the logging of failed TLS handshakes is rate-limited",
   () =>
     withRig(async (rig) => {
       const { directory, tls } = await makeCertificates(`${rig.directory}/pki`);
@@ -154,14 +157,14 @@ toolTest(
     }),
 );
 
-/** What `openssl s_client` says of a port on which TLS begins at once. */
+/** Runs `openssl s_client` against a port on which TLS starts immediately. */
 function probe(port: number, ...options: string[]) {
   return run("openssl", ["s_client", "-connect", `127.0.0.1:${port}`, ...options]);
 }
 
 toolTest(
   ["openssl"],
-  "TLS 1.2 and 1.3 with forward secrecy, and nothing older",
+  "an export accepts only TLS 1.2 and 1.3 with forward secrecy",
   () =>
     withRig(async (rig) => {
       const { directory, tls } = await makeCertificates(`${rig.directory}/pki`);
@@ -180,7 +183,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "a client that takes leave hears the end of TLS before that of the connection",
+  "the server sends a TLS close_notify to a client that disconnects cleanly",
   () =>
     withRig(async (rig) => {
       const { tls } = await makeCertificates(`${rig.directory}/pki`);
@@ -204,7 +207,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "pre-shared keys with TLS 1.2 and 1.3, with forward secrecy",
+  "pre-shared keys work with TLS 1.2 and 1.3, and require forward secrecy",
   () =>
     withRig(async (rig) => {
       const psk = `${rig.directory}/keys.psk`;
@@ -219,7 +222,7 @@ toolTest(
           const wrong = key.replace("0", "1");
           assert.match(await said(wrong, "-tls1_2"), /alert (decrypt error|bad record mac)/);
           assert.match(await said(key, "-tls1_2", "-cipher", "kPSK"), /Cipher is \(NONE\)/);
-          // A name need not be text.
+          // A PSK identity need not be valid UTF-8.
           const odd = `openssl s_client -connect 127.0.0.1:${port} -psk ${key} ` +
             `-psk_identity "$(printf 'al\\377ce')"`;
           for (const version of ["-tls1_2", "-tls1_3"]) {

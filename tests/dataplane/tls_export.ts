@@ -1,4 +1,4 @@
-/** An export within TLS, for tests, and a way to it for clients that do not speak NBD. */
+/** Helpers that serve a TLS export, and a proxy to it for TLS clients that do not speak NBD. */
 import { connect, createServer, type Socket } from "node:net";
 import { TlsRelay } from "../../src/agent/tls/tls_relay.ts";
 import type { ExportConfig, IpNetwork, TlsConfig } from "../../src/config/types.ts";
@@ -18,15 +18,18 @@ export function tcpExport(
   return { address: `tcp://${host}:${port}`, path: "", tcp: { host, port, tls, allow } };
 }
 
-/** A Primary that is served within TLS. */
+/** A Primary whose export requires TLS. */
 export interface TlsExport {
   readonly port: number;
   readonly replica: Replica;
-  /** What the relay said for the log. */
+  /** The log messages of the TLS relay. */
   readonly notes: string[];
 }
 
-/** What the relay says next for the log; it may say it after the client has gone. */
+/**
+ * Waits for and removes the relay's next log messages, which may arrive after the client has
+ * exited.
+ */
 export async function nextNotes(notes: string[]): Promise<string> {
   for (let waited = 0; notes.length === 0 && waited < 10_000; waited += 10) {
     await sleep(10);
@@ -34,7 +37,7 @@ export async function nextNotes(notes: string[]): Promise<string> {
   return notes.splice(0).join("\n");
 }
 
-/** Serves a volume within TLS for as long as the test runs. */
+/** Serves a volume over TLS while the test runs. */
 export async function withTls(
   rig: Rig,
   tls: TlsConfig,
@@ -58,10 +61,10 @@ export async function withTls(
 
 /** Client flags and the option STARTTLS. */
 export const STARTTLS = Uint8Array.fromHex("0000000349484156454f50540000000500000000");
-/** The server's greeting and its answer to STARTTLS. */
+/** The length of the server's greeting and of its reply to STARTTLS. */
 const BEFORE_TLS = 18 + 20;
 
-/** A connection to an export on which TLS is to begin. */
+/** Connects to an export and completes STARTTLS, so that the TLS handshake comes next. */
 export function connectForTls(port: number): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: "127.0.0.1" });
@@ -78,7 +81,7 @@ export function connectForTls(port: number): Promise<Socket> {
   });
 }
 
-/** A port on which TLS begins at once, as other servers have it. */
+/** Runs a test with a proxy that performs STARTTLS, so that TLS starts immediately on its port. */
 export async function withPlainTls(
   port: number,
   test: (port: number) => Promise<void>,

@@ -1,4 +1,4 @@
-/** What the relay does with its two sides, whatever is spoken within TLS. */
+/** Tests the flow control and the cleanup of the TLS relay, independently of NBD. */
 import assert from "node:assert/strict";
 import { TlsRelay } from "../../src/agent/tls/tls_relay.ts";
 import { closeQuietly, libc } from "../../src/os/libc.ts";
@@ -8,7 +8,7 @@ import { until } from "../wait.ts";
 import { makeCertificates } from "./certificates.ts";
 import { AGENT_WORKER, MIB, randomBytes, toolTest } from "./fixtures.ts";
 
-/** The volume's side of a connection: a socket that is read and written when a test says so. */
+/** The plaintext side of a connection, on which the test plays the volume's Worker. */
 class Inner {
   readonly fd: number;
   #closed = false;
@@ -23,7 +23,10 @@ class Inner {
     this.#closed = true;
   }
 
-  /** Writes until nothing more is taken in so many looks, ever more seldom; returns how many bytes were. */
+  /**
+   * Writes until done, or until `looks` consecutive attempts with growing delays have failed.
+   * Returns the bytes written.
+   */
   async write(bytes: Uint8Array<ArrayBuffer>, looks = 10): Promise<number> {
     let at = 0;
     for (let idle = 0; at < bytes.length && idle < looks;) {
@@ -35,7 +38,7 @@ class Inner {
     return at;
   }
 
-  /** Reads until there are so many bytes, or the end. */
+  /** Reads `length` bytes, or fewer if the stream ends. */
   async read(length: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {
@@ -48,7 +51,7 @@ class Inner {
   }
 }
 
-/** The client's side. */
+/** The TLS side of a connection, on which the test plays the client. */
 class Outer {
   readonly #conn: Deno.TlsConn;
   #closed = false;
@@ -62,19 +65,19 @@ class Outer {
     this.#closed = true;
   }
 
-  /** Writes everything; `progress` hears how much is written. */
+  /** Writes all bytes, and reports the running total to `progress`. */
   async write(bytes: Uint8Array, progress = (_written: number) => {}): Promise<void> {
     for (let at = 0; at < bytes.length; progress(at)) {
       at += await this.#conn.write(bytes.subarray(at));
     }
   }
 
-  /** Says that nothing follows. */
+  /** Half-closes the connection. */
   end(): Promise<void> {
     return this.#conn.closeWrite();
   }
 
-  /** Reads until there are so many bytes, or the end. */
+  /** Reads `length` bytes, or fewer if the stream ends. */
   async read(length: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {
@@ -91,12 +94,12 @@ interface Connected {
   readonly inner: Inner;
 }
 
-/** Descriptors that this process has open. */
+/** Counts the open descriptors of this process. */
 const descriptors = () => [...Deno.readDirSync("/proc/self/fd")].length;
 
 /**
- * Connects clients to a relay, whose descriptors are gone soon after those of the test. `early` is called
- * before a client can be through its handshake.
+ * Runs a test that can connect clients to a relay, and closes everything afterwards. `early` is
+ * called before the client's TLS handshake.
  */
 async function withRelay(
   test: (connect: (early?: (inner: Inner) => void) => Promise<Connected>) => Promise<void>,
@@ -139,12 +142,12 @@ async function withRelay(
   }
 }
 
-/** More than the kernel keeps of a connection, on both ways together. */
+/** More data than the socket buffers on both sides of the relay can hold. */
 const MUCH = 64 * MIB;
 
 toolTest(
   ["openssl"],
-  "a client that does not read holds up itself only, and gets everything later, then the end",
+  "a client that does not read blocks only itself, and later receives all data before the close",
   () =>
     withRelay(async (connect) => {
       const [slow, quick] = [await connect(), await connect()];
@@ -153,7 +156,7 @@ toolTest(
       assert.ok(taken > 0 && taken < MUCH / 2, `${taken} bytes were taken`);
       await quick.client.write(data.subarray(0, 1000));
       assert.deepEqual(await quick.inner.read(1000), data.slice(0, 1000));
-      // The volume's Worker has said all and goes away, before the client begins to read.
+      // The plaintext side closes before the client starts to read.
       slow.inner.close();
       assert.deepEqual(await slow.client.read(MUCH), data.slice(0, taken));
     }),
@@ -161,7 +164,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "what the volume says while the client shakes hands waits, however much it is",
+  "data that the volume sends during the TLS handshake is delivered afterwards",
   () =>
     withRelay(async (connect) => {
       const data = randomBytes(MIB);
@@ -174,7 +177,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "a client that floods a volume that does not read waits, and loses nothing",
+  "a client is throttled while the volume does not read, and no data is lost",
   () =>
     withRelay(async (connect) => {
       const { client, inner } = await connect();
@@ -193,7 +196,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "nothing is left of clients that vanish, or that never leave",
+  "the relay closes the descriptors of clients that vanish or never disconnect",
   () =>
     withRelay(async (connect) => {
       await connect();
@@ -207,7 +210,8 @@ toolTest(
       }
       await until("the relay has closed its descriptors", () => descriptors() === before);
 
-      // The volume is done with these, but they stay on the line: 64 may for a while, and no more.
+      // The volume closes these connections, but the clients do not. At most 64 may linger, and
+      // only for a while.
       const staying = await Promise.all(Array.from({ length: 70 }, connect));
       for (const { inner } of staying) inner.close();
       await until(

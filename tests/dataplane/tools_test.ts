@@ -1,4 +1,4 @@
-/** The export under other people's programs. */
+/** Tests the export with third-party NBD clients. */
 import assert from "node:assert/strict";
 import { ENGINES, MIB, must, randomBytes, Replica, toolTest, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
@@ -10,7 +10,7 @@ function uri(replica: Replica): string {
 for (const engine of ENGINES) {
   toolTest(
     ["nbdinfo"],
-    `${engine}: nbdinfo sees what the export can do`,
+    `${engine}: nbdinfo reports the capabilities of the export`,
     () =>
       withRig(async (rig) => {
         const replica = await rig.serve({ engine });
@@ -49,27 +49,31 @@ for (const engine of ENGINES) {
       }),
   );
 
-  toolTest(["nbdcopy"], `${engine}: nbdcopy there and back`, () =>
-    withRig(async (rig) => {
-      const replica = await rig.serve({ engine });
-      const [source, copy] = [`${rig.directory}/source`, `${rig.directory}/copy`];
-      const data = randomBytes(replica.size);
-      // Holes and zeroes too, which nbdcopy treats in its own ways.
-      data.fill(0, 8 * MIB, 24 * MIB);
-      data.fill(0, 30 * MIB + 1000, 31 * MIB);
-      Deno.writeFileSync(source, data);
-      await must("nbdcopy", ["--flush", source, uri(replica)]);
-      await must("nbdcopy", [uri(replica), copy]);
-      assert.deepEqual(Deno.readFileSync(copy), data);
-      assert.deepEqual(Deno.readFileSync(replica.disk).subarray(0, data.length), data);
-      await must("nbdcopy", ["--destination-is-zero", "--requests=64", source, uri(replica)]);
-      await must("nbdcopy", [uri(replica), copy]);
-      assert.deepEqual(Deno.readFileSync(copy), data);
-    }));
+  toolTest(
+    ["nbdcopy"],
+    `${engine}: nbdcopy copies data to the volume and back unchanged`,
+    () =>
+      withRig(async (rig) => {
+        const replica = await rig.serve({ engine });
+        const [source, copy] = [`${rig.directory}/source`, `${rig.directory}/copy`];
+        const data = randomBytes(replica.size);
+        // Include zeroed ranges, for which nbdcopy uses different requests.
+        data.fill(0, 8 * MIB, 24 * MIB);
+        data.fill(0, 30 * MIB + 1000, 31 * MIB);
+        Deno.writeFileSync(source, data);
+        await must("nbdcopy", ["--flush", source, uri(replica)]);
+        await must("nbdcopy", [uri(replica), copy]);
+        assert.deepEqual(Deno.readFileSync(copy), data);
+        assert.deepEqual(Deno.readFileSync(replica.disk).subarray(0, data.length), data);
+        await must("nbdcopy", ["--destination-is-zero", "--requests=64", source, uri(replica)]);
+        await must("nbdcopy", [uri(replica), copy]);
+        assert.deepEqual(Deno.readFileSync(copy), data);
+      }),
+  );
 
   toolTest(
     ["qemu-io"],
-    `${engine}: qemu-io finds its patterns again`,
+    `${engine}: qemu-io reads back the patterns that it wrote`,
     () =>
       withRig(async (rig) => {
         const replica = await rig.serve({ engine });
@@ -132,7 +136,7 @@ for (const engine of ENGINES) {
 
 toolTest(
   ["nbdinfo", "qemu-io"],
-  "nbdinfo maps what the peer may lack, beside what is allocated",
+  "nbdinfo maps both the dirty blocks and the allocated blocks",
   () =>
     withRig(async (rig) => {
       const pair = await Pair.start(rig);

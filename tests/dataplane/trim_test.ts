@@ -1,4 +1,4 @@
-/** TRIM where a disk has no holes. */
+/** Tests TRIM when one disk cannot punch holes. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { formatReplica, MIB, must, randomBytes, toolTest, withRig } from "./fixtures.ts";
@@ -7,10 +7,11 @@ import { Pair } from "./pair.ts";
 for (const [whose, key] of [["Primary", "diskA"], ["Secondary", "diskB"]] as const) {
   toolTest(
     ["mount", "umount"],
-    `TRIM writes nothing if the ${whose}'s disk has no holes`,
+    `TRIM is ignored if the ${whose}'s disk cannot punch holes`,
     () =>
       withRig(async (rig) => {
-        // Breaks when mkfs writes the whole volume, or leaves replicas that differ.
+        // Breaks when the discard of mkfs writes zeroes to the whole volume, or makes the replicas
+        // differ.
         const directory = `${rig.directory}/ramfs`;
         Deno.mkdirSync(directory);
         await must("mount", ["-t", "ramfs", "none", directory]);

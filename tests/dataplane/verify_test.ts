@@ -1,4 +1,4 @@
-/** Verify, repair, disconnect and scattered resyncs between two real data planes. */
+/** Tests verification, repair and resync between two real data planes. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import type { VolumeOperation } from "../../src/volume/types.ts";
@@ -25,7 +25,7 @@ function spoil(replica: Replica, block: number, bytes: Uint8Array): void {
 
 for (const engine of ENGINES) {
   for (const io of ["buffered", "direct"] as const) {
-    Deno.test(`${engine}, ${io} I/O: a verify finds and repairs what differs on the replica's disk`, () =>
+    Deno.test(`${engine}, ${io} I/O: a verification finds and repairs corruption on the Secondary`, () =>
       withRig(async (rig) => {
         const pair = await Pair.start(rig, { engine, io });
         await pair.promote(pair.a);
@@ -38,7 +38,8 @@ for (const engine of ENGINES) {
           await pair.a.until("verified", () => pair.a.report.verified !== undefined);
           assert.equal(pair.a.report.verified!.differing, 0);
 
-          // One bit, a whole block in the data, zeroes in the data, data in the zeroes.
+          // Flip one bit, replace a block, zero two blocks of data, and write data into a zeroed
+          // range.
           const block = await client.read(7 * BLOCK, BLOCK);
           block[100]! ^= 4;
           spoil(pair.b, 7, block);
@@ -59,7 +60,7 @@ for (const engine of ENGINES) {
         }
       }));
 
-    Deno.test(`${engine}, ${io} I/O: scattered blocks, unchanged and zeroed ones come back after a disconnection`, () =>
+    Deno.test(`${engine}, ${io} I/O: a resync of scattered, unchanged and zeroed blocks makes the replicas identical`, () =>
       withRig(async (rig) => {
         const pair = await Pair.start(rig, { engine, io });
         await pair.promote(pair.a);

@@ -1,4 +1,4 @@
-/** The data plane as the program has it, without the command line around it. */
+/** A Worker module that runs the real data plane, without loading the command line. */
 import { serveDataPlane } from "../../src/dataplane/worker.ts";
 
 serveDataPlane();

@@ -1,4 +1,7 @@
-/** Which uses of a backing disk by other programs the agent detects, and which events are no alarm. */
+/**
+ * Tests which uses of a backing disk by other programs are detected, and which events must not be
+ * reported.
+ */
 
 import assert from "node:assert/strict";
 import { type WriteStamp, writeStamp } from "../../src/disk/block_device.ts";
@@ -31,7 +34,7 @@ function filled(value: number, length = 4096): Uint8Array {
   return new Uint8Array(length).fill(value);
 }
 
-/** One node's agent as far as it opens and closes a replica, whose metadata are in a file. */
+/** The part of an agent that opens and closes a replica, whose metadata is in a separate file. */
 class Node {
   bootId = "first boot";
   /** Replaces the kernel's counter, so that the content alone is the evidence. */
@@ -75,13 +78,16 @@ class Node {
     return replica.verdict.changed ?? "";
   }
 
-  /** A start of a released program, which drops the additions and writes the first blocks. */
+  /**
+   * Simulates a run of an older release, which drops the superblock's additions and writes the
+   * first blocks.
+   */
   runOlderProgram(): void {
     this.#rewrite({ bootId: this.bootId, watch: undefined });
     overwrite(this.#places.disk, 0, filled(99, 128 * 1024));
   }
 
-  /** A write of the agent; `lands`: it reaches the disk before the agent ends. */
+  /** Simulates a write by the agent. With `lands`, it reaches the disk before the agent ends. */
   write({ sectors }: ReplicaDisk, offset: number, bytes: Uint8Array, lands = true): void {
     sectors.writing(offset, bytes.length, bytes, 0);
     if (lands) overwrite(this.#places.disk, offset, bytes);
@@ -131,16 +137,20 @@ for (const type of ["ext4", "xfs", "btrfs"] as const) {
     },
   );
 
-  await deviceTest(type, `the manual's read-only mount of ${type} is no change`, async (loop) => {
-    const { device, path, directory } = loop;
-    const node = new Node(directory, device, 400 * MIB);
-    node.run("close");
-    const option = type === "btrfs" ? "rescue=nologreplay" : "norecovery";
-    await must("mount", ["-o", `ro,${option}`, device, path]);
-    assert.deepEqual([...Deno.readDirSync(path)].filter(({ isFile }) => isFile), []);
-    await must("umount", [path]);
-    assert.equal(node.run("close"), "");
-  });
+  await deviceTest(
+    type,
+    `the read-only mount of ${type} that the manual describes is not reported as a change`,
+    async (loop) => {
+      const { device, path, directory } = loop;
+      const node = new Node(directory, device, 400 * MIB);
+      node.run("close");
+      const option = type === "btrfs" ? "rescue=nologreplay" : "norecovery";
+      await must("mount", ["-o", `ro,${option}`, device, path]);
+      assert.deepEqual([...Deno.readDirSync(path)].filter(({ isFile }) => isFile), []);
+      await must("umount", [path]);
+      assert.equal(node.run("close"), "");
+    },
+  );
 }
 
 await deviceTest("ext4", "a mount that the agent saw is remembered across boots", async (loop) => {
@@ -178,7 +188,7 @@ await deviceTest("ext4", "a file with a writable loop device on it is refused", 
   return Promise.resolve();
 });
 
-Deno.test("a file's modification time shows a write, but enlarging or locking it is none", () =>
+Deno.test("a write to a file is detected by its modification time, but enlarging or locking it is not reported", () =>
   withFile((node, disk) => {
     // The clock of the file system may not tick during this test.
     const close = () => node.run("close", () => Deno.utimeSync(disk, 1000, 1000));
@@ -209,7 +219,7 @@ Deno.test("after a power loss, writes to the device before the agent's start are
     assert.match(node.run("crash"), /written between the boot and the start of the agent/);
   }));
 
-Deno.test("the agent's own writes are no change, wherever it crashes", () =>
+Deno.test("the agent's own writes are not reported as a change, wherever it crashes", () =>
   withFile((node, disk) => {
     const works: ((replica: ReplicaDisk) => void)[] = [
       (replica) => node.write(replica, 0, filled(1, 2 * MIB)),
@@ -240,7 +250,7 @@ Deno.test("the agent's own writes are no change, wherever it crashes", () =>
     assert.equal(node.run("close"), "");
   }));
 
-Deno.test("an upgrade, and a downgrade followed by an upgrade, are no change", () =>
+Deno.test("neither an upgrade nor a downgrade followed by an upgrade is reported as a change", () =>
   withFile((node, disk) => {
     for (const end of ["close", "crash", "close"] as const) {
       node.runOlderProgram();
@@ -287,7 +297,7 @@ toolTest(
   },
 );
 
-Deno.test("a damaged LVM label leaves the usual places to look at", () =>
+Deno.test("with a damaged LVM label, the default offsets are still checked", () =>
   withFile((_, disk) => {
     for (const value of [0, 1, 32, 255]) {
       overwrite(disk, 0, filled(value));

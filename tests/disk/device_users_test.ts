@@ -1,4 +1,4 @@
-/** Who uses a block device: loop devices stand for those of volumes. */
+/** Tests the search for the users of a block device, with loop devices in place of NBD devices. */
 import assert from "node:assert/strict";
 import { pause } from "../../src/os/process/timers.ts";
 import { must } from "../e2e/network.ts";
@@ -9,34 +9,42 @@ function neverComplain(text: string): void {
   assert.fail(text);
 }
 
-await deviceTest("ext4", "who opens a device in passing keeps nobody from it", async (loop) => {
-  const reader = new Deno.Command("sh", {
-    args: ["-c", 'exec 3<"$1"; echo open; read -r _', "sh", loop.device],
-    stdin: "piped",
-    stdout: "piped",
-  }).spawn();
-  const output = reader.stdout.getReader();
-  await output.read();
-  const close = async () => {
-    // By then it was seen.
-    await pause(500);
-    await reader.stdin.close();
-  };
-  await Promise.all([whenUnused(loop.device, neverComplain), close()]);
-  await output.cancel();
-  await reader.status;
-});
+await deviceTest(
+  "ext4",
+  "whenUnused waits for a process that opens the device briefly",
+  async (loop) => {
+    const reader = new Deno.Command("sh", {
+      args: ["-c", 'exec 3<"$1"; echo open; read -r _', "sh", loop.device],
+      stdin: "piped",
+      stdout: "piped",
+    }).spawn();
+    const output = reader.stdout.getReader();
+    await output.read();
+    const close = async () => {
+      // Keep the device open long enough for `whenUnused` to see it.
+      await pause(500);
+      await reader.stdin.close();
+    };
+    await Promise.all([whenUnused(loop.device, neverComplain), close()]);
+    await output.cancel();
+    await reader.status;
+  },
+);
 
-await deviceTest("ext4", "who goes on to use a device is named", async (loop) => {
-  await must(["mount", loop.device, loop.path]);
-  await assert.rejects(
-    whenUnused(loop.device, neverComplain),
-    // Namespaces that others make on this machine meanwhile have the mount, too.
-    new RegExp(
-      `^Error: ${loop.device} is still open: it is mounted on ${loop.path}(, process \\d+.*)?$`,
-    ),
-  );
-});
+await deviceTest(
+  "ext4",
+  "whenUnused fails and names the mount point if the device stays mounted",
+  async (loop) => {
+    await must(["mount", loop.device, loop.path]);
+    await assert.rejects(
+      whenUnused(loop.device, neverComplain),
+      // Mount namespaces that other tests create in the meantime inherit the mount.
+      new RegExp(
+        `^Error: ${loop.device} is still open: it is mounted on ${loop.path}(, process \\d+.*)?$`,
+      ),
+    );
+  },
+);
 
 // Breaks when "volume format" fails right after the first start, while udev probes the new device.
 await deviceTest("ext4", "a slow probe by udev is waited for", async ({ device }) => {

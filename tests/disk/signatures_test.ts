@@ -17,14 +17,14 @@ function disk(...content: [number, string][]): Uint8Array {
   return bytes;
 }
 
-Deno.test("nothing is found on an empty disk, or on a tiny one", () => {
+Deno.test("no signature is found on an empty or tiny disk", () => {
   assert.deepEqual(look(disk()), []);
   for (const size of [0, 1, 511, 512, 4096, 70_000]) {
     assert.deepEqual(look(new Uint8Array(size)), []);
   }
 });
 
-Deno.test("known content is named", () => {
+Deno.test("each known format is recognized by its magic number", () => {
   const cases: [string, Uint8Array][] = [
     ["a Btrfs file system", disk([0x10040, "5f42485266535f4d"])],
     ["an LVM2 physical volume", disk([512, "4c4142454c4f4e45"])],
@@ -49,11 +49,13 @@ Deno.test("known content is named", () => {
   for (const [name, bytes] of cases) assert.deepEqual(look(bytes), [name], name);
 });
 
-Deno.test("a boot sector's last bytes alone are no partition table", () => {
+Deno.test("the boot signature alone is not taken for a partition table", () => {
   assert.deepEqual(look(disk([510, "55aa"])), []);
 });
 
-/** What each tool makes on an empty file or, where it insists, on a loop device of it. */
+/**
+ * The tools that format an empty file, or a loop device on it, and the expected name of the result.
+ */
 const MAKERS: readonly [tool: string, args: readonly string[], name: string, device?: true][] = [
   ["mkfs.ext4", ["-q", "-F"], "an ext2, ext3 or ext4 file system"],
   ["mkfs.xfs", ["-q", "-f"], "an XFS file system"],
@@ -68,7 +70,7 @@ for (const [tool, args, name, device] of MAKERS) {
   const tools = device === true ? [tool, "losetup"] : [tool];
   toolTest(
     tools,
-    `what ${tool} makes is found, and no replica is made on it`,
+    `the format that ${tool} creates is recognized, and so is its size`,
     () =>
       withImage(async (path) => {
         Deno.truncateSync(path, 512 << 20);
@@ -84,7 +86,7 @@ for (const [tool, args, name, device] of MAKERS) {
 
 toolTest(
   ["sfdisk"],
-  "an MBR partition table that sfdisk makes is found",
+  "an MBR partition table from sfdisk is recognized",
   () =>
     withImage(async (path) => {
       Deno.truncateSync(path, SIZE);
@@ -95,23 +97,27 @@ toolTest(
 );
 
 for (const type of ["luks1", "luks2"]) {
-  toolTest(["cryptsetup"], `a ${type} container is found`, () =>
-    withImage(async (path) => {
-      Deno.truncateSync(path, 64 << 20);
-      Deno.writeFileSync(`${path}.key`, new Uint8Array(32).fill(5));
-      const cheap = ["--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000"];
-      const args = ["luksFormat", "-q", "--type", type, ...cheap, path, `${path}.key`];
-      await must("cryptsetup", args);
-      assert.equal(contentOf({ path, size: 64 << 20, block: true }), "a LUKS container");
-      const adopt = (size: number, force: boolean) =>
-        checkAdoption({ path, size: 64 << 20 }, { name: "data", size }, force);
-      assert.throws(() => adopt(32 << 20, false), /size is unknown.*at least 67108864.*--force/);
-      adopt(32 << 20, true);
-      adopt(64 << 20, false);
-    }));
+  toolTest(
+    ["cryptsetup"],
+    `a ${type} container is recognized, and adopting only a part of it needs --force`,
+    () =>
+      withImage(async (path) => {
+        Deno.truncateSync(path, 64 << 20);
+        Deno.writeFileSync(`${path}.key`, new Uint8Array(32).fill(5));
+        const cheap = ["--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000"];
+        const args = ["luksFormat", "-q", "--type", type, ...cheap, path, `${path}.key`];
+        await must("cryptsetup", args);
+        assert.equal(contentOf({ path, size: 64 << 20, block: true }), "a LUKS container");
+        const adopt = (size: number, force: boolean) =>
+          checkAdoption({ path, size: 64 << 20 }, { name: "data", size }, force);
+        assert.throws(() => adopt(32 << 20, false), /size is unknown.*at least 67108864.*--force/);
+        adopt(32 << 20, true);
+        adopt(64 << 20, false);
+      }),
+  );
 }
 
-Deno.test("another volume's replica is found on a device, whatever its size", () =>
+Deno.test("a replica is recognized on a device that is larger than its volume", () =>
   withImage((path) => {
     const size = 64 << 20;
     formatReplica(path, size, "0123456789abcdef");
@@ -119,7 +125,7 @@ Deno.test("another volume's replica is found on a device, whatever its size", ()
     Deno.truncateSync(path, Deno.statSync(path).size + slack);
     const disk = { path, size: Deno.statSync(path).size, block: true };
     assert.equal(contentOf(disk), "a replica of bascule volume data");
-    // As an external meta_disk it begins with the superblock.
+    // A separate meta_disk starts with the superblock.
     Deno.writeFileSync(path, Deno.readFileSync(path).subarray(size));
     assert.match(contentOf({ ...disk, size: Deno.statSync(path).size })!, /bascule volume/);
     return Promise.resolve();

@@ -72,7 +72,7 @@ function writeInto(path: string, offset: number, bytes: Uint8Array): void {
 }
 
 Deno.test(
-  "a new file is sparse, zero, and has good metadata",
+  "a new backing file is sparse and has valid metadata",
   withDirectory((directory) => {
     const volume = volumeIn(directory);
     const created = createReplica(volume, "a", HOW);
@@ -104,7 +104,7 @@ Deno.test(
 );
 
 Deno.test(
-  "two new replicas share a generation and no id",
+  "two new replicas have the same generation but different ids",
   withDirectory((directory) => {
     const volume = volumeIn(directory);
     createReplica(volume, "a", HOW);
@@ -116,7 +116,7 @@ Deno.test(
 );
 
 Deno.test(
-  "a replica is not made twice, and --force says what is lost first",
+  "an existing replica is replaced only with --force, and the error identifies it",
   withDirectory((directory) => {
     const volume = volumeIn(directory);
     const first = createReplica(volume, "a", HOW);
@@ -137,7 +137,7 @@ Deno.test(
 );
 
 Deno.test(
-  "data and file systems are not overwritten",
+  "existing data and file systems are not overwritten without --force",
   withDirectory((directory) => {
     const volume = volumeIn(directory);
     const disk = `${directory}/disk`;
@@ -163,7 +163,7 @@ Deno.test(
 );
 
 Deno.test(
-  "--force empties a file first",
+  "--force erases the previous content of a backing file",
   withDirectory((directory) => {
     const volume = volumeIn(directory);
     writeInto(`${directory}/disk`, 10 * MIB, new Uint8Array(MIB).fill(5));
@@ -175,7 +175,7 @@ Deno.test(
 );
 
 Deno.test(
-  "--keep-data keeps every byte, and needs a disk",
+  "--keep-data requires an existing disk and preserves every byte of it",
   withDirectory((directory) => {
     const volume = volumeIn(directory);
     const keep = { ...HOW, keepData: true };
@@ -192,7 +192,7 @@ Deno.test(
 );
 
 Deno.test(
-  "--keep-data does not put metadata over data, and may put them elsewhere",
+  "--keep-data refuses to overwrite data with metadata, but works with a meta_disk",
   withDirectory((directory) => {
     const data = new Uint8Array(SIZE + 2 * MIB).fill(9);
     Deno.writeFileSync(`${directory}/disk`, data);
@@ -211,7 +211,7 @@ Deno.test(
 );
 
 Deno.test(
-  "what cannot be made leaves nothing behind",
+  "a failed creation leaves no new file and changes no existing one",
   withDirectory((directory) => {
     Deno.writeTextFileSync(`${directory}/meta`, "somebody's notes");
     const volume = volumeIn(directory, `${directory}/meta`);
@@ -231,7 +231,7 @@ Deno.test(
 await loadCommands(["volume"]);
 
 Deno.test(
-  "the command line makes a replica once, and shows it",
+  '"volume create" creates a replica only once, and "volume status" finds it',
   withDirectory(async (directory) => {
     const file = `${directory}/bascule.toml`;
     Deno.writeTextFileSync(file, toml(directory));
@@ -260,7 +260,7 @@ Deno.test(
 );
 
 Deno.test(
-  "a copy of the other replica's disk is kept, and counts for nothing until it is synchronized",
+  "--keep-data keeps a copy of the other replica's disk, but marks it Inconsistent",
   withDirectory((directory) => {
     const volume = volumeIn(directory);
     createReplica(volume, "a", HOW);
@@ -276,7 +276,7 @@ Deno.test(
     assert.deepEqual({ blank, state }, { blank: "no", state: "Inconsistent" });
     assert.notEqual(replicaId, readReplica(volume, "a").replicaId);
     assert.equal(Deno.readFileSync(`${directory}/disk-b`)[511], 9);
-    // Its own replica is nobody's copy.
+    // The replica now belongs to b, so it is no longer treated as a copy.
     assert.throws(
       () => createReplica(volume, "b", { force: false, keepData: true }),
       /already holds a replica of volume data/,

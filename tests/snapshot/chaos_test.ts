@@ -1,6 +1,7 @@
 /**
- * Takes, reads and deletes snapshots during the random lives of a volume. All promises of the volume
- * itself are checked as usual, including that every request is answered although a store hangs.
+ * Takes, reads and deletes snapshots during randomized runs of a volume. All guarantees of the
+ * volume itself are checked as usual, including that every request is answered although a store
+ * hangs.
  */
 import assert from "node:assert/strict";
 import { EXTENT_BLOCKS, EXTENT_BYTES } from "../../src/volume/disk/layout.ts";

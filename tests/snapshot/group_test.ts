@@ -13,7 +13,7 @@ const PLAN = { members: ["data", "wal"], name: "one", kind: "manual", undo: true
 class Group implements SnapshotVolumes {
   readonly data = new Story();
   readonly wal = new Story(4);
-  /** Called before each order. */
+  /** Called before each command. */
   interfere = (_volume: string, _order: SnapshotOrder) => {};
 
   device = () => null;

@@ -28,7 +28,7 @@ export class Stores {
     return this.sites[0].verified + this.sites[1].verified;
   }
 
-  /** For `WorldOptions.open`. */
+  /** Pass this as `WorldOptions.open`. */
   readonly open = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array): Volume => {
     const node = this.world.nodes.find(({ name }) => name === init.node)!;
     const site = this.sites[node.index]!;
@@ -44,7 +44,7 @@ export class Stores {
     });
   };
 
-  /** Gives an order. The returned function returns its result, or undefined while there is none. */
+  /** Sends a command. The returned function gives its result, or undefined while there is none. */
   order(index: number, order: SnapshotOrder): () => string | null | undefined {
     const id = ++this.#orders;
     this.sites[index]!.layer!.order({ type: "snapshot", id, ...order });
@@ -52,7 +52,7 @@ export class Stores {
     return () => asks.filter((ask) => ask.type === "operated").find((ask) => ask.id === id)?.error;
   }
 
-  /** Orders a snapshot whose id is its name. */
+  /** Requests a snapshot whose id is its name. */
   create(index: number, name: string): () => string | null | undefined {
     const label = { id: name, name, at: 0, kind: "manual", frozen: false };
     return this.order(index, { what: "cut", label });

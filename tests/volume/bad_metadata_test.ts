@@ -1,4 +1,4 @@
-/** Metadata that rotted, were cut short, or are somebody else's: never taken for good. */
+/** Tests that corrupted, truncated or foreign metadata is never trusted. */
 import assert from "node:assert/strict";
 import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
 import { formatMetadata, readMetadata } from "../../src/volume/disk/format.ts";
@@ -23,7 +23,7 @@ const SIZE = 128 * 1024 * 1024;
 const EXPECTED = { volume: "data", size: SIZE };
 const LAYOUT = geometry(SIZE, 32);
 
-/** A region as a Primary leaves it that was killed with writes under way. */
+/** Builds the metadata region of a Primary that was killed with writes in progress. */
 function region(transactions: number): { bytes: Uint8Array; extents: number[] } {
   const bytes = new Uint8Array(LAYOUT.bytes);
   const init = {
@@ -54,7 +54,7 @@ function region(transactions: number): { bytes: Uint8Array; extents: number[] } 
   };
 }
 
-/** Turns every bit of `[from, to)` over, one at a time. */
+/** Flips each bit of the bytes `[from, to)` in turn, and calls `look` while it is flipped. */
 function eachFlip(bytes: Uint8Array, from: number, to: number, look: (bit: number) => void): void {
   for (let at = from; at < to; at++) {
     for (let bit = 0; bit < 8; bit++) {
@@ -65,7 +65,7 @@ function eachFlip(bytes: Uint8Array, from: number, to: number, look: (bit: numbe
   }
 }
 
-Deno.test("every single bit of a superblock's copy may flip: the other copy counts", () => {
+Deno.test("after any bit flip in one copy of the superblock, the other copy is used", () => {
   const { bytes } = region(5);
   const good = readMetadata(bytes, EXPECTED).superblock;
   for (const offset of SUPERBLOCK_OFFSETS) {
@@ -78,7 +78,7 @@ Deno.test("every single bit of a superblock's copy may flip: the other copy coun
   }
 });
 
-Deno.test("the same bit of both superblocks flipped: refused, with the way out", () => {
+Deno.test("a bit flip in both copies of the superblock is refused with instructions", () => {
   const { bytes } = region(0);
   const [first, second] = SUPERBLOCK_OFFSETS;
   eachFlip(bytes, first, first + META_PAGE_BYTES, (bit) => {
@@ -93,8 +93,8 @@ Deno.test("the same bit of both superblocks flipped: refused, with the way out",
   });
 });
 
-Deno.test("every single bit of the activity log may flip: no extent is forgotten", () => {
-  // Several positions in the ring, so that the newest transaction has many sequence numbers.
+Deno.test("no bit flip in the activity log makes it silently lose an extent", () => {
+  // Vary the position and the sequence number of the newest transaction in the ring.
   for (const transactions of [3, 8, 9, 16, 40]) {
     const { bytes, extents } = region(transactions);
     const from = LAYOUT.logRing;
@@ -106,7 +106,8 @@ Deno.test("every single bit of the activity log may flip: no extent is forgotten
       extents,
       damage: null,
     });
-    // All bits of the headers of every sector; of the bodies, which only the checksum sees, a part.
+    // Flip every bit at the start of each sector, but only a sample of the rest, which only the
+    // checksum covers.
     eachFlip(bytes, LOG_OFFSET, end, (bit) => {
       const inSector = (bit >>> 3) % 512;
       if (inSector >= 48 && !(FULL && transactions === 9) && bit % 61 !== 0) return;
@@ -115,7 +116,7 @@ Deno.test("every single bit of the activity log may flip: no extent is forgotten
   }
 });
 
-Deno.test("a flipped bit of the bitmap makes more dirty, never less", () => {
+Deno.test("any bit flip in a bitmap page makes the whole page dirty", () => {
   const { bytes } = region(0);
   const page = bytes.subarray(LAYOUT.bitmapOffset, LAYOUT.bitmapOffset + META_PAGE_BYTES);
   eachFlip(page, 0, META_PAGE_BYTES, (bit) => {
@@ -125,10 +126,10 @@ Deno.test("a flipped bit of the bitmap makes more dirty, never less", () => {
   });
 });
 
-Deno.test("a region cut short anywhere is refused, with the way out", () => {
+Deno.test("a metadata region that is truncated anywhere is refused with instructions", () => {
   const { bytes } = region(9);
   for (let length = 0; length < bytes.length; length++) {
-    // Between the parts nothing changes from byte to byte.
+    // Only lengths near a sector boundary can behave differently.
     if (length % 512 > 1 && length % 512 < 511) continue;
     assert.throws(
       () => readMetadata(bytes.subarray(0, length), EXPECTED),
@@ -138,7 +139,7 @@ Deno.test("a region cut short anywhere is refused, with the way out", () => {
   }
 });
 
-Deno.test("zeroes from anywhere on are refused, or everything counts as written", () => {
+Deno.test("metadata that is zeroed from any offset on is refused, or loses no dirty block", () => {
   const { bytes } = region(9);
   for (let from = 0; from < bytes.length; from += 512) {
     const cut = bytes.slice();
@@ -158,7 +159,7 @@ Deno.test("zeroes from anywhere on are refused, or everything counts as written"
   }
 });
 
-Deno.test("foreign metadata are refused by name, size and version", () => {
+Deno.test("metadata with the wrong volume name, log size or layout version is refused", () => {
   const { bytes } = region(0);
   const { superblock } = readMetadata(bytes, EXPECTED);
   const as = (change: Partial<typeof superblock>) => {

@@ -22,7 +22,7 @@ function firstPage(node?: string): Uint8Array {
   return [...chunks].findLast(({ offset }) => offset === SUPERBLOCK_OFFSETS[0])!.bytes;
 }
 
-Deno.test("a replica is its node's, or of whoever it was renamed to", () => {
+Deno.test("a replica is refused only if it belongs to the peer or its owner is unknown", () => {
   const on = (owner: string | undefined, node: string, ...peers: string[]) =>
     foreignReplica({ ...(owner !== undefined && { node: owner }) }, { name: "data", node, peers });
   assert.equal(on(undefined, "a", "b"), null);
@@ -32,18 +32,18 @@ Deno.test("a replica is its node's, or of whoever it was renamed to", () => {
   assert.match(on("", "a", "b")!, /it is unknown which disk is the copy/);
 });
 
-Deno.test("a superblock names its node where older programs do not look", () => {
+Deno.test("the owner is stored in the superblock's additions, which older versions ignore", () => {
   const page = firstPage("a");
   const { superblock } = decodeSuperblock(page);
   assert.equal(superblock!.node, "a");
-  // What 4ba41b5 reads: n bytes of content, in which it refuses keys that it does not know.
+  // Release 4ba41b5 reads only these n bytes of content, and rejects unknown keys in them.
   const view = new DataView(page.buffer);
   const content = page.subarray(32, 32 + view.getUint32(24));
   assert.equal("node" in JSON.parse(new TextDecoder().decode(content)), false);
   assert.equal(decodeSuperblock(firstPage()).superblock!.node, undefined);
 });
 
-Deno.test("additions that do not fit are damage, not a superblock", () => {
+Deno.test("a superblock whose additions extend past its page is rejected", () => {
   const page = encodeSuperblock(decodeSuperblock(firstPage("a")).superblock!, 2);
   new DataView(page.buffer).setUint32(28, META_PAGE_BYTES);
   assert.equal(decodeSuperblock(page).error, "wrong checksum");

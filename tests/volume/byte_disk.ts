@@ -1,16 +1,16 @@
 /**
- * A disk of bytes with a volatile cache, on which metadata stand behind the data as on a real one, and
- * which can stop at any operation: a volume without connections.
+ * A byte-accurate disk with a volatile cache, for one volume without connections. Internal metadata
+ * follows the data as on a real disk, and a crash can be simulated at any operation.
  */
 import { internalMetadataOffset, LOG_OFFSET } from "../../src/volume/disk/layout.ts";
 import { locateRegion } from "../../src/volume/disk/locate.ts";
 import type { VolumeIo, VolumeReport } from "../../src/volume/types.ts";
 import type { ControlMessage } from "../../src/wire/link_frames.ts";
 
-/** Sector that is written wholly or not at all. */
+/** The unit that is written atomically. */
 const SECTOR = 512;
 
-/** One place for bytes. */
+/** The content of one device, both with and without its unflushed writes. */
 class Platter {
   cache: Uint8Array;
   stable: Uint8Array;
@@ -27,26 +27,26 @@ class Platter {
 }
 
 interface Operation {
-  /** Bytes that it writes, and where; null: a flush. */
+  /** The write to perform, or null for a flush. */
   readonly write: { place: Platter; offset: number; bytes: Uint8Array; durable: boolean } | null;
   readonly tag: number;
 }
 
-/** A disk under one volume, whole or stopped at an operation. */
+/** Queues the I/O of a volume, so that a test can execute it step by step. */
 export class ByteDisk implements VolumeIo {
   readonly data: Platter;
   readonly meta: Platter;
   readonly internal: boolean;
-  /** Where the region begins on `meta`. */
+  /** The offset of the metadata region in `meta`. */
   metaStart = 0;
-  /** Bytes of data for which it was asked for room. */
+  /** The size from the last call of `room`, which the agent would keep in its state file. */
   #next = 0;
   done: (tag: number, errno: number) => void = () => {};
   #operations: Operation[] = [];
   readonly answers = new Map<number, number>();
   readonly said: ControlMessage[] = [];
   reported: VolumeReport | null = null;
-  /** Bytes that a client writes, by buffer. */
+  /** The data of client writes, by buffer handle. */
   readonly buffers = new Map<number, Uint8Array>();
 
   constructor(data: Uint8Array, meta: Uint8Array | null) {
@@ -55,7 +55,7 @@ export class ByteDisk implements VolumeIo {
     this.internal = meta === null;
   }
 
-  /** Whether something is to be done. */
+  /** Whether any operation is queued. */
   get busy(): boolean {
     return this.#operations.length > 0;
   }
@@ -69,8 +69,8 @@ export class ByteDisk implements VolumeIo {
   }
 
   /**
-   * What is found after a crash now: the first sectors of the operation under way are done, and with
-   * `power` what was not flushed is lost.
+   * Returns the disk as a crash would leave it, with only the first `sectors` of the current write
+   * done. With `power`, unflushed writes are lost.
    */
   crashed(sectors: number, power: boolean): ByteDisk {
     const write = this.#operations[0]?.write;
@@ -85,8 +85,8 @@ export class ByteDisk implements VolumeIo {
   }
 
   /**
-   * Finds the region, for a configuration that says `size`, and a replica that had `last`, or what there
-   * was room for; and reads it.
+   * Locates and reads the metadata region as the agent does, from the configured `size` and the
+   * `last` known size.
    */
   open(size: number, last: number): Uint8Array {
     const read = (offset: number) => this.data.cache.slice(offset, offset + LOG_OFFSET);

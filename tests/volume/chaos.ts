@@ -1,6 +1,6 @@
 /**
- * One random life of a replicated volume: writes, flushes, crashes, power losses, broken links,
- * takeovers at any moment; then peace, in which it must heal.
+ * A randomized run of a replicated volume, with writes, flushes, crashes, power failures, link
+ * failures and failovers at any moment. The faults then stop, and the volume must recover.
  */
 
 import { readMetadata } from "../../src/volume/disk/format.ts";
@@ -10,35 +10,41 @@ import { DISK_TIMEOUT } from "./fake_disk.ts";
 import { type Request, World, type WorldOptions } from "./harness.ts";
 import { Cluster, History } from "./register.ts";
 
-/** How wild a run is. */
+/** Selects the kinds of faults in a run. */
 export interface ChaosOptions extends WorldOptions {
   readonly seed: number;
   readonly steps: number;
   readonly power: boolean;
-  /** Disks fail, fill up, and cannot read, one at a time. */
+  /** One disk at a time fails, fills up or returns read errors. */
   readonly disks?: boolean;
-  /** Disks answer nothing for a while, and may count as failed for it. */
+  /** Disks hang for a while, sometimes beyond their timeout. */
   readonly hangs?: boolean;
-  /** An operator verifies, disconnects and connects; agents start without the other replica configured. */
+  /** An operator runs random commands, and agents sometimes start without a configured peer. */
   readonly operator?: boolean;
-  /** The volume is given more room now and then, on one node before the other. */
+  /** The configured size increases at random, on one node at a time. */
   readonly grows?: boolean;
-  /** Check every member of the in-sync set all the time, not only what a client can see. */
+  /**
+   * Check the disk of every member of the in-sync set after each step, in addition to what clients
+   * see.
+   */
   readonly strict?: boolean;
   /** Called before each step, to add events of its own. */
   readonly onStep?: (world: World, step: number) => void;
 }
 
-/** Blocks that clients write: two neighbours in each of many extents, more than the log holds. */
+/**
+ * The blocks that clients write: two adjacent ones in each extent, with more extents than the
+ * activity log holds.
+ */
 function blocksOf(extents: number): number[] {
   return Array.from({ length: extents }, (_, i) => [1024 * i + 7, 1024 * i + 8]).flat();
 }
 
-/** Extents at first, and when the volume has grown as far as it does. */
+/** The initial and the maximum size of the volume, in extents. */
 const EXTENTS = 16;
 const EXTENTS_MAX = 22;
 
-/** Runs one life: what went wrong, or null. */
+/** Performs one run. Returns a description of the first violation, or null. */
 export function chaos(options: ChaosOptions): string | null {
   const world = new World({
     extents: EXTENTS,
@@ -67,7 +73,7 @@ export function chaos(options: ChaosOptions): string | null {
   const hangs = [false, false];
   let silence = 0;
   world.diskMay = (node) => !hangs[node];
-  /** Started without a peer. */
+  /** For each node, whether it was started without a configured peer. */
   const alone = [false, false];
   let peace = false;
 
@@ -85,7 +91,7 @@ export function chaos(options: ChaosOptions): string | null {
     const kind = random.next();
     if (kind < 0.75) {
       const next = world.requests.length;
-      // The history must know of it before it can be answered.
+      // Defer an immediate answer until the write has been added to the history.
       const issued = { pending: true };
       const before = world.onAnswer;
       const early: [Request, number][] = [];
@@ -185,7 +191,7 @@ export function chaos(options: ChaosOptions): string | null {
     }
   };
 
-  /** One disk is bad, or the one that is becomes good again and its agent starts anew. */
+  /** Breaks a disk if none is broken, and otherwise may repair the broken one. */
   const disturbDisk = () => {
     const bad = world.nodes.find(({ disk }) => disk.writeError || disk.readError || disk.metaError);
     if (bad === undefined) {
@@ -221,12 +227,13 @@ export function chaos(options: ChaosOptions): string | null {
     }
   };
 
-  /** What clients have been shown does not become smaller. */
+  /** The largest size that has been served, which must never decrease. */
   let shown = 0;
   const checkSize = () => {
     for (const node of world.nodes) {
       const { report, name } = node;
-      // One that does not know yet that it was taken from shows its clients what it did before.
+      // Ignore a former Primary that has not learned of the failover, because it still has its old
+      // size.
       const owns = cluster.owns(node) && report?.epoch === cluster.register.epoch;
       if (!owns || report.role !== "Primary" || report.frozen) continue;
       if (report.size < shown) history.harm.push(`${name} serves ${report.size}, before ${shown}`);
@@ -246,7 +253,7 @@ export function chaos(options: ChaosOptions): string | null {
     if (history.harm.length > 0) return fail(`step ${step}: ${history.harm[0]}`);
   }
 
-  // Peace: everything is up, nothing new is asked for.
+  // Recovery phase: repair all faults and send no new requests.
   steps.push("PEACE");
   peace = true;
   for (const index of [0, 1]) {

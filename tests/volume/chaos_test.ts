@@ -1,4 +1,4 @@
-/** Random lives of a volume; a failing one is replayed by its seed. */
+/** Runs the randomized volume test of `chaos.ts`. A failure can be reproduced from its seed. */
 
 import assert from "node:assert/strict";
 import { sized } from "../size.ts";
@@ -10,19 +10,19 @@ const STRIDE = sized(7, 1);
 
 function lives(from: number, to: number, power: boolean, protocol: ReplicationProtocol = "C") {
   for (let seed = from; seed < to; seed += STRIDE) {
-    // What a member must hold at any moment is only promised by B and C.
+    // Only protocols B and C guarantee that every member has each acknowledged write.
     const strict = protocol !== "A";
     assert.equal(chaos({ seed, steps: 1500, power, strict, protocol }), null);
   }
 }
 
-Deno.test("killed agents, broken links, takeovers at any moment: nothing acknowledged is lost", () =>
+Deno.test("no acknowledged write is lost through random crashes, link failures and failovers", () =>
   lives(0, 150, false));
 
-Deno.test("lost power as well: nothing flushed is lost, replicas become the same again", () =>
+Deno.test("no flushed write is lost through random power failures, and the replicas converge", () =>
   lives(1000, 1150, true));
 
-Deno.test("disks that fail, fill up or cannot read, with and without lost power", () => {
+Deno.test("the guarantees hold when disks fail, fill up or return read errors", () => {
   for (let seed = 5000; seed < 5150; seed += STRIDE) {
     const power = seed % 3 === 0;
     const onIoError = seed % 4 === 0 ? "hand-over" : "detach";
@@ -31,7 +31,7 @@ Deno.test("disks that fail, fill up or cannot read, with and without lost power"
   }
 });
 
-Deno.test("disks that hang for a while, and may count as failed for it", () => {
+Deno.test("the guarantees hold when disks hang or time out", () => {
   for (let seed = 8000; seed < 8150; seed += STRIDE) {
     const power = seed % 3 === 0;
     const onIoError = seed % 4 === 0 ? "hand-over" : "detach";
@@ -41,7 +41,7 @@ Deno.test("disks that hang for a while, and may count as failed for it", () => {
   }
 });
 
-Deno.test("a volume that grows meanwhile, with and without lost power", () => {
+Deno.test("the guarantees hold while the volume grows", () => {
   for (let seed = 6000; seed < 6120; seed += STRIDE) {
     const options = {
       seed,
@@ -54,10 +54,11 @@ Deno.test("a volume that grows meanwhile, with and without lost power", () => {
   }
 });
 
-Deno.test("protocol B keeps the same promises", () => lives(2000, 2040, false, "B"));
+Deno.test("protocol B loses no acknowledged write through random faults", () =>
+  lives(2000, 2040, false, "B"));
 
-Deno.test("an operator verifies and disconnects, and a configuration without the peer is tried", () => {
-  // 70030: killed as one of two, it was started as the only replica, and then as one of two again.
+Deno.test("the guarantees hold with random operator commands and starts without a configured peer", () => {
+  // In seed 70030, a replica crashes, starts without its peer, and then starts with it again.
   for (let seed = 70_000; seed < 70_080; seed += sized(5, 1)) {
     const options = { seed, steps: 1500, power: seed % 3 === 0, strict: true, operator: true };
     assert.equal(chaos(options), null);

@@ -1,10 +1,11 @@
-/** A replica whose agent ends while the Primary goes on. */
+/** Tests a Secondary whose agent stops while the Primary keeps running. */
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
 import { Pair } from "./pair.ts";
 
-Deno.test("a replica that is closed begins no session, and its disk stays as it is", () => {
-  // Breaks when the Primary dials again at once, and the end of the Worker cuts a write off: a failed disk.
+Deno.test("a closed replica accepts no new session and does not change its superblock", () => {
+  // Breaks when the Primary reconnects immediately, and the Worker's exit aborts a write, which is
+  // reported as a disk failure.
   const pair = Pair.settled();
   pair.world.nodes[1].volume!.order({ type: "close" });
   pair.settle(50, []);

@@ -1,4 +1,6 @@
-/** What is compared and copied after a Primary's crash: the extents of its log, and no more. */
+/**
+ * Tests that only the extents in the activity log are resynchronized after a Primary has crashed.
+ */
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
 import { Pair } from "./pair.ts";
@@ -7,10 +9,10 @@ const EXTENT = 1024;
 
 for (const taker of [0, 1]) {
   const who = taker === 0 ? "it takes again itself" : "its peer takes";
-  Deno.test(`a Primary is killed with writes in three extents, ${who}: these are dirty, no more`, () => {
+  Deno.test(`after a Primary crashes and ${who}, exactly the extents in its activity log are dirty`, () => {
     const pair = Pair.settled();
     const [alpha, beta] = pair.world.nodes;
-    // Written, flushed and driven out of the log long ago: it holds twelve extents of sixteen.
+    // Write and flush all sixteen extents. The log holds only twelve, so some are evicted.
     for (let extent = 0; extent < 16; extent++) {
       pair.world.request(0, RequestKind.Write, extent * EXTENT + 3);
       pair.settle(30);

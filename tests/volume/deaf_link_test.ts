@@ -1,4 +1,4 @@
-/** A link that carries small frames and no large ones, as when a switch takes only shorter packets. */
+/** Tests a link that carries small frames but drops large ones, as with an MTU mismatch. */
 import assert from "node:assert/strict";
 import { replicaWait } from "../../src/config/ties/resource_times.ts";
 import { RequestKind } from "../../src/volume/types.ts";
@@ -6,7 +6,7 @@ import { FrameKind } from "../../src/wire/link_frames.ts";
 import { isFrame } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
-Deno.test("a member that cannot be sent a write is given up, however often it connects again", () => {
+Deno.test("a member that receives no writes is removed from the in-sync set, although it keeps reconnecting", () => {
   const pair = Pair.settled({ timeout: 2000 });
   pair.world.request(0, RequestKind.Write, 1);
   pair.settle(100);
@@ -18,7 +18,7 @@ Deno.test("a member that cannot be sent a write is given up, however often it co
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
 });
 
-Deno.test("a stop gives such a member up within twice the timeout, and is clean", () => {
+Deno.test("a demotion removes a member that receives no writes within twice the timeout, and ends cleanly", () => {
   const pair = Pair.settled({ timeout: 2000 });
   pair.world.request(0, RequestKind.Write, 1);
   pair.settle(100);
@@ -31,8 +31,8 @@ Deno.test("a stop gives such a member up within twice the timeout, and is clean"
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
 });
 
-Deno.test("a resync that never gets on is tried ever more rarely", () => {
-  // Breaks when the journal holds nothing but its attempts.
+Deno.test("a resync that makes no progress is retried with growing delays", () => {
+  // Breaks when the retries flood the event log.
   const pair = Pair.settled({ timeout: 2000 });
   const [alpha] = pair.world.nodes;
   pair.world.setLink(false);

@@ -6,7 +6,7 @@ import fc from "../property.ts";
 
 const BLOCK = 4096;
 
-Deno.test("dirty extents say of every byte what the bitmap says of its block", () => {
+Deno.test("the dirty extents of any range match the bitmap", () => {
   const blocks = 300;
   const runs = fc.array(
     fc.record({ first: fc.nat(blocks - 1), count: fc.integer({ min: 1, max: 40 }) }),
@@ -40,13 +40,13 @@ Deno.test("dirty extents say of every byte what the bitmap says of its block", (
   }));
 });
 
-Deno.test("an extent longer than 32 bits is cut", () => {
+Deno.test("an extent whose length exceeds 32 bits is split", () => {
   const size = 2 ** 40;
   const bitmap = new DirtyBitmap(geometry(size, 67), 0);
   const extents = new Uint32Array(8);
   assert.equal(dirtyExtents(bitmap, 0, size, extents, 4), 4);
   assert.deepEqual([...extents], Array.from({ length: 4 }, () => [2 ** 32 - BLOCK, 0]).flat());
-  // Also the first ends at a block, so that the others begin at one.
+  // An unaligned first extent ends at a block boundary, so the following ones are aligned.
   dirtyExtents(bitmap, 100, size / 2, extents, 2);
   assert.deepEqual([extents[0], extents[2]], [2 ** 32 - BLOCK - 100, 2 ** 32 - BLOCK]);
 });

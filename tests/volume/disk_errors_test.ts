@@ -1,4 +1,4 @@
-/** Disks that fail, fill up, or cannot read a block: what a pair of replicas makes of it. */
+/** Tests how two replicas handle disks that fail, fill up or have unreadable blocks. */
 import assert from "node:assert/strict";
 import { diskErrorText } from "../../src/volume/disk/disk_error.ts";
 import { RequestKind } from "../../src/volume/types.ts";
@@ -23,13 +23,13 @@ function failing(
   return pair;
 }
 
-Deno.test("any error of a disk has words, and says where to look", () => {
+Deno.test("both known and unknown disk errors are described with their errno", () => {
   assert.match(diskErrorText(22), /^the disk rejected the request\. .* \(errno 22\)$/);
   assert.match(diskErrorText(1), /read-only/);
   assert.match(diskErrorText(999), /^unexpected disk error\. .* \(errno 999\)$/);
 });
 
-Deno.test("a Primary whose disk fails goes on through its peer, and has left the set first", () => {
+Deno.test("a Primary whose disk fails leaves the in-sync set, and then serves from its peer", () => {
   const pair = failing();
   const [alpha, beta] = pair.world.nodes;
   const before = pair.world.request(0, Write, 7);
@@ -57,7 +57,7 @@ Deno.test("a Primary whose disk fails goes on through its peer, and has left the
   assert.equal(pair.dirtyOnDisk(1), pair.world.layout.blocks, "beta's bits must name all of alpha");
 });
 
-Deno.test("what a replica's failed flush took with it is copied when the disk works again", () => {
+Deno.test("writes lost in a Secondary's failed flush are resynchronized when its disk works again", () => {
   const pair = Pair.settled({ volatileCache: true });
   const [alpha, { disk }] = pair.world.nodes;
   const write = pair.world.request(0, Write, 8);
@@ -67,7 +67,7 @@ Deno.test("what a replica's failed flush took with it is copied when the disk wo
   const flush = pair.world.request(0, Flush);
   pair.settle(4000);
   assert.equal(flush.answered, 0);
-  // The kernel says once that it could not write, and forgets the data.
+  // After reporting a writeback error once, the kernel drops the data.
   for (const block of disk.cache.keys()) disk.cache.set(block, disk.stable.get(block) ?? 0);
   disk.writeError = 0;
   pair.fail(1, false);
@@ -77,8 +77,9 @@ Deno.test("what a replica's failed flush took with it is copied when the disk wo
   assert.equal(disk.get(8), alpha.disk.get(8));
 });
 
-Deno.test("metadata that cannot be written cost no data, but on the disk of the data", () => {
-  // Breaks when such a replica passes for one that lost its cache, and another that did is preferred.
+Deno.test("a failed metadata write makes the replica unclean only if the metadata is on the data disk", () => {
+  // Breaks when an intact replica counts as having lost its cache, so that one which really has
+  // lost it may be preferred.
   for (const internalMetadata of [false, true]) {
     const options = { onIoError: "hand-over", volatileCache: true, internalMetadata } as const;
     const pair = Pair.settled(options);
@@ -95,7 +96,7 @@ Deno.test("metadata that cannot be written cost no data, but on the disk of the 
   }
 });
 
-Deno.test("a diskless Primary hands over clean, and its disk comes back whole", () => {
+Deno.test("a diskless Primary is demoted cleanly, and its repaired disk is resynchronized", () => {
   const pair = failing();
   const [alpha, beta] = pair.world.nodes;
   const write = pair.world.request(0, Write, 7, 3);
@@ -107,7 +108,7 @@ Deno.test("a diskless Primary hands over clean, and its disk comes back whole", 
   pair.cluster.release(alpha);
   pair.settle(50);
   pair.take(1);
-  // The disk works again, and holds what it held: far less than beta.
+  // Alpha's disk works again, but lacks the writes that only beta received.
   pair.world.crash(0, false);
   Object.assign(alpha.disk, { writeError: 0, metaError: 0 });
   pair.restart(0);
@@ -117,7 +118,7 @@ Deno.test("a diskless Primary hands over clean, and its disk comes back whole", 
   assert.equal(beta.report!.peers[0]!.outOfSyncBytes, 0);
 });
 
-Deno.test("the link of a diskless Primary may break: it waits for its peer, and nothing is lost", () => {
+Deno.test("a diskless Primary holds requests while its link is down, and completes them afterwards", () => {
   const pair = failing();
   pair.world.request(0, Write, 7);
   pair.settle(300);
@@ -136,15 +137,16 @@ Deno.test("the link of a diskless Primary may break: it waits for its peer, and 
   assert.deepEqual(pair.cluster.register.upToDate, ["bbbbbbbb"]);
 });
 
-Deno.test("a peer that loses power on the way takes what it had answered with it: it is not acknowledged", () => {
-  // Breaks when a diskless Primary goes by answers from before its peer was the only one that counts.
+Deno.test("a write is not acknowledged if the peer loses it in a power failure during the detach", () => {
+  // Breaks when a diskless Primary relies on an acknowledgement from before its peer became the
+  // only member.
   const pair = failing({ volatileCache: true });
   const write = pair.world.request(0, Write, 7);
   pair.world.run(50);
   assert.equal(pair.world.nodes[1].disk.get(7), write.value, "the peer has it in its cache");
   assert.ok(pair.cluster.proposals.length > 0, "alpha asks to leave the set");
   pair.fail(1, true);
-  // Chosen by others, before alpha has missed its peer.
+  // The removal of alpha is chosen although beta is already down.
   pair.settle(100, [0]);
   assert.deepEqual(pair.cluster.register.upToDate, ["bbbbbbbb"]);
   assert.equal(write.answered, null);
@@ -154,7 +156,7 @@ Deno.test("a peer that loses power on the way takes what it had answered with it
   assert.equal(write.answered, null, "nobody holds it");
 });
 
-Deno.test("it is killed on the way: a peer that was not asked yet takes over with all of it", () => {
+Deno.test("if the Primary crashes during the detach, its peer takes over with all acknowledged writes", () => {
   const pair = failing();
   const acknowledged = pair.world.requests.filter((one) => one.answered === 0);
   const write = pair.world.request(0, Write, 7);
@@ -176,7 +178,7 @@ Deno.test("it is killed on the way: a peer that was not asked yet takes over wit
   }
 });
 
-Deno.test("with on_io_error = hand-over, or a peer behind, it acknowledges nothing more", () => {
+Deno.test("after a disk failure, nothing is acknowledged if on_io_error is hand-over or the peer is out of sync", () => {
   for (const behind of [false, true]) {
     const pair = Pair.settled({ onIoError: behind ? "detach" : "hand-over" });
     if (behind) {
@@ -194,11 +196,11 @@ Deno.test("with on_io_error = hand-over, or a peer behind, it acknowledges nothi
   }
 });
 
-Deno.test("protocol A: what only the failed disk holds never passes for flushed", () => {
+Deno.test("under protocol A, a FLUSH is not acknowledged if only the failed disk has an earlier write", () => {
   const pair = Pair.settled({ protocol: "A", onIoError: "detach" });
   const [alpha, beta] = pair.world.nodes;
   const filter = pair.world.filter;
-  // The link is silent, and nobody has noticed yet.
+  // The link stops delivering frames, and neither side has noticed yet.
   pair.world.filter = () => false;
   const early = pair.world.request(0, Write, 7);
   pair.settle(50);
@@ -221,7 +223,7 @@ Deno.test("protocol A: what only the failed disk holds never passes for flushed"
   );
 });
 
-Deno.test("a peer that lost its cache stands in no more: a FLUSH would cover what is gone", () => {
+Deno.test("a diskless Primary stops serving and acknowledges no FLUSH after its peer has lost its cache", () => {
   const pair = failing({ volatileCache: true });
   const [alpha] = pair.world.nodes;
   const first = pair.world.request(0, Write, 7);
@@ -236,7 +238,7 @@ Deno.test("a peer that lost its cache stands in no more: a FLUSH would cover wha
   assert.equal(alpha.report!.throughPeer, false, "the group must move, not wait here");
 });
 
-Deno.test("a block that cannot be read comes from the peer and is written back", () => {
+Deno.test("an unreadable block is fetched from the peer and rewritten locally", () => {
   for (const onIoError of ["detach", "hand-over"] as const) {
     const pair = Pair.settled({ onIoError });
     const [alpha] = pair.world.nodes;
@@ -264,8 +266,8 @@ Deno.test("a block that cannot be read comes from the peer and is written back",
   }
 });
 
-Deno.test("of a block that cannot be read, a part comes from the peer, and the whole is written back", () => {
-  // Breaks when the part is written back: the disk would have to read the rest of the block.
+Deno.test("reading a part of a bad block repairs the whole block", () => {
+  // Breaks when only the part is rewritten, which makes the disk read the rest of the bad block.
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
   const write = pair.world.request(0, Write, 40);
@@ -278,7 +280,7 @@ Deno.test("of a block that cannot be read, a part comes from the peer, and the w
   assert.equal(alpha.disk.badBlocks.size, 0);
 });
 
-Deno.test("what no replica can read is an I/O error for that client alone", () => {
+Deno.test("a read that fails on both replicas returns EIO and does not affect other requests", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha, beta] = pair.world.nodes;
   const write = pair.world.request(0, Write, 3);
@@ -298,7 +300,7 @@ Deno.test("what no replica can read is an I/O error for that client alone", () =
   assert.equal(pair.cluster.register.upToDate.length, 2);
 });
 
-Deno.test("an unreadable block waits for a member that is away, until it has left the set", () => {
+Deno.test("a failed read waits for a disconnected member, and returns EIO once that member is removed", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
   pair.world.setLink(false);
@@ -311,7 +313,7 @@ Deno.test("an unreadable block waits for a member that is away, until it has lef
   assert.equal(read.answered, EIO);
 });
 
-Deno.test("a full disk: the Primary detaches; a sole one waits for room and loses nothing", () => {
+Deno.test("a Primary with a full disk detaches it, but a sole replica waits for free space", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   pair.world.nodes[0].disk.writeError = ENOSPC;
   const first = pair.world.request(0, Write, 3);
@@ -355,7 +357,7 @@ Deno.test("a Secondary whose disk fails or fills up never stops the Primary", ()
   }
 });
 
-Deno.test("a peer that does not know DETACH is not asked", () => {
+Deno.test("a Primary does not detach its disk if the peer's protocol version lacks DETACH", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
   const connected = alpha.volume!.connected.bind(alpha.volume);
@@ -371,7 +373,10 @@ Deno.test("a peer that does not know DETACH is not asked", () => {
   assert.equal(alpha.report!.throughPeer, false);
 });
 
-/** Beta is behind by 600 blocks, three of which alpha cannot read. */
+/**
+ * Returns a pair that is resynchronizing 600 blocks to beta, of which alpha cannot read the `bad`
+ * ones.
+ */
 function unreadableSource(bad: readonly number[]): Pair {
   const pair = Pair.settled({ onIoError: "detach", extents: 4 });
   const [alpha] = pair.world.nodes;
@@ -385,8 +390,8 @@ function unreadableSource(bad: readonly number[]): Pair {
   return pair;
 }
 
-Deno.test("a resync copies all but what its source cannot read, and ends when that is written anew", () => {
-  // Breaks when a latent read error on the only good replica takes the whole disk from its clients.
+Deno.test("a resync skips unreadable blocks, and finishes once they are overwritten or readable", () => {
+  // Breaks when a latent read error makes the only up-to-date replica stop serving.
   const pair = unreadableSource([1003, 1004, 1400]);
   const [alpha, beta] = pair.world.nodes;
   assert.equal(alpha.report!.disk, "UpToDate");
@@ -402,7 +407,7 @@ Deno.test("a resync copies all but what its source cannot read, and ends when th
   pair.settle(11_000);
   assert.equal(anew.answered, 0);
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 4096);
-  // The last one can be read at another attempt.
+  // The remaining block becomes readable, and a retry copies it.
   alpha.disk.badBlocks.clear();
   pair.settle(15_000);
   assert.equal(alpha.report!.peers[0]!.connection, "Connected");
@@ -414,13 +419,13 @@ Deno.test("a resync copies all but what its source cannot read, and ends when th
   assert.equal(stalled.length, 0, "what is stuck is not begun anew over and over");
 });
 
-Deno.test("a disk with very many unreadable blocks has failed", () => {
+Deno.test("a disk is considered failed when a resync finds 300 unreadable blocks", () => {
   const bad = Array.from({ length: 300 }, (_, i) => 1000 + 2 * i);
   const pair = unreadableSource(bad);
   assert.equal(pair.world.nodes[0].report!.disk, "Diskless");
 });
 
-Deno.test("a member that lost its cache and cannot be given all back leaves the set: no FLUSH waits for ever", () => {
+Deno.test("a member whose resync is stuck on an unreadable block is removed, so that a FLUSH completes", () => {
   const pair = Pair.settled({ onIoError: "detach", volatileCache: true });
   const [alpha] = pair.world.nodes;
   const write = pair.world.request(0, Write, 7, 3);
@@ -437,8 +442,9 @@ Deno.test("a member that lost its cache and cannot be given all back leaves the 
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 4096);
 });
 
-Deno.test("an unreadable block, a write behind its read, and a member that lost its cache do not wait for each other", () => {
-  // Breaks when a read waits for the end of a resync whose batch waits for the write behind it.
+Deno.test("a failed read, a later write and a resync of the same block do not deadlock", () => {
+  // Breaks when the read waits for the resync, the resync for the write, and the write for the
+  // read.
   const pair = Pair.settled({ onIoError: "detach", volatileCache: true });
   const [alpha] = pair.world.nodes;
   pair.world.request(0, Write, 7);

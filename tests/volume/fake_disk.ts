@@ -1,38 +1,40 @@
-/** A disk in memory with a volatile cache, and the chance that decides what a power loss takes. */
+/** An in-memory disk with a volatile cache, of which a power failure loses a random part. */
 
 import type { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { EXTENT_BYTES, LOG_OFFSET } from "../../src/volume/disk/layout.ts";
 import { locateRegion } from "../../src/volume/disk/locate.ts";
 import type { WorldOptions } from "./world_types.ts";
 
-/** Bytes of a block. */
 export const BLOCK = 4096;
-/** Blocks that hold so many bytes. */
+/** The number of blocks needed for this many bytes. */
 export const blocksOf = (bytes: number) => Math.ceil(bytes / BLOCK);
-/** A disk that is silent for so long hangs, milliseconds. */
+/** The volume's `diskTimeout`, in milliseconds. */
 export const DISK_TIMEOUT = 30_000;
 
-/** One value per block: that of the write that last touched it; 0: never written. */
+/** Stores one number per block, which identifies the last write to it. Unwritten blocks hold 0. */
 export class FakeDisk {
   readonly cache = new Map<number, number>();
   readonly stable = new Map<number, number>();
   readonly volatileCache: boolean;
-  /** From where the region began at first; it may have moved since. */
+  /**
+   * The bytes from the initial start of the metadata region, which a resize may have moved further
+   * back.
+   */
   metadata: Uint8Array;
-  /** Where it begins now. */
+  /** The current offset of the region in `metadata`. */
   #start = 0;
-  /** Bytes of the volume at first. */
+  /** The initial size of the volume in bytes. */
   readonly size: number;
-  /** The metadata stand behind the data. */
+  /** Whether the metadata follows the data on the same disk. */
   readonly internal: boolean;
-  /** What is missing when the volume is to grow; null: nothing. */
+  /** The problem that `room` reports, or null if there is space to grow. */
   missing: string | null = null;
-  /** errno for every data write, and every read, from now on. */
+  /** If not 0, all data writes fail with this errno. `readError` does the same for reads. */
   writeError = 0;
   readError = 0;
-  /** Blocks that cannot be read until they are written anew. */
+  /** Blocks that cannot be read until they are overwritten. */
   readonly badBlocks = new Set<number>();
-  /** errno for every metadata write from now on. */
+  /** If not 0, all metadata writes fail with this errno. */
   metaError = 0;
   discardError = 0;
 
@@ -47,7 +49,7 @@ export class FakeDisk {
     this.internal = internalMetadata;
   }
 
-  /** Finds the metadata region, for a configuration that gives the volume so many bytes. */
+  /** Locates the metadata region for a configured size of `wanted` bytes. */
   region(wanted: number): Uint8Array {
     const { metadata, size: first } = this;
     const read = (offset: number) => metadata.subarray(offset - first, offset - first + LOG_OFFSET);
@@ -57,7 +59,7 @@ export class FakeDisk {
     return metadata.subarray(this.#start);
   }
 
-  /** Writes into the region where it was found. */
+  /** Writes at an offset relative to the region that `region` last located. */
   writeMetadata(bytes: Uint8Array, offset: number): void {
     this.metadata.set(bytes, this.#start + offset);
   }
@@ -75,13 +77,16 @@ export class FakeDisk {
   get(block: number): number {
     return this.cache.get(block) ?? 0;
   }
-  /** errno of reading so many blocks. */
+  /** The errno with which a read of these blocks fails, or 0. */
   readErrno(first: number, blocks: number): number {
     if (this.readError !== 0) return this.readError;
     for (let i = 0; i < blocks; i++) if (this.badBlocks.has(first + i)) return 5;
     return 0;
   }
-  /** errno of changing this range. Of a block that is changed in part the rest must be read. */
+  /**
+   * The errno with which the disk rejects this change, or 0. A partial write to a bad block fails,
+   * because it must read the rest.
+   */
   refusal(what: string, offset: number, length: number): number {
     if (what === "discard" && this.discardError !== 0) return this.discardError;
     return length % BLOCK !== 0 && this.badBlocks.has(Math.floor(offset / BLOCK)) ? 5 : 0;
@@ -93,7 +98,7 @@ export class FakeDisk {
     if (this.internal && at >= 0) this.metadata.fill(0, at, at + BLOCK);
     if (durable || !this.volatileCache) this.stable.set(block, value);
   }
-  /** Loses some of what was not stable: true if anything was lost. */
+  /** Drops a random subset of the unflushed writes. Returns true if any was lost. */
   losePower(random: SeededRandom): boolean {
     let lost = false;
     for (const [block, value] of this.cache) {

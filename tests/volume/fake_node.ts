@@ -4,7 +4,7 @@ import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
 import type { Volume } from "../../src/volume/volume.ts";
 import type { FakeDisk } from "./fake_disk.ts";
 
-/** A frame on its way: a control frame, or a header with the values it carries. */
+/** A frame in transit: either a control frame, or a data header with its block values. */
 export interface Message {
   readonly control?: Uint8Array;
   readonly header?: Uint8Array;
@@ -12,7 +12,7 @@ export interface Message {
   readonly values?: readonly number[];
 }
 
-/** A connection; `queues[n]` is what goes to node n. */
+/** A connection between the nodes. `queues[n]` holds the frames in transit to node n. */
 export class Connection {
   readonly dialer: number;
   readonly queues: [Message[], Message[]] = [[], []];
@@ -22,21 +22,23 @@ export class Connection {
   }
 }
 
-/** A node of the world. */
+/** One simulated node, with its disk and its volume. */
 export class FakeNode {
   readonly index: number;
   readonly name: string;
   readonly replicaId: string;
   disk: FakeDisk;
-  /** Bytes that this node's configuration gives the volume. */
+  /** The size of the volume in this node's configuration, in bytes. */
   wanted: number;
   volume: Volume | null = null;
   report: VolumeReport | null = null;
-  /** Counts runs: what belongs to an earlier one is not delivered. */
+  /**
+   * Increases with each start and crash, so that events for an earlier agent process are dropped.
+   */
   life = 0;
-  /** No other replica is configured for this run. */
+  /** Whether the agent was started without a configured peer. */
   alone = false;
-  /** Its disk may have lost its cache in the last run. */
+  /** Whether the disk may have lost its cache in the previous run. */
   cacheLost = false;
   /** Why the next start believes that another program has used the disk. */
   changed: string | null = null;
@@ -54,7 +56,7 @@ export class FakeNode {
     this.disk = disk;
     this.wanted = disk.size;
   }
-  /** What its volume is told of them. */
+  /** The fields of `VolumeInit` that describe the size and the layout. */
   get sizes(): { size: number; internalMetadata: boolean } {
     return { size: this.wanted, internalMetadata: this.disk.internal };
   }
@@ -64,7 +66,7 @@ export class FakeNode {
     this.changed = null;
     return { cacheLost, ...(changed !== null && { changed }) };
   }
-  /** The configuration gives the volume so many bytes from now on. */
+  /** Changes the configured size, and notifies the volume if it is running. */
   resize(size: number): void {
     this.wanted = size;
     this.volume?.order({ type: "resize", size });

@@ -15,11 +15,11 @@ const SMALL = 4.5 * MIB;
 const LARGE = 5 * MIB;
 const SLOTS = 12;
 const LAYOUT = geometry(SMALL, SLOTS);
-/** Somebody's leftovers, where the volume is to grow. */
+/** The byte that initially fills the space into which the volume grows. */
 const GARBAGE = 0xee;
 const RECORD = { generation: "g", upToDate: ["r"] };
 
-/** Data of this size: as they were before the growth, with what was written since. */
+/** The expected content: the original data, zeroes in the new space, and the `written` blocks. */
 function expected(size: number, written: ReadonlyMap<number, number>): Uint8Array {
   const data = new Uint8Array(size);
   for (let block = 0; block < size / BLOCK; block++) {
@@ -29,7 +29,10 @@ function expected(size: number, written: ReadonlyMap<number, number>): Uint8Arra
   return data;
 }
 
-/** A disk with a replica that was killed while block 1100 was written, and lacks block 100 of its peer. */
+/**
+ * Builds the disk of a crashed replica, with block 1100 covered by its activity log and block 100
+ * dirty.
+ */
 function killed(internal: boolean): ByteDisk {
   const data = new Uint8Array(LARGE + MIB).fill(GARBAGE);
   data.set(expected(SMALL, new Map()));
@@ -58,7 +61,7 @@ function killed(internal: boolean): ByteDisk {
   return new ByteDisk(data, internal ? null : region);
 }
 
-/** Opens what is on the disk, as an agent does whose configuration says `size`. */
+/** Opens the replica on the disk with the configured `size`. */
 function open(disk: ByteDisk, size: number, peers: readonly string[]): Volume {
   const volume = openVolume(
     disk,
@@ -93,7 +96,7 @@ function rest(disk: ByteDisk): void {
   while (disk.busy) disk.step();
 }
 
-/** Data are as they were, and what is new is zero. */
+/** Asserts that the old data is intact and that the new space is zeroed. */
 function check(disk: ByteDisk, size: number, written: ReadonlyMap<number, number>): void {
   const data = disk.data.cache.subarray(0, size);
   const wanted = expected(size, written);
@@ -102,7 +105,10 @@ function check(disk: ByteDisk, size: number, written: ReadonlyMap<number, number
   assert.fail(`block ${Math.floor(wrong / BLOCK)} has ${data[wrong]}, not ${wanted[wrong]}`);
 }
 
-/** Runs `grow` on a fresh disk, cut at every operation in every way; `look` judges what is found. */
+/**
+ * Runs `grow` repeatedly, simulating each kind of crash at each disk operation. `look` checks every
+ * resulting disk.
+ */
 function cutEverywhere(
   internal: boolean,
   grow: (disk: ByteDisk) => void,
@@ -136,7 +142,7 @@ const HELLO = {
 
 for (const internal of [true, false]) {
   const where = internal ? "behind its data" : "of their own";
-  Deno.test(`a replica with metadata ${where} grows for its Primary, cut at every write`, () => {
+  Deno.test(`a Secondary with ${where} metadata survives a crash at any write while it grows`, () => {
     const follow = (disk: ByteDisk) => {
       const volume = open(disk, LARGE, ["beta"]);
       rest(disk);
@@ -146,9 +152,9 @@ for (const internal of [true, false]) {
     };
     let larger = 0;
     const steps = cutEverywhere(internal, follow, (found) => {
-      // An agent that is started with the former configuration must not find a former state.
+      // An agent that still has the old size configured must not find outdated metadata.
       const small = found.open(SMALL, SMALL);
-      // Nor one whose configuration has gone on since, none.
+      // An agent with an even larger size configured must still find the metadata.
       const further = found.open(LARGE + MIB, SMALL);
       const region = found.open(LARGE, SMALL);
       assert.deepEqual(further.subarray(0, BLOCK), region.subarray(0, BLOCK));
@@ -162,7 +168,7 @@ for (const internal of [true, false]) {
       assert.ok(bitmaps[0]!.has(100) && bitmaps[0]!.has(1100) && !bitmaps[0]!.has(99));
       const volume = follow(found);
       rest(found);
-      // Declined while it grew: the Primary comes again.
+      // The first HELLO may have been declined while the replica grew, so the Primary retries.
       volume.control(0, HELLO);
       rest(found);
       assert.equal(found.said.at(-1)!.type, "DIRTY");
@@ -172,7 +178,7 @@ for (const internal of [true, false]) {
     assert.ok(larger > 5 && steps >= (internal ? 20 : 4), `${larger} of ${steps} steps`);
   });
 
-  Deno.test(`a single replica with metadata ${where} grows under its clients, cut at every write`, () => {
+  Deno.test(`a single replica with ${where} metadata survives a crash at any write while it grows under load`, () => {
     const grow = (disk: ByteDisk) => {
       const volume = open(disk, LARGE, []);
       rest(disk);
@@ -192,7 +198,8 @@ for (const internal of [true, false]) {
       const region = found.open(LARGE, SMALL);
       const { logExtents, damage } = readMetadata(region, { volume: "data", size: LARGE });
       assert.deepEqual(damage, []);
-      // Whatever reached the disk is named by the log, wherever that is.
+      // A write that has reached the disk must be in the activity log, at its old or its new
+      // location.
       const reached = found.data.cache[1100 * BLOCK] === 250;
       if (reached) assert.deepEqual(logExtents, [1]);
       if (reached) logged++;

@@ -1,6 +1,6 @@
 /**
- * Two replicas in memory: disks with volatile caches, a link with sessions, a register, clients; all
- * of it driven by one scheduler, so that a run is a function of its seed.
+ * Simulates two replicas in memory, with volatile disk caches, a replication link and clients. One
+ * scheduler drives everything, so a run depends only on its seed.
  */
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import { gatherValues, valueDigest, valueSums } from "../../src/sim/hardware/block_values.ts";
@@ -32,7 +32,7 @@ import type { Pending, Request, WorldOptions } from "./world_types.ts";
 
 export type { Request, WorldOptions };
 
-/** The two replicas, their disks and what connects them. */
+/** The two replicas, their disks and their link. */
 export class World {
   readonly random: SeededRandom;
   readonly nodes: readonly [FakeNode, FakeNode];
@@ -45,16 +45,16 @@ export class World {
   #values = 0;
   #buffers = 0;
   #header = new FrameHeader();
-  /** Told of every ask of a volume, and of every answer to a client. */
+  /** Hooks for each message from a volume to the cluster, and for each answer to a client. */
   onAsk: (node: FakeNode, ask: VolumeAsk) => void = () => {};
   onAnswer: (request: Request, errno: number) => void = () => {};
-  /** A node's disk has failed to write what it had completed, and lost some of it. */
+  /** Called when a failed flush has lost writes that the node's disk had already completed. */
   onForgotten: (node: FakeNode) => void = () => {};
-  /** Lets a test drop or delay a message: false keeps it from being delivered now. */
+  /** While this returns false, a frame and all later ones to that node are held back. */
   filter: (to: number, message: ControlMessage | FrameHeader) => boolean = () => true;
-  /** Every frame delivered, for tests that count. */
+  /** Called for each frame that is delivered. */
   onDeliver: (to: number, message: ControlMessage | FrameHeader) => void = () => {};
-  /** Whether a disk operation may end now. */
+  /** While this returns false, a disk operation does not complete. */
   diskMay: (node: number, what: string) => boolean = () => true;
 
   constructor(options: WorldOptions = {}) {
@@ -66,7 +66,7 @@ export class World {
     this.nodes = [new FakeNode(0, disk(0)), new FakeNode(1, disk(1))];
   }
 
-  /** A fresh metadata region. */
+  /** Returns the metadata region of a new replica. */
   format(
     index: number,
     replicaId = index === 0 ? "aaaaaaaa" : "bbbbbbbb",
@@ -88,7 +88,10 @@ export class World {
     return region;
   }
 
-  /** Starts a node's agent; `boot`: after its machine was off; `alone`: no other replica is configured. */
+  /**
+   * Starts a node's agent. `boot` simulates a reboot first, and `alone` a configuration without a
+   * peer.
+   */
   start(index: number, boot = false, alone = false): Volume {
     const node = this.nodes[index]!;
     if (boot) node.boots++;
@@ -124,7 +127,10 @@ export class World {
     return node.volume;
   }
 
-  /** Kills a node's agent (or its power). True if acknowledged data may have been lost. */
+  /**
+   * Kills a node's agent or, with `power`, cuts its power. Returns true if completed writes were
+   * lost.
+   */
   crash(index: number, power: boolean): boolean {
     const node = this.nodes[index]!;
     node.life++;
@@ -145,7 +151,7 @@ export class World {
     return power && node.disk.losePower(this.random);
   }
 
-  /** A client's request to a node. */
+  /** Submits a client request to a node. `first` and `blocks` count blocks, not bytes. */
   request(
     index: number,
     kind: RequestKind,
@@ -184,12 +190,12 @@ export class World {
     return request;
   }
 
-  /** What a READ found. */
+  /** The block values that a READ returned. */
   dataOf(request: Request): readonly number[] {
     return this.nodes[request.node]!.buffers.get(request.buffer) ?? [];
   }
 
-  /** Cuts or mends the link between the nodes. */
+  /** Cuts or restores the link between the nodes. */
   setLink(up: boolean): void {
     this.linkUp = up;
     if (up) return;
@@ -199,7 +205,7 @@ export class World {
     }
   }
 
-  /** Does one pending thing by its place: false if it may not happen now. */
+  /** Runs the pending action at this index. Returns false if it is blocked or not due yet. */
   perform(place: number): boolean {
     const action = this.pending[place]!;
     if (action.what.startsWith("disk") && !this.diskMay(action.node, action.what)) return false;
@@ -208,7 +214,9 @@ export class World {
     return true;
   }
 
-  /** Delivers the next message to a node: false if there is none. */
+  /**
+   * Delivers the next frame to a node. Returns false if there is none or the filter holds it back.
+   */
   deliver(index: number): boolean {
     const node = this.nodes[index]!;
     const { connection } = node;
@@ -247,7 +255,7 @@ export class World {
     return true;
   }
 
-  /** Lets everything happen in order for so many milliseconds. */
+  /** Advances the time, running all pending actions and deliveries in order. */
   run(milliseconds: number): void {
     const end = this.now + milliseconds;
     while (this.now < end) {
@@ -345,13 +353,13 @@ export class World {
         );
         this.#add(node, "disk flush", () => {
           if (disk.writeError !== 0) {
-            // The kernel says once that it could not write, and forgets the data.
+            // After reporting a writeback error once, the kernel drops the data.
             if (disk.losePower(this.random)) this.onForgotten(node);
             done(tag, disk.writeError);
             return;
           }
           for (const [block, value, before] of covered) {
-            // What was complete when the flush began is stable; later writes need not be.
+            // A flush covers only the writes that had completed when it began.
             if (disk.stable.get(block) === before) disk.stable.set(block, value);
           }
           done(tag, 0);
@@ -366,7 +374,8 @@ export class World {
           disk.writeMetadata(copy, offset);
           done(tag, 0);
         }, (power) => {
-          // A killed process leaves a write done or not; lost power may tear it between sectors.
+          // If the process is killed, a write happens entirely or not at all. A power failure can
+          // tear it between sectors.
           const all = this.random.is(0.5);
           for (let at = 0; at < copy.length; at += 512) {
             if (power ? this.random.is(0.5) : all) {

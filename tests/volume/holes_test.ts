@@ -1,4 +1,4 @@
-/** The scenarios in which earlier drafts of the protocol lost data, each told as it happened. */
+/** Regression tests for scenarios in which earlier drafts of the protocol lost data. */
 import assert from "node:assert/strict";
 import { RequestKind, type VolumeReport } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
@@ -10,7 +10,9 @@ const Flush = RequestKind.Flush;
 const Read = RequestKind.Read;
 const Write = RequestKind.Write;
 
-/** Alpha serves alone: beta has missed a write and left the set. */
+/**
+ * Returns a pair in which alpha serves alone, because beta missed a write and left the in-sync set.
+ */
 function alone(volatileCache = false): Pair {
   const pair = Pair.settled({ volatileCache });
   pair.world.setLink(false);
@@ -20,7 +22,7 @@ function alone(volatileCache = false): Pair {
   return pair;
 }
 
-Deno.test("a write that the successor served without does not come back", () => {
+Deno.test("an unacknowledged write of the old Primary does not reappear after a failover", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   pair.world.filter = (to) => to === 0;
@@ -48,10 +50,10 @@ Deno.test("a write that the successor served without does not come back", () => 
   assert.equal(pair.cluster.register.upToDate.length, 2);
 });
 
-Deno.test("a replica whose GROW is in doubt counts for every write", () => {
+Deno.test("writes wait for a replica as long as the outcome of its GROW is unknown", () => {
   const pair = alone();
   pair.world.setLink(true);
-  // The request is chosen, its answer is lost: alpha does not read.
+  // The GROW is chosen, but alpha does not learn of it, because it does not read the register.
   for (let i = 0; i < 400 && pair.cluster.proposals.length === 0; i++) {
     pair.world.run(5);
     pair.cluster.read(pair.world.nodes[1]);
@@ -72,7 +74,7 @@ Deno.test("a replica whose GROW is in doubt counts for every write", () => {
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
 });
 
-Deno.test("before GROW is asked the target is fit and stable, the mark is gone", () => {
+Deno.test("GROW is requested only after the peer is flushed and Consistent and the sole mark is cleared", () => {
   const pair = alone(true);
   assert.deepEqual(pair.superblock(0).sole?.epoch, pair.cluster.register.epoch);
   const late = pair.world.request(0, Write, 42);
@@ -100,7 +102,7 @@ Deno.test("before GROW is asked the target is fit and stable, the mark is gone",
   assert.equal(pair.cluster.register.upToDate.length, 2);
 });
 
-Deno.test("a sole replica serves on after a restart, after a boot it waits", () => {
+Deno.test("the sole mark stays valid after a restart of the agent, but not after a reboot", () => {
   const pair = alone();
   pair.fail(0, false);
   pair.restart(0);
@@ -118,8 +120,9 @@ Deno.test("a sole replica serves on after a restart, after a boot it waits", () 
   assert.equal(alpha.report!.sole, null);
 });
 
-Deno.test("a sole Primary goes on in the epoch that its own run took, without a pause", () => {
-  // Breaks when serving under an earlier run's mark ends the moment a quorum answers again.
+Deno.test("a sole Primary moves to a new epoch of its own without interrupting clients", () => {
+  // Breaks when a node that serves under an earlier agent's sole mark stops as soon as the quorum
+  // returns.
   const pair = alone();
   const [alpha] = pair.world.nodes;
   const { epoch, version } = pair.cluster.register;
@@ -144,15 +147,16 @@ Deno.test("a sole Primary goes on in the epoch that its own run took, without a 
   assert.equal(superblock.pending, null);
 });
 
-Deno.test("a Primary that ends by a record bears the generation that the record gave its replica", () => {
-  // Breaks when it stays pending: the next mint takes its place, and the record would name nobody.
+Deno.test("a Primary that a record demotes adopts its pending generation if that record has it", () => {
+  // Breaks when the generation stays pending, so that the next one replaces it and no replica
+  // matches the record.
   const pair = alone();
   const [alpha] = pair.world.nodes;
   const { epoch, version } = pair.cluster.register;
   const generation = "00000000000000ee";
   alpha.volume!.order({ type: "mint", generation });
   pair.world.run(20);
-  // A take by an earlier run of this node, chosen late.
+  // A proposal of an earlier agent on this node is chosen late.
   alpha.volume!.order({
     type: "record",
     epoch: epoch + 1,
@@ -168,7 +172,7 @@ Deno.test("a Primary that ends by a record bears the generation that the record 
   assert.equal(pair.superblock(0).pending, "00000000000000ff");
 });
 
-Deno.test("what a replica lost with its power is copied before a FLUSH is answered", () => {
+Deno.test("writes that a member lost in a power failure are resynchronized before a FLUSH is answered", () => {
   const pair = Pair.settled({ volatileCache: true });
   const [, beta] = pair.world.nodes;
   const write = pair.world.request(0, Write, 12);
@@ -192,13 +196,13 @@ Deno.test("what a replica lost with its power is copied before a FLUSH is answer
   assert.equal(beta.report!.disk, "UpToDate");
 });
 
-Deno.test("also what it had answered before it left the set, once extents are evicted", () => {
+Deno.test("a write that the peer lost in a power failure is resynchronized even after its extent was evicted", () => {
   const pair = Pair.settled({ volatileCache: true, extents: 32, logSlots: 12 });
   const [, beta] = pair.world.nodes;
   const early = pair.world.request(0, Write, 12);
   pair.settle(30);
   pair.fail(1, true);
-  // Alone, alpha writes to more extents than the log holds, so that the first one leaves it.
+  // Alpha writes to more extents than the activity log holds, so that the first extent is evicted.
   const writes = Array.from(
     { length: 30 },
     (_, i) => pair.world.request(0, Write, 1024 * i + 2048),
@@ -211,11 +215,11 @@ Deno.test("also what it had answered before it left the set, once extents are ev
   assert.equal(beta.disk.get(12), early.value);
 });
 
-Deno.test("bits are cleared only for what the replica has flushed", () => {
+Deno.test("dirty bits are cleared only after the peer has flushed the copied blocks", () => {
   const pair = alone(true);
   const [alpha, beta] = pair.world.nodes;
   pair.world.setLink(true);
-  // Copied and answered, but never flushed: JOIN is held back, the power goes.
+  // The block is copied and acknowledged, but the FLUSH is held back until beta loses power.
   pair.world.filter = (_, message) => !isFrame(message, FrameKind.Flush);
   pair.settle(1000);
   assert.notEqual(beta.disk.get(40), 0);
@@ -228,7 +232,7 @@ Deno.test("bits are cleared only for what the replica has flushed", () => {
   assert.equal(beta.disk.get(40), alpha.disk.get(40));
 });
 
-Deno.test("a replica flushes what it received before it serves as Primary", () => {
+Deno.test("a replica flushes the writes that it received before it serves as Primary", () => {
   const pair = Pair.settled({ volatileCache: true });
   const [, beta] = pair.world.nodes;
   const write = pair.world.request(0, Write, 12);
@@ -245,7 +249,7 @@ Deno.test("a replica flushes what it received before it serves as Primary", () =
   assert.ok(promoted);
 });
 
-Deno.test("HELLO is answered only after what older sessions submitted has ended", () => {
+Deno.test("HELLO is answered only after the I/O of older sessions has completed", () => {
   const pair = Pair.settled();
   let may = false;
   pair.world.diskMay = (node, what) => node !== 1 || what !== "disk write" || may;
@@ -278,7 +282,7 @@ Deno.test("frames of another session are dropped", () => {
   assert.equal(beta.buffers.has(999_999), false, "its buffer is given back");
 });
 
-Deno.test("the extent is in the log, durably, before a write goes to disk or peer", () => {
+Deno.test("a write reaches neither disk before its activity log entry is durable", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   pair.world.diskMay = (node, what) => node !== 0 || what !== "disk meta";
@@ -292,7 +296,7 @@ Deno.test("the extent is in the log, durably, before a write goes to disk or pee
   assert.deepEqual(pair.logExtents(0), [5]);
 });
 
-Deno.test("a crashed Primary's log names what its successor must copy back", () => {
+Deno.test("a crashed Primary's activity log determines which blocks the new Primary resynchronizes", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   pair.world.filter = (to) => to === 0;
@@ -320,7 +324,7 @@ Deno.test("a crashed Primary's log names what its successor must copy back", () 
   assert.equal(alpha.disk.get(77), own.value);
 });
 
-Deno.test("another disk with another id is copied whole and does not count as the old one", () => {
+Deno.test("a replacement disk with a new replica id gets a full resync and replaces the old member", () => {
   const pair = Pair.settled();
   const [, beta] = pair.world.nodes;
   pair.world.request(0, Write, 9);
@@ -344,10 +348,10 @@ Deno.test("another disk with another id is copied whole and does not count as th
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa", "cccccccc"]);
 });
 
-Deno.test("a FLUSH answered without the joining replica covers what it took meanwhile", () => {
+Deno.test("a write that was flushed without the joining replica is durable on it before GROW", () => {
   const pair = alone(true);
   const [, beta] = pair.world.nodes;
-  // The flush at the end of the resync is under way when the next write comes.
+  // The next write arrives while beta is performing the last flush of its resync.
   pair.world.diskMay = (node, what) => node !== 1 || what !== "disk flush";
   pair.world.setLink(true);
   pair.settle(800);
@@ -372,7 +376,7 @@ Deno.test("a FLUSH answered without the joining replica covers what it took mean
   assert.ok(asked);
 });
 
-Deno.test("a deposed Primary becomes Secondary when it meets its successor", () => {
+Deno.test("an outdated Primary becomes Secondary when the new Primary connects to it", () => {
   const pair = Pair.settled();
   const [alpha] = pair.world.nodes;
   pair.world.setLink(false);
@@ -382,7 +386,7 @@ Deno.test("a deposed Primary becomes Secondary when it meets its successor", () 
   pair.settle(50, [1]);
   assert.equal(write.answered, 0);
   pair.world.setLink(true);
-  // Alpha has read nothing: it still thinks itself Primary, and dials too.
+  // Alpha has not read the new record, so it is still Primary and tries to connect too.
   pair.world.run(1500);
   assert.equal(alpha.report!.role, "Secondary", "beta's HELLO has a higher epoch");
   assert.equal(pair.superblock(0).epoch, pair.cluster.register.epoch);
@@ -396,7 +400,7 @@ for (
     ["the same replica id", { replicaId: "bbbbbbbb" }],
   ] as const
 ) {
-  Deno.test(`a Primary of ${what} is declined, and its frames touch nothing`, () => {
+  Deno.test(`a Primary with ${what} is declined, and its writes are ignored`, () => {
     const pair = Pair.settled();
     const beta = pair.world.nodes[1];
     pair.fail(0, false);
@@ -429,8 +433,9 @@ for (
   });
 }
 
-Deno.test("a session that ends between JOINED and GROW leaves the sole mark as it was", () => {
-  // Breaks when an owner that is the only member freezes with the witness: its mark is gone for good.
+Deno.test("the sole mark is restored if the session ends between JOINED and GROW", () => {
+  // Breaks when the only member has permanently lost its sole mark, and freezes when the witness
+  // fails.
   const pair = Pair.settled();
   const { world } = pair;
   world.setLink(false);
@@ -442,7 +447,7 @@ Deno.test("a session that ends between JOINED and GROW leaves the sole mark as i
   world.onDeliver = (index, message) => {
     joined ||= index === 0 && "type" in message && message.type === "JOINED";
   };
-  // What clears the mark is under way until alpha knows of the end.
+  // Delay the write that clears the mark until alpha has noticed the lost connection.
   world.diskMay = (node) => {
     if (!joined || node !== 0) return true;
     if (world.linkUp) world.setLink(false);
@@ -452,13 +457,14 @@ Deno.test("a session that ends between JOINED and GROW leaves the sole mark as i
   for (let i = 0; i < 1000 && !(joined && !world.linkUp); i++) world.run(5);
   assert.ok(joined && !world.linkUp, "it never joined");
   assert.equal(pair.cluster.proposals.length, 0, "GROW was asked already");
-  // Nobody tells the record again.
+  // The mark must return without the record being delivered again.
   world.run(100);
   assert.deepEqual(pair.superblock(0).sole, marked);
 });
 
-Deno.test("a replica tells nothing of itself before it has written down that it lost its cache", () => {
-  // Breaks when it looks whole for a moment after a loss of power, and takes what another has kept.
+Deno.test("after a power failure, a replica sends no report until it is durably marked unclean", () => {
+  // Breaks when the replica briefly looks intact, and takes the group although its peer has more
+  // data.
   const pair = Pair.settled({ volatileCache: true });
   const [, beta] = pair.world.nodes;
   pair.fail(1, true);
@@ -476,14 +482,16 @@ Deno.test("a replica tells nothing of itself before it has written down that it 
   assert.equal(told[0]!.unclean, true);
 });
 
-Deno.test("a write is answered alone only when the replica bears the generation that says so", () => {
-  // Breaks when two survivors that wrote apart are made one, as a kill left the one without a sign of it.
+Deno.test("a write is acknowledged without the peer only after the new generation is durable", () => {
+  // Breaks when a crash hides that a replica was written alone, so that a split brain goes
+  // undetected.
   const pair = Pair.settled();
   const before = pair.superblock(0).generations.current;
   pair.world.setLink(false);
   const write = pair.world.request(0, Write, 7);
   pair.settle(200);
-  // The generation of the smaller set is minted; the record comes, and nothing is durable after it.
+  // Let the removal of beta be chosen, then block metadata writes before alpha receives that
+  // record.
   for (let passed = 0; pair.cluster.register.upToDate.length > 1; passed++) {
     assert.ok(passed < 300, "beta stays in the set");
     pair.world.run(10);

@@ -1,4 +1,4 @@
-/** Disks that answer nothing, for a while or for ever, under one replica of a pair. */
+/** Tests two replicas whose disks hang temporarily or permanently. */
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
 import { DISK_TIMEOUT } from "./fake_disk.ts";
@@ -9,17 +9,18 @@ const Read = RequestKind.Read;
 const Write = RequestKind.Write;
 const Flush = RequestKind.Flush;
 
-/** A settled pair in which the disk of a node answers nothing from now on. */
+/** Returns an in-sync pair in which one node's disk completes no more I/O. */
 function hanging(index: number, options: WorldOptions = {}): Pair {
   const pair = Pair.settled({ onIoError: "detach", ...options });
-  // The activity log has the extent already: writes to it go to the disk.
+  // Put the first extent into the activity log, so that later writes to it are submitted to the
+  // disk.
   pair.world.request(0, Write, 1);
   pair.settle(100);
   pair.world.diskMay = (node) => node !== index;
   return pair;
 }
 
-/** The disk of the Primary has had its time. */
+/** Lets the timeout of the Primary's disk expire. */
 function timeOut(pair: Pair): void {
   const volume = pair.world.nodes[0].volume!;
   volume.silent(0.9 * DISK_TIMEOUT);
@@ -28,7 +29,7 @@ function timeOut(pair: Pair): void {
   pair.settle(500);
 }
 
-/** All that the disk owes ends, late. */
+/** Lets the hung disk complete its outstanding I/O. */
 function wake(pair: Pair): void {
   pair.world.diskMay = () => true;
   pair.settle(100);
@@ -48,7 +49,7 @@ Deno.test("a hung disk is reported for as long as requests wait for it", () => {
   assert.equal(alpha.report!.unresponsive, undefined);
 });
 
-Deno.test("a Primary whose disk hangs goes on through its peer, also with what was under way", () => {
+Deno.test("a Primary whose disk hangs completes both pending and new requests through its peer", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha, beta] = pair.world.nodes;
   const early = pair.world.request(0, Write, 7, 3);
@@ -71,7 +72,7 @@ Deno.test("a Primary whose disk hangs goes on through its peer, also with what w
   assert.equal(alpha.report!.throughPeer, true);
   assert.match(alpha.report!.failure!, /no I\/O has completed for 30 s: .* not responding/);
 
-  // Operations with the same numbers are under way when the old ones end.
+  // New requests reuse the same operation indexes when the late completions arrive.
   const { filter } = pair.world;
   pair.world.filter = () => false;
   const later = [17, 18, 19, 5010].map((block) => pair.world.request(0, Write, block));
@@ -91,7 +92,7 @@ Deno.test("a Primary whose disk hangs goes on through its peer, also with what w
   assert.equal(alpha.report!.disk, "Diskless", "it is whole only when it was opened anew");
 });
 
-Deno.test("what reaches a hung disk late is overwritten when it is opened anew", () => {
+Deno.test("a write that reaches a hung disk late is overwritten by the resync after it is reopened", () => {
   const pair = hanging(0);
   const [alpha, beta] = pair.world.nodes;
   const old = pair.world.request(0, Write, 8);
@@ -110,7 +111,7 @@ Deno.test("what reaches a hung disk late is overwritten when it is opened anew",
   assert.deepEqual([alpha.disk.get(8), beta.disk.get(8)], [newer.value, newer.value]);
 });
 
-Deno.test("a read that a hung disk still has gets its data where the disk cannot write", () => {
+Deno.test("a read that is stuck on a hung disk gets a new buffer for the peer's data", () => {
   const pair = hanging(0);
   const read = pair.world.request(0, Read, 7, 2);
   const { buffer } = read;
@@ -119,7 +120,7 @@ Deno.test("a read that a hung disk still has gets its data where the disk cannot
   assert.notEqual(read.buffer, buffer);
 });
 
-Deno.test("with on_io_error = hand-over a hung disk makes the group move, and nothing holds it up", () => {
+Deno.test("with on_io_error = hand-over, a hung disk does not delay the demotion or the failover", () => {
   const pair = hanging(0, { onIoError: "hand-over" });
   const [alpha] = pair.world.nodes;
   const write = pair.world.request(0, Write, 8);
@@ -138,7 +139,7 @@ Deno.test("with on_io_error = hand-over a hung disk makes the group move, and no
   assert.equal(pair.world.nodes[1].disk.get(8), next.value);
 });
 
-Deno.test("a disk that fails, and then answers nothing, holds up nothing either", () => {
+Deno.test("requests that hang on a disk which has already failed complete after the disk timeout", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
   const early = pair.world.request(0, Write, 7);
@@ -159,7 +160,7 @@ Deno.test("a disk that fails, and then answers nothing, holds up nothing either"
   assert.equal(alpha.report!.role, "Secondary");
 });
 
-Deno.test("the only up-to-date disk is waited for, however long it hangs", () => {
+Deno.test("a sole replica keeps waiting for its disk, however long it hangs", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
   pair.world.crash(1, false);
@@ -175,10 +176,11 @@ Deno.test("the only up-to-date disk is waited for, however long it hangs", () =>
   assert.equal(write.answered, 0);
 });
 
-Deno.test("two disks that hang together are both waited for", () => {
+Deno.test("neither disk is abandoned if both hang at the same time", () => {
   const pair = hanging(0);
   const [alpha] = pair.world.nodes;
-  // What stands on one storage hangs with it. The peer was asked for nothing that would show it.
+  // Both disks hang, as on shared storage. No request has reached the peer, so its hang is not
+  // visible yet.
   pair.world.diskMay = () => false;
   const requests = [pair.world.request(0, Read, 1), pair.world.request(0, Write, 5000)];
   for (let second = 0; second < 10; second++) {
@@ -194,7 +196,7 @@ Deno.test("two disks that hang together are both waited for", () => {
   assert.equal(pair.cluster.register.upToDate.length, 2);
 });
 
-Deno.test("of two disks that come back together, the one that answers last is kept, too", () => {
+Deno.test("the Primary's disk is not abandoned if it recovers shortly after the peer's", () => {
   const pair = hanging(0);
   const [alpha] = pair.world.nodes;
   pair.world.diskMay = () => false;
@@ -212,7 +214,7 @@ Deno.test("of two disks that come back together, the one that answers last is ke
   assert.equal(alpha.report!.disk, "UpToDate");
   assert.equal(pair.cluster.register.upToDate.length, 2);
 
-  // What it did then is no mark against it the next time.
+  // The earlier hang does not shorten the grace period of the next one.
   pair.world.diskMay = (node) => node !== 0;
   pair.world.request(0, Write, 8);
   alpha.volume!.silent(DISK_TIMEOUT);
@@ -220,13 +222,13 @@ Deno.test("of two disks that come back together, the one that answers last is ke
   assert.equal(alpha.report!.disk, "UpToDate");
 });
 
-Deno.test("a Secondary whose disk hangs leaves the set, and comes back when it answers", () => {
+Deno.test("a Secondary whose disk hangs leaves the in-sync set, and rejoins when the disk recovers", () => {
   const pair = hanging(1);
   const [alpha, beta] = pair.world.nodes;
   const requests = [pair.world.request(0, Write, 8), pair.world.request(0, Flush)];
   pair.settle(1000);
   assert.ok(requests.every(({ answered }) => answered === null));
-  // It answers every PING meanwhile.
+  // Beta keeps answering pings during this time.
   pair.settle(4000);
   assert.ok(requests.every(({ answered }) => answered === 0));
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
@@ -241,7 +243,7 @@ Deno.test("a Secondary whose disk hangs leaves the set, and comes back when it a
   assert.equal(beta.disk.get(9), more.value);
 });
 
-Deno.test("a verify that a hung disk interrupts leaves nothing behind", () => {
+Deno.test("a verification that a hung disk interrupts leaks no buffers", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
   alpha.volume!.order({ type: "operate", id: 1, what: "verify" });

@@ -1,4 +1,4 @@
-/** A replica's way into the in-sync set: who counts, step by step. */
+/** Tests the state machine by which a replica joins the in-sync set. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
@@ -26,14 +26,14 @@ const record = (version: number, ...upToDate: string[]): JoinEvent => ({
   upToDate,
 });
 
-Deno.test("a replica joins by JOIN, JOINED, GROW and the record that names it", () => {
+Deno.test("a join proceeds through JOIN, JOINED, GROW and a record that lists the replica", () => {
   assert.equal(after(sent).at, "joining");
   assert.equal(after(sent, joined).at, "stable");
   assert.equal(after(sent, joined, asked).at, "growing");
   assert.deepEqual(after(sent, joined, asked, record(6, "own", R)), OUT);
 });
 
-Deno.test("a lost session ends a JOIN, but no GROW that was asked", () => {
+Deno.test("a lost session cancels a join unless GROW has been requested", () => {
   assert.deepEqual(after(sent, lost), OUT);
   assert.deepEqual(after(sent, joined, lost), OUT);
   assert.equal(countedIn(after(sent, joined, asked, lost)), R);
@@ -43,15 +43,16 @@ Deno.test("a lost session ends a JOIN, but no GROW that was asked", () => {
   assert.equal(countedIn(again), R, "another JOIN settles nothing");
 });
 
-Deno.test("a member that gets another generation is on no way in, and JOINED asks for nothing", () => {
+Deno.test("a JOIN that only renews a member's generation does not lead to a GROW", () => {
   const renewing = after({ type: "sent", replicaId: null, generation: "g" });
   assert.equal(countedIn(renewing), null);
   assert.deepEqual(stepJoin(renewing, joined), OUT);
-  // It was refused while a JOIN was under way: what comes of that makes it no member.
+  // The earlier GROW was rejected while a new JOIN was outstanding, so its JOINED must not lead to
+  // a GROW.
   assert.equal(after(sent, joined, asked, lost, sent, record(6, "own")).at, "renewing");
 });
 
-Deno.test("whatever happens, a replica counts while a GROW for it may be chosen", () => {
+Deno.test("in any sequence of events, writes wait for a replica whose GROW may still be chosen", () => {
   const versions = fc.nat(12);
   const events = fc.oneof(
     fc.constantFrom(sent, joined, lost, lost, ended),

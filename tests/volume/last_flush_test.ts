@@ -1,10 +1,10 @@
-/** Which FLUSH is answered without asking a disk, and which never is. */
+/** Tests when a FLUSH may be answered without flushing the disks. */
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
 import type { WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
-/** Whether a FLUSH is answered before anything else happens. It succeeds in any case. */
+/** Sends a FLUSH, which must succeed, and returns whether it was answered synchronously. */
 function isAtOnce(pair: Pair, node = 0): boolean {
   const flush = pair.world.request(node, RequestKind.Flush);
   const atOnce = flush.answered !== null;
@@ -25,7 +25,7 @@ function assertStable({ world }: Pair, block: number, value: number): void {
   assert.deepEqual(world.nodes.map(({ disk }) => disk.stable.get(block)), [value, value]);
 }
 
-Deno.test("a FLUSH goes to the disks after each kind of change, and not after a read", () => {
+Deno.test("a FLUSH reaches the disks after each kind of write, but not after a read", () => {
   const pair = flushed();
   const changes = [
     RequestKind.Write,
@@ -40,8 +40,9 @@ Deno.test("a FLUSH goes to the disks after each kind of change, and not after a 
   }
 });
 
-Deno.test("a FLUSH that is under way stands for no other, nor for a write beside it", () => {
-  // Breaks when a FLUSH is taken to cover what was answered before its end.
+Deno.test("a FLUSH in progress covers neither a later FLUSH nor a concurrent write", () => {
+  // Breaks when a FLUSH is assumed to cover all writes acknowledged before its end, instead of its
+  // start.
   const pair = flushed();
   pair.world.request(0, RequestKind.Write, 2);
   pair.settle(100);
@@ -51,7 +52,7 @@ Deno.test("a FLUSH that is under way stands for no other, nor for a write beside
   assertStable(pair, 3, value);
 });
 
-Deno.test("under protocol A a FLUSH waits for a write that is answered and on its way", () => {
+Deno.test("under protocol A, a FLUSH waits for an acknowledged write that the peer has not completed", () => {
   const pair = flushed({ protocol: "A" });
   pair.world.diskMay = (node) => node === 0;
   const write = pair.world.request(0, RequestKind.Write, 2);
@@ -62,7 +63,7 @@ Deno.test("under protocol A a FLUSH waits for a write that is answered and on it
   assertStable(pair, 2, write.value);
 });
 
-Deno.test("the first FLUSH of a new Primary, and after a replica's return, goes to the disks", () => {
+Deno.test("the first FLUSH after a promotion or after the peer has rejoined reaches the disks", () => {
   const pair = flushed();
   pair.fail(0, true);
   pair.take(1);
@@ -74,7 +75,7 @@ Deno.test("the first FLUSH of a new Primary, and after a replica's return, goes 
   assert.equal(isAtOnce(pair, 1), false);
 });
 
-Deno.test("a frozen volume answers no FLUSH, and any number of them at the thaw", () => {
+Deno.test("a frozen volume holds all FLUSH requests, and answers them when it resumes", () => {
   const pair = flushed();
   pair.world.nodes[0].volume!.lease(0, 0);
   const flushes = Array.from({ length: 5000 }, () => pair.world.request(0, RequestKind.Flush));
@@ -83,7 +84,10 @@ Deno.test("a frozen volume answers no FLUSH, and any number of them at the thaw"
   assert.ok(flushes.every(({ answered }) => answered === 0));
 });
 
-/** So many writes, then a FLUSH: was that at once? They are stable at its answer. */
+/**
+ * Sends some writes and a FLUSH, and checks that they are durable. Returns whether the FLUSH was
+ * answered synchronously.
+ */
 function commit(pair: Pair, writes = 1, pause = 10): boolean {
   const values = Array.from({ length: writes }, (_, block) => {
     const write = pair.world.request(0, RequestKind.Write, block);
@@ -99,7 +103,7 @@ function commit(pair: Pair, writes = 1, pause = 10): boolean {
   return atOnce;
 }
 
-Deno.test("a client that flushes behind each write gets both in one round trip, while it does", () => {
+Deno.test("while a client flushes after every write, its writes get FUA and its flushes return immediately", () => {
   const pair = flushed();
   const atOnce = Array.from({ length: 20 }, () => commit(pair));
   assert.deepEqual(atOnce, atOnce.map((_, n) => n >= 8));
@@ -108,7 +112,7 @@ Deno.test("a client that flushes behind each write gets both in one round trip, 
   assert.deepEqual([commit(pair, 2), commit(pair, 3), commit(pair)], [false, false, false]);
 });
 
-Deno.test("no write waits for a FLUSH that comes much later, nor for any under protocol A", () => {
+Deno.test("writes do not get FUA if their FLUSH comes much later, or under protocol A", () => {
   for (const [pair, pause] of [[flushed(), 100], [flushed({ protocol: "A" }), 10]] as const) {
     for (let n = 0; n < 12; n++) assert.equal(commit(pair, 1, pause), false);
   }

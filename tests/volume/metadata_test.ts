@@ -51,12 +51,12 @@ function log(bytes: Uint8Array, table: Int32Array, sequence: number, slot: numbe
   bytes.set(page, logTransactionOffset(LAYOUT, sequence));
 }
 
-Deno.test("the region is about 33 MiB per TiB, the log sized by itself", () => {
+Deno.test("metadata takes about 33 MiB per TiB, and the automatic log size stays within its limits", () => {
   assert.ok(metadataSize(TIB, "auto") < 34 * 1024 * 1024);
   assert.equal(autoLogExtents(4096), 67);
   assert.equal(autoLogExtents(100 * EXTENT_BYTES), 100);
   assert.equal(autoLogExtents(TIB), 6433);
-  // 100 MiB a second go over 3000 extents in two minutes.
+  // At 100 MiB/s, a resync covers 3000 extents in two minutes.
   assert.equal(autoLogExtents(TIB, 100 * 1024 * 1024), 3000);
   assert.equal(autoLogExtents(TIB, 1024 * 1024), 67);
   assert.equal(geometry(16 * TIB, 6433).blocks, 2 ** 32);
@@ -65,7 +65,7 @@ Deno.test("the region is about 33 MiB per TiB, the log sized by itself", () => {
   assert.throws(() => geometry(4096, 1), /12 to 65536 extents/);
 });
 
-Deno.test("the bitmap of 16 TiB finds its last blocks, and an end after them", () => {
+Deno.test("the bitmap of a 16 TiB volume handles its last blocks without overflow", () => {
   const layout = geometry(16 * TIB, 67);
   const bitmap = new DirtyBitmap(layout, 0);
   const runs = [[5, 1], [2 ** 31 - 3, 70], [2 ** 32 - 100, 100]] as const;
@@ -90,7 +90,7 @@ Deno.test("the bitmap of 16 TiB finds its last blocks, and an end after them", (
   assert.equal(bitmap.count, 0);
 });
 
-Deno.test("a new replica is read back; zeroed disks share their first generation", () => {
+Deno.test("new metadata reads back correctly, and zeroed disks share their first generation", () => {
   const found = readMetadata(region(), EXPECTED);
   assert.equal(found.superblock.replicaId, INIT.replicaId);
   assert.equal(found.superblock.generations.current, "feedface");
@@ -102,7 +102,7 @@ Deno.test("a new replica is read back; zeroed disks share their first generation
   assert.equal(zero.generations.current, dayZeroGeneration("data", INIT.size));
 });
 
-Deno.test("what cannot be used is refused with the way out", () => {
+Deno.test("unusable metadata is refused with an explanation", () => {
   const good = region();
   const change = (edit: (bytes: Uint8Array) => void) => {
     const bytes = good.slice();
@@ -124,7 +124,7 @@ Deno.test("what cannot be used is refused with the way out", () => {
   assert.throws(read(good.slice(0, good.length - 1)), /metadata is truncated after/);
 });
 
-Deno.test("one bad superblock is no harm, and the newest of two counts", () => {
+Deno.test("the newest intact copy of the superblock is used", () => {
   for (const at of SUPERBLOCK_OFFSETS) {
     const bytes = region();
     bytes[at + 40]! ^= 4;
@@ -134,7 +134,7 @@ Deno.test("one bad superblock is no harm, and the newest of two counts", () => {
   const { superblock } = readMetadata(bytes, EXPECTED);
   bytes.set(encodeSuperblock({ ...superblock, epoch: 9 }, 2), SUPERBLOCK_OFFSETS[0]);
   assert.equal(readMetadata(bytes, EXPECTED).superblock.epoch, 9);
-  // Torn in the middle of the second write: the first copy stands.
+  // The write of the second copy is torn, so the first copy is used.
   const longer = {
     ...superblock,
     epoch: 10,
@@ -145,8 +145,9 @@ Deno.test("one bad superblock is no harm, and the newest of two counts", () => {
   assert.equal(readMetadata(bytes, EXPECTED).superblock.epoch, 9);
 });
 
-Deno.test("whatever writes are torn, run after run, what was relied upon is found", () => {
-  // Breaks when a run overwrites the one good copy: a bad disk spoilt the other in the run before.
+Deno.test("a durable superblock update survives any sequence of torn writes and restarts", () => {
+  // Breaks when the only intact copy is overwritten first, after an earlier run has damaged the
+  // other one.
   const [one, other] = SUPERBLOCK_OFFSETS;
   const blank = region();
   const runs = fc.array(fc.array(fc.constantFrom("done", "torn", "lost"), { maxLength: 6 }));
@@ -182,7 +183,7 @@ Deno.test("whatever writes are torn, run after run, what was relied upon is foun
         new RegionLock(),
         metadata,
       );
-      // Of a length that reaches into several sectors.
+      // Make the superblock span several sectors, so that it can be torn.
       const upToDate = Array.from({ length: 40 }, () => `replica-${random.below(1e9)}`);
       for (let i = 0; i < 3; i++) {
         const epoch = relied + 1;
@@ -194,7 +195,7 @@ Deno.test("whatever writes are torn, run after run, what was relied upon is foun
   }));
 });
 
-Deno.test("the log names its extents after any number of turns of the ring", () => {
+Deno.test("the activity log reads back correctly however often its ring has wrapped", () => {
   for (const turns of [1, 7, 8, 9, 50]) {
     const bytes = region();
     const table = new Int32Array(16).fill(LOG_EMPTY);
@@ -207,7 +208,7 @@ Deno.test("the log names its extents after any number of turns of the ring", () 
   }
 });
 
-Deno.test("a torn last transaction was never answered: the log stands without it", () => {
+Deno.test("a torn last transaction of the activity log is ignored and does not count as damage", () => {
   const random = new SeededRandom(5);
   for (let round = 0; round < 50; round++) {
     const bytes = region();
@@ -232,7 +233,7 @@ Deno.test("a torn last transaction was never answered: the log stands without it
   }
 });
 
-Deno.test("a flipped bit anywhere is found out, or makes more dirty, never less", () => {
+Deno.test("a bit flip anywhere in the metadata never makes a dirty block clean", () => {
   const bytes = region();
   const table = new Int32Array(16).fill(LOG_EMPTY);
   for (let i = 0; i < 13; i++) log(bytes, table, LAYOUT.logRing + i, i, 20 + i);
@@ -261,7 +262,7 @@ Deno.test("a flipped bit anywhere is found out, or makes more dirty, never less"
   );
 });
 
-Deno.test("the bitmap counts, finds and forgets like a set of numbers", () => {
+Deno.test("the bitmap matches a simple model under random changes", () => {
   const layout = geometry(512 * 1024 * 1024, 16);
   const block = fc.nat(layout.blocks - 1);
   fc.assert(

@@ -1,4 +1,7 @@
-/** A machine is set back to a snapshot: its disk is an old copy, and nothing on that machine knows. */
+/**
+ * Tests a node that is restored from a VM snapshot, so that nothing on it reveals that its disk is
+ * an old copy.
+ */
 
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
@@ -7,7 +10,7 @@ import type { FakeDisk } from "./fake_disk.ts";
 import { isFrame } from "./harness.ts";
 import { Pair } from "./pair.ts";
 
-/** Remembers a disk; the returned function sets it back. */
+/** Saves the state of a disk, and returns a function that restores it. */
 function snapshot(disk: FakeDisk): () => void {
   const [cache, stable] = [new Map(disk.cache), new Map(disk.stable)];
   const metadata = disk.metadata.slice();
@@ -20,7 +23,7 @@ function snapshot(disk: FakeDisk): () => void {
   };
 }
 
-/** Writes a block every half minute or so. */
+/** Writes one block every 31 s, so that each write advances the mark. */
 function writeOn(pair: Pair, index: number, first: number, blocks: number): void {
   for (let i = 0; i < blocks; i++) {
     assert.equal(pair.world.request(index, RequestKind.Write, first + i).answered, null);
@@ -28,7 +31,7 @@ function writeOn(pair: Pair, index: number, first: number, blocks: number): void
   }
 }
 
-Deno.test("a replica that was set back gets everything that it lacks", () => {
+Deno.test("a replica that was restored from an old copy receives all blocks that it lacks", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
@@ -44,7 +47,7 @@ Deno.test("a replica that was set back gets everything that it lacks", () => {
   for (const [block, value] of alpha.disk.cache) assert.equal(beta.disk.get(block), value);
 });
 
-Deno.test("a member that was set back leaves the set before it gets what it lacks", () => {
+Deno.test("a member that was restored from an old copy leaves the in-sync set before its resync", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
@@ -53,7 +56,7 @@ Deno.test("a member that was set back leaves the set before it gets what it lack
   pair.fail(1, false);
   setBack();
   pair.restart(1);
-  // Nothing was written meanwhile: by its generation it holds everything.
+  // Nothing was written while beta was down, so its generation still claims that it is up to date.
   const members = pair.cluster.register.upToDate;
   assert.equal(members.length, 2);
   for (let step = 0; step < 600; step++) {
@@ -68,7 +71,7 @@ Deno.test("a member that was set back leaves the set before it gets what it lack
   for (const [block, value] of alpha.disk.cache) assert.equal(beta.disk.get(block), value);
 });
 
-Deno.test("a member that was set back by a generation holds up no FLUSH while it gets everything", () => {
+Deno.test("a member that was restored to an older generation does not delay a FLUSH during its full resync", () => {
   const pair = Pair.settled();
   const { world } = pair;
   const [alpha, beta] = world.nodes;
@@ -95,12 +98,12 @@ Deno.test("a member that was set back by a generation holds up no FLUSH while it
   assert.equal(beta.disk.get(100), alpha.disk.get(100));
 });
 
-Deno.test("an old Primary that was set back gets everything from one that never had a replica to fill", () => {
+Deno.test("a former Primary that was restored from an old copy is fully resynchronized by a first-time Primary", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
   const setBack = snapshot(alpha.disk);
-  // Far from what the old copy's log names.
+  // Write outside the extents in the old copy's activity log.
   writeOn(pair, 0, 9000, 4);
   pair.fail(0, false);
   setBack();
@@ -111,7 +114,7 @@ Deno.test("an old Primary that was set back gets everything from one that never 
   for (const [block, value] of beta.disk.cache) assert.equal(alpha.disk.get(block), value);
 });
 
-Deno.test("a Primary that was set back does not write over the newer data of its replica", () => {
+Deno.test("a Primary that was restored from an old copy does not overwrite its peer's newer data", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
@@ -138,7 +141,7 @@ Deno.test("a Primary that was set back does not write over the newer data of its
   assert.equal(beta.disk.get(200), 0);
 });
 
-Deno.test("marks of two replicas that go on in turn never speak of an old copy", () => {
+Deno.test("repeated failovers never make a replica look like an old copy", () => {
   const pair = Pair.settled();
   for (let turn = 0; turn < 6; turn++) {
     const index = turn % 2;
@@ -155,11 +158,11 @@ Deno.test("marks of two replicas that go on in turn never speak of an old copy",
   assert.ok(!notes.some((text) => text.includes("old copy")));
 });
 
-Deno.test("a Primary whose disk hung is no old copy: nobody has a mark that it lacks", () => {
+Deno.test("the peer receives no new mark while the Primary's hung disk cannot store it", () => {
   const pair = Pair.settled();
   const marks = () => [0, 1].map((index) => pair.superblock(index).mark);
   writeOn(pair, 0, 100, 2);
-  // Both writes have ended when the disk hangs; the mark for the second one is still to be made.
+  // Both writes finish before the disk hangs, but the mark for the second one is not due yet.
   for (const block of [100, 101]) {
     pair.world.request(0, RequestKind.Write, block);
     pair.settle(100);

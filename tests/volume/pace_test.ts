@@ -6,11 +6,11 @@ import { Pace } from "../../src/volume/pace.ts";
 const MIB = 1024 * 1024;
 const STEP = 10;
 
-/** What a machine does: clients wait the longer, the more is copied; copying has a top speed. */
+/** A model of a machine with a maximum copy rate, on which client latency grows with that rate. */
 interface Machine {
-  /** Milliseconds without copying; null: no clients. */
+  /** The client latency without copying, in milliseconds, or null if there are no clients. */
   readonly latency: number | null;
-  /** How often the latency comes on top at full speed. */
+  /** The additional latency at the maximum rate, as a multiple of `latency`. */
   readonly slope: number;
   readonly bytesPerSecond: number;
 }
@@ -25,7 +25,7 @@ class Run {
     this.pace = new Pace({ ...DEFAULT_RESYNC, ...settings }, 0);
   }
 
-  /** So many milliseconds on this machine; `copying`: there is something to copy. */
+  /** Simulates the machine for a period. `copying` says whether a resync is running. */
   go(milliseconds: number, { latency, slope, bytesPerSecond }: Machine, copying = true): void {
     this.bytes = 0;
     this.latencies = [];
@@ -59,7 +59,7 @@ class Run {
 
 const FAST = 1000 * MIB;
 
-Deno.test("without clients nothing holds a resync back but the ceilings", () => {
+Deno.test("without clients, only the configured ceilings limit a resync", () => {
   const machine = { latency: null, slope: 0, bytesPerSecond: FAST };
   const free = new Run();
   free.go(2000, machine);
@@ -73,7 +73,7 @@ Deno.test("without clients nothing holds a resync back but the ceilings", () => 
 });
 
 for (const factor of [2, 3]) {
-  Deno.test(`beside clients it takes what keeps their requests below ${factor} times their own time`, () => {
+  Deno.test(`a resync keeps client latency near or below ${factor} times its baseline`, () => {
     const run = new Run({ latencyFactor: factor });
     const machine = { latency: 1, slope: 8, bytesPerSecond: FAST };
     run.go(2000, machine, false);
@@ -81,13 +81,14 @@ for (const factor of [2, 3]) {
     run.go(5000, machine);
     run.go(20_000, machine);
     assert.ok(run.mean <= 1.1 * factor, `${run.mean} ms`);
-    // Full speed would cost 9 ms; what the factor leaves is used.
+    // Full speed would raise the latency to 9 ms. The resync must use most of the rate that the
+    // factor allows.
     const share = run.rate / FAST;
     assert.ok(share > 0.6 * (factor - 1) / 8, `${share} of full speed`);
   });
 }
 
-Deno.test("the floor is kept whatever clients feel, and follows what was ever reached", () => {
+Deno.test("the rate stays at its floor, a fraction of the best rate, however slow clients become", () => {
   const run = new Run();
   const machine = { latency: 1, slope: 1000, bytesPerSecond: FAST };
   run.go(2000, machine, false);
@@ -99,7 +100,7 @@ Deno.test("the floor is kept whatever clients feel, and follows what was ever re
   assert.ok(new Run().pace.floor >= 4 * MIB, "before anything is known");
 });
 
-Deno.test("what clients need by themselves is measured in pauses, and again when it changes", () => {
+Deno.test("the baseline latency is measured during pauses, and follows a change of the workload", () => {
   const run = new Run();
   run.go(10_000, { latency: 1, slope: 8, bytesPerSecond: FAST });
   assert.ok(Math.abs(run.pace.undisturbed - 1) < 0.2, `${run.pace.undisturbed} ms`);

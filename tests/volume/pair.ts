@@ -1,11 +1,11 @@
-/** Two replicas that run, for tests that tell one story. */
+/** Two simulated replicas, for tests of one particular sequence of events. */
 
 import { type Metadata, readMetadata } from "../../src/volume/disk/format.ts";
 import type { Superblock } from "../../src/volume/disk/superblock.ts";
 import { World, type WorldOptions } from "./harness.ts";
 import { Cluster } from "./register.ts";
 
-/** Two started replicas and their register; alpha is Primary once `settled`. */
+/** The replicas alpha (index 0) and beta (index 1), with their register. */
 export class Pair {
   readonly world: World;
   readonly cluster: Cluster;
@@ -15,7 +15,7 @@ export class Pair {
     this.cluster = new Cluster(this.world);
   }
 
-  /** Both run, alpha is Primary, both are in the in-sync set and connected. */
+  /** Returns a pair in which alpha is Primary, and both replicas are connected and in sync. */
   static settled(options: WorldOptions = {}): Pair {
     const pair = new Pair(options);
     pair.world.start(0);
@@ -26,13 +26,13 @@ export class Pair {
     return pair;
   }
 
-  /** Starts a node again. */
+  /** Restarts a node's agent, after a reboot if `boot` is set. */
   restart(index: number, boot = false): void {
     this.cluster.forget(index);
     this.world.start(index, boot);
   }
 
-  /** Kills a node, or its power, whose disk then has exactly what was stable. */
+  /** Kills a node's agent. With `power`, all unflushed writes on its disk are lost too. */
   fail(index: number, power: boolean): void {
     const { disk } = this.world.nodes[index]!;
     const stable = new Map(disk.stable);
@@ -44,7 +44,7 @@ export class Pair {
     }
   }
 
-  /** The node takes the group; the request is chosen at once. */
+  /** Lets a node take the group. Its proposal is chosen immediately. */
   take(index: number): void {
     const node = this.world.nodes[index]!;
     this.cluster.read(node);
@@ -53,7 +53,10 @@ export class Pair {
     this.settle(50);
   }
 
-  /** Time passes with a quick register and leases; only these nodes read it. */
+  /**
+   * Advances the time and chooses all proposals promptly. Only the `reading` nodes receive records
+   * and leases.
+   */
   settle(milliseconds: number, reading: readonly number[] = [0, 1]): void {
     for (let passed = 0; passed < milliseconds; passed += 10) {
       this.world.run(10);
@@ -62,17 +65,17 @@ export class Pair {
     }
   }
 
-  /** What stands in a node's superblock on the disk. */
+  /** Reads a node's superblock from its disk. */
   superblock(index: number): Superblock {
     return this.#metadata(index).superblock;
   }
 
-  /** Extents named by a node's activity log on the disk. */
+  /** Reads the extents in a node's activity log from its disk. */
   logExtents(index: number): readonly number[] {
     return this.#metadata(index).logExtents;
   }
 
-  /** Dirty blocks in a node's bitmap on the disk. */
+  /** Counts the dirty blocks in the bitmap on a node's disk. */
   dirtyOnDisk(index: number): number {
     return this.#metadata(index).bitmaps[0]!.count;
   }

@@ -1,9 +1,10 @@
 /**
- * A register whose requests may take effect at any later time, the owner's requests to it, and the
- * history that clients saw: together they say whether a run kept its promises.
+ * A model of the group's register, in which a proposal may take effect at any later time, and a
+ * checker for the history that clients observe.
  *
- * It has no clocks, and lets anybody take at any moment, which the real cluster's leases forbid: writes
- * must be safe without them. The simulator runs the volume under the real one.
+ * The model has no clocks, and lets a node take the group at any moment. The leases of the real
+ * cluster forbid that, but writes must be safe without them. The simulator tests the volume with
+ * the real cluster.
  */
 
 import { replicaFitness } from "../../src/cluster/ownership/replica_fitness.ts";
@@ -16,7 +17,7 @@ import type { Request, World } from "./harness.ts";
 
 const CONFIG = makeConfig();
 
-/** The group's record, as far as one volume goes. */
+/** The parts of the group's record that concern one volume. */
 export interface Register {
   version: number;
   epoch: number;
@@ -33,28 +34,34 @@ interface Proposal {
   readonly what: string;
 }
 
-/** Something a node wants to propose once its generation is minted. */
+/** A proposal that is waiting for its new generation to become durable. */
 interface Minting {
   readonly generation: string;
   readonly then: () => void;
 }
 
-/** The cluster as the volumes see it. Takeover is tried whenever the test likes: no clocks. */
+/** The cluster as the volumes see it. The test decides when a failover happens. */
 export class Cluster {
   readonly world: World;
   readonly register: Register;
-  /** Requests that may take effect at any time. */
+  /** The proposals that may still take effect. */
   readonly proposals: Proposal[] = [];
   readonly #minting: (Minting | null)[] = [null, null];
-  /** A request is under way, or nothing was read yet in this run. */
+  /**
+   * For each node, whether it has a proposal in progress or has not read the register since its
+   * start.
+   */
   readonly #busy = [true, true];
   /** The number in the name of the latest generation. */
   generations = 0;
   readonly #served = ["", ""];
   lineage = "line";
-  /** Whether leases are given. */
+  /** Whether `read` renews the owner's lease. */
   leases = true;
-  /** What a volume said last of its demotion. */
+  /**
+   * For each node, true if it was demoted cleanly in the current epoch and has not released the
+   * group yet.
+   */
   readonly demoted: (boolean | null)[] = [null, null];
   readonly promoted: number[] = [0, 0];
   onPromoted: (node: FakeNode, epoch: number) => void = () => {};
@@ -74,20 +81,20 @@ export class Cluster {
     world.onAsk = (node, ask) => this.#asked(node, ask);
   }
 
-  /** A new run of a node knows nothing of what the old one wanted. */
+  /** Resets the volatile state of a node whose agent restarts. */
   forget(node: number): void {
     this.#minting[node] = null;
     this.#busy[node] = true;
     this.demoted[node] = null;
   }
 
-  /** Whether this run owns the group. */
+  /** Whether the node's current agent process owns the group. */
   owns(node: FakeNode): boolean {
     const { owner } = this.register;
     return owner !== null && owner.node === node.index && owner.life === node.life;
   }
 
-  /** Whether the cluster's own rule lets this node take. */
+  /** Whether the real cluster's rule for replicas allows this node to take the group. */
   mayTake(node: FakeNode): boolean {
     const { report, volume } = node;
     const { upToDate, generation, version, epoch } = this.register;
@@ -98,7 +105,8 @@ export class Cluster {
         replicas: { data: { ...report!, ...(isChosen && { generation }) } },
       });
     };
-    // The other one is heard only where that lets this one take.
+    // Include the other node's report only if it is unclean, which may allow this node to take the
+    // group.
     const other = this.world.nodes[node.peer]!;
     const nodes = [node, ...(other.report?.unclean ? [other] : [])].map(facts);
     const record = { version, epoch, owner: null, volumes: { data: { generation, upToDate } } };
@@ -107,12 +115,13 @@ export class Cluster {
     return replicaFitness(input, record, volumes[0]!, nodes[0]!) === null;
   }
 
-  /** Proposes a takeover with a new epoch. */
+  /** Proposes that the node takes the group in a new epoch. */
   take(node: FakeNode): void {
     const { version, owner } = this.register;
     const life = node.life;
     if (owner === null) {
-      // It keeps the set, hence the generation: the other member could not take without it.
+      // After a release, the in-sync set and its generation are kept, so that the other member can
+      // still take over.
       this.#busy[node.index] = true;
       this.#propose(node, life, version, `${node.name} takes`, (register) => {
         register.epoch++;
@@ -132,7 +141,7 @@ export class Cluster {
     );
   }
 
-  /** Proposes to release: only after a clean demotion. */
+  /** Proposes to release the group. Does nothing unless the node was demoted cleanly. */
   release(node: FakeNode): void {
     if (this.demoted[node.index] !== true || !this.owns(node)) return;
     this.demoted[node.index] = null;
@@ -142,7 +151,7 @@ export class Cluster {
     });
   }
 
-  /** A request takes effect, or is found to be out of date. */
+  /** Applies the proposal at this index, or drops it if the record has changed since. */
   apply(place: number): void {
     const [proposal] = this.proposals.splice(place, 1);
     if (!proposal) return;
@@ -154,13 +163,16 @@ export class Cluster {
     register.version++;
   }
 
-  /** The node reads the register by a quorum: it knows what was chosen, and asks anew if need be. */
+  /**
+   * Simulates a quorum read: delivers the record, and gives an owner its lease and its promotion.
+   */
   read(node: FakeNode): void {
     const { volume } = node;
     if (!volume) return;
     const { version, epoch, generation, upToDate } = this.register;
     const record = { generation, upToDate };
-    // Its ballot is above those of this node's earlier runs: what they proposed is over.
+    // The read has a higher ballot than the node's earlier agents, so their proposals can no longer
+    // be chosen.
     for (let i = this.proposals.length - 1; i >= 0; i--) {
       const one = this.proposals[i]!;
       if (one.node === node.index && one.life !== node.life) this.proposals.splice(i, 1);
@@ -179,7 +191,9 @@ export class Cluster {
     }
   }
 
-  /** Serves again under the `sole` mark after a restart in the same boot: owner by the same epoch. */
+  /**
+   * Resumes the current epoch under the `sole` mark, after a restart of the agent without a reboot.
+   */
   resumeSole(node: FakeNode): void {
     const { volume, report } = node;
     const { owner, epoch, version, generation, upToDate } = this.register;
@@ -223,7 +237,7 @@ export class Cluster {
         return;
       }
       case "promoted":
-        // A Primary says it again when it is ordered again.
+        // A repeated `promote` command is answered again, so ignore duplicates.
         if (this.#served[node.index] === `${life} ${ask.epoch}`) return;
         this.#served[node.index] = `${life} ${ask.epoch}`;
         this.promoted[node.index] = ask.epoch;
@@ -243,10 +257,11 @@ export class Cluster {
           });
           return;
         }
-        // As the cluster does: somebody has to be left who may take.
+        // Like the real cluster, never remove the last member.
         if (this.register.upToDate.join() === ask.replicaId) return;
         if (ask.replicaId === node.replicaId) {
-          // It has no disk to mint on: those that stay keep the generation that they bear.
+          // A diskless Primary cannot store a new generation, so the remaining member keeps the
+          // current one.
           this.#busy[node.index] = true;
           this.#propose(node, life, version, `${node.name} leaves`, (register) => {
             register.upToDate = register.upToDate.filter((one) => one !== ask.replicaId);
@@ -268,20 +283,22 @@ export class Cluster {
   }
 }
 
-/** What clients may count on, per block. */
+/** Tracks the values that each block may have, and records violations. */
 export class History {
   readonly #cluster: Cluster;
   readonly #blocks: readonly number[];
-  /** Last acknowledged, or found by the newest Primary. */
+  /**
+   * For each block, the last acknowledged value, or the value that the latest Primary started with.
+   */
   readonly truth = new Map<number, number>();
-  /** Not answered, and not denied by a later Primary. */
+  /** For each block, the unanswered writes that no later promotion has ruled out. */
   readonly open = new Map<number, Set<number>>();
-  /** Was in the history once. */
+  /** For each block, all values that have ever been its valid content. */
   readonly served = new Map<number, Set<number>>();
-  /** Stable, by FLUSH or FUA. */
+  /** For each block, the last value that a FLUSH or FUA has made durable. */
   readonly flushed = new Map<number, number>();
   readonly #flushes = new Map<Request, Map<number, number>>();
-  /** A power loss has taken unflushed data: only flushed ones are owed from now on. */
+  /** Whether unflushed data has been lost, after which only flushed writes are guaranteed. */
   lossy = false;
   readonly harm: string[] = [];
 
@@ -298,17 +315,17 @@ export class History {
     cluster.world.onAnswer = (request, errno) => this.answered(request, errno);
   }
 
-  /** A write was issued. */
+  /** Records that a write was submitted. */
   issued(request: Request): void {
     for (const block of request.blocks) this.open.get(block)!.add(request.value);
   }
 
-  /** A FLUSH was issued. */
+  /** Records the values that a newly submitted FLUSH must make durable. */
   flushIssued(request: Request): void {
     this.#flushes.set(request, new Map(this.truth));
   }
 
-  /** A request was answered. */
+  /** Updates and checks the history when a request is answered. */
   answered(request: Request, errno: number): void {
     if (errno !== 0) return;
     const node = this.#cluster.world.nodes[request.node]!;
@@ -331,7 +348,7 @@ export class History {
     if (request.blocks.length > 0 && request.value === 0 && current) this.#checkRead(request);
   }
 
-  /** A Primary begins: its data are the history from now on. */
+  /** Checks the disk of a new Primary, whose data then becomes the expected content. */
   promoted(node: FakeNode, epoch: number): void {
     if (!this.#cluster.owns(node) || epoch !== this.#cluster.register.epoch) return;
     for (const block of this.#blocks) {
@@ -359,12 +376,12 @@ export class History {
     }
   }
 
-  /** Every member of the in-sync set holds what was acknowledged. */
+  /** Checks that every member of the in-sync set has all acknowledged writes. */
   checkMembers(): void {
     if (this.lossy) return;
     for (const node of this.#cluster.world.nodes) {
       if (!this.#cluster.register.upToDate.includes(node.replicaId)) continue;
-      // A disk that has failed may hold anything; its replica leaves the set.
+      // A failed disk may hold anything, because its replica is about to leave the in-sync set.
       const { disk, unclean } = node.report ?? { disk: "Diskless", unclean: true };
       if (disk === "Diskless" || node.disk.writeError !== 0 || unclean) continue;
       for (const block of this.#blocks) {

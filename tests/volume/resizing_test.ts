@@ -5,20 +5,20 @@ import { Pair } from "./pair.ts";
 
 const SMALL = 16 * EXTENT_BYTES;
 const LARGE = 20 * EXTENT_BYTES;
-/** A block behind the former end. */
+/** A block beyond the original end of the volume. */
 const NEW = 17 * 1024 + 5;
 
-/** The configuration of both nodes gives the volume more. */
+/** Increases the configured size on both nodes. */
 function enlarge(pair: Pair): void {
   for (const node of pair.world.nodes) node.resize(LARGE);
 }
 
-/** What both replicas hold, bytes. */
+/** The current sizes of both replicas, in bytes. */
 function sizes(pair: Pair): number[] {
   return pair.world.nodes.map(({ report }) => report!.size);
 }
 
-/** Beta has grown, and alpha, its Primary, does not hear of it. */
+/** Returns a pair in which beta has grown, but its RESIZED has not reached the Primary alpha. */
 function halfGrown(pair = Pair.settled()): Pair {
   pair.world.filter = (_, message) => !("type" in message && message.type === "RESIZED");
   enlarge(pair);
@@ -27,12 +27,12 @@ function halfGrown(pair = Pair.settled()): Pair {
   return pair;
 }
 
-/** What stands against the growth, as the Primary reports it; undefined: it has its size. */
+/** The problem that the Primary reports for its resize, or undefined if no resize is pending. */
 function problem(pair: Pair): string | null | undefined {
   return pair.world.nodes[0].report!.growth?.problem;
 }
 
-Deno.test("both replicas grow while clients write, and what is written behind the old end is on both", () => {
+Deno.test("both replicas grow while clients write, and writes to the new space are replicated", () => {
   for (const internalMetadata of [true, false]) {
     const pair = Pair.settled({ internalMetadata });
     const { world } = pair;
@@ -43,7 +43,7 @@ Deno.test("both replicas grow while clients write, and what is written behind th
     enlarge(pair);
     while (alpha.report!.size < LARGE) {
       writes.push(world.request(0, RequestKind.Write, (writes.length * 1031) % (16 * 1024)));
-      // The Primary never offers what the replica does not hold.
+      // The Primary must never be larger than the Secondary.
       assert.ok(beta.report!.size >= alpha.report!.size);
       pair.settle(10);
       assert.ok(writes.length < 100);
@@ -63,7 +63,7 @@ Deno.test("both replicas grow while clients write, and what is written behind th
   }
 });
 
-Deno.test("a disk that is too small, or an older configuration, is named; it goes on when that is mended", () => {
+Deno.test("a resize reports a disk that is too small or an outdated configuration, and continues once that is fixed", () => {
   const pair = Pair.settled();
   const { world } = pair;
   const [alpha, beta] = world.nodes;
@@ -83,12 +83,12 @@ Deno.test("a disk that is too small, or an older configuration, is named; it goe
   assert.equal(problem(pair), "alpha: 8192 bytes are missing");
   assert.equal(beta.report!.size, SMALL);
   alpha.disk.missing = null;
-  // By itself, too.
+  // The resize is also retried without an operator command.
   pair.settle(1500);
   assert.deepEqual(sizes(pair), [LARGE, LARGE]);
 });
 
-Deno.test("a volume grows when its other replica is there, and one that was away catches up", () => {
+Deno.test("a resize waits for a disconnected peer, and a replica that missed it grows when it returns", () => {
   const pair = Pair.settled();
   const { world } = pair;
   const [alpha, beta] = world.nodes;
@@ -97,7 +97,7 @@ Deno.test("a volume grows when its other replica is there, and one that was away
   pair.settle(3000);
   assert.equal(problem(pair), "the volume will grow when beta is connected");
   world.setLink(true);
-  // The Primary dies when the replica has grown and it has not.
+  // The Primary fails after the Secondary has grown, but before it has grown itself.
   halfGrown(pair);
   pair.fail(0, true);
   world.filter = () => true;
@@ -114,11 +114,11 @@ Deno.test("a volume grows when its other replica is there, and one that was away
   assert.equal(beta.report!.peers[0]!.connection, "Connected");
 });
 
-Deno.test("what a replica held beyond its Primary's end is not taken for new", () => {
+Deno.test("a resize zeroes the data that the Secondary has beyond the end of its Primary", () => {
   const pair = halfGrown();
   const { world } = pair;
   const [alpha, beta] = world.nodes;
-  // Before alpha grew, another history was written there, which was given up since.
+  // Simulate leftover data from a discarded history.
   beta.disk.write(NEW, 4711, true);
   world.filter = () => true;
   world.setLink(false);
@@ -128,11 +128,11 @@ Deno.test("what a replica held beyond its Primary's end is not taken for new", (
   assert.equal(beta.disk.get(NEW), 0);
 });
 
-Deno.test("what a replica zeroes for its Primary is over before it is taken itself", () => {
+Deno.test("a Secondary finishes zeroing for a resize before it accepts writes as Primary", () => {
   const pair = halfGrown();
   const { world } = pair;
   const [, beta] = world.nodes;
-  // Alpha asks again, beta zeroes behind alpha's end, slowly, and alpha dies.
+  // Alpha repeats RESIZE, and fails while beta is still zeroing the space beyond alpha's end.
   world.filter = () => true;
   world.diskMay = (node, what) => node !== 1 || what !== "disk zero";
   world.setLink(false);
@@ -153,7 +153,7 @@ Deno.test("what a replica zeroes for its Primary is over before it is taken itse
   assert.equal(beta.disk.get(NEW), write.value);
 });
 
-Deno.test("a replica that is promoted while it makes room grows only with its own replica", () => {
+Deno.test("a replica that is promoted during a resize grows together with its new Secondary", () => {
   const pair = Pair.settled();
   const { world } = pair;
   const [alpha, beta] = world.nodes;
@@ -174,7 +174,7 @@ Deno.test("a replica that is promoted while it makes room grows only with its ow
   assert.deepEqual(sizes(pair), [LARGE, LARGE]);
 });
 
-Deno.test("a replica with an older program is not asked to grow", () => {
+Deno.test("a peer whose protocol version lacks RESIZE is not asked to grow", () => {
   const pair = Pair.settled();
   const { world } = pair;
   const [alpha] = world.nodes;
@@ -190,8 +190,8 @@ Deno.test("a replica with an older program is not asked to grow", () => {
   assert.match(problem(pair)!, /beta runs an older version.*Upgrade beta first/);
 });
 
-Deno.test("a replica that is promoted by force has its size before it serves", () => {
-  // Breaks when a file system that was enlarged does not mount on the only replica that is left.
+Deno.test("a replica that is promoted by force grows to its configured size before it serves", () => {
+  // Breaks when an enlarged file system does not mount on the only remaining replica.
   const pair = Pair.settled();
   const { world } = pair;
   const [, beta] = world.nodes;
@@ -204,7 +204,7 @@ Deno.test("a replica that is promoted by force has its size before it serves", (
   const record = { generation, upToDate: [replicaId] };
   const force = { type: "promote", epoch: 90, version: 90, lineage: "forced", record } as const;
   beta.volume!.order(force);
-  // One that was taken back meanwhile does not come into force after all.
+  // A demotion cancels the promotion that is waiting for the resize.
   beta.volume!.order({ type: "demote", forced: true });
   pair.settle(1000, []);
   assert.equal(beta.report!.role, "Secondary");

@@ -7,13 +7,13 @@ import { Pair } from "./pair.ts";
 
 const Write = RequestKind.Write;
 
-Deno.test("what was written again with the same content is not sent, zeroes are a bit", () => {
+Deno.test("a resync sends no data for blocks that are equal or zeroed", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   pair.world.setLink(false);
   const writes = Array.from({ length: 40 }, (_, i) => pair.world.request(0, Write, 100 + 9 * i));
   pair.settle(3000);
-  // Beta has half of it by other means, and garbage where alpha has zeroes.
+  // Give beta half of the writes already, and garbage where alpha has zeroes.
   for (const { blocks, value } of writes.slice(0, 20)) beta.disk.write(blocks[0]!, value, true);
   pair.world.request(0, RequestKind.Zero, 5000, 30);
   for (let block = 5000; block < 5030; block += 2) beta.disk.write(block, 4711, true);
@@ -31,7 +31,7 @@ Deno.test("what was written again with the same content is not sent, zeroes are 
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
 });
 
-Deno.test("the order walks the disk once, upwards", () => {
+Deno.test("a resync copies blocks in ascending order", () => {
   const pair = Pair.settled({ extents: 40 });
   pair.world.setLink(false);
   for (let n = 0; n < 900; n++) pair.world.request(0, Write, (n * 7919) % (40 * 1024));
@@ -47,13 +47,13 @@ Deno.test("the order walks the disk once, upwards", () => {
   assert.equal(pair.world.nodes[0].report!.peers[0]!.outOfSyncBytes, 0);
 });
 
-Deno.test("a resync without progress begins anew from the bitmap, with the reason in the journal", () => {
+Deno.test("a resync that makes no progress is logged and restarted", () => {
   const pair = Pair.settled({ resync: { stall: 3000 } });
   const [alpha, beta] = pair.world.nodes;
   pair.world.setLink(false);
   const write = pair.world.request(0, Write, 12, 3);
   pair.settle(3000);
-  // Reads of the source hang, everything else goes on.
+  // Only the reads on alpha hang.
   pair.world.diskMay = (node, what) => node !== 0 || what !== "disk read";
   pair.world.setLink(true);
   pair.settle(2500);
@@ -69,7 +69,7 @@ Deno.test("a resync without progress begins anew from the bitmap, with the reaso
   assert.equal(beta.disk.get(13), write.value);
 });
 
-Deno.test("both sides show how far a resync is", () => {
+Deno.test("both replicas report the progress of a resync", () => {
   const pair = Pair.settled({ extents: 8 });
   pair.world.setLink(false);
   for (let first = 0; first < 8192; first += 512) pair.world.request(0, Write, first, 512);
@@ -87,8 +87,8 @@ Deno.test("both sides show how far a resync is", () => {
   }
 });
 
-Deno.test("a flush of the log that began without the replica leaves it in sync when it is back", () => {
-  // Breaks when what was copied meanwhile is called dirty again, and nothing copies it any more.
+Deno.test("an activity log flush that began while the peer was disconnected leaves no dirty blocks after the resync", () => {
+  // Breaks when the flush marks copied blocks dirty again, and no resync follows.
   const pair = Pair.settled({ logSlots: 12, extents: 16 });
   const { world } = pair;
   world.setLink(false);
@@ -105,7 +105,7 @@ Deno.test("a flush of the log that began without the replica leaves it in sync w
   assert.equal(world.nodes[0].report!.peers[0]!.outOfSyncBytes, 0);
 });
 
-Deno.test("the peer flushes while blocks are still coming, and an interruption repeats little", () => {
+Deno.test("an interrupted resync keeps the progress of its checkpoints", () => {
   const pair = Pair.settled({ extents: 16 });
   const [alpha, beta] = pair.world.nodes;
   pair.world.setLink(false);
@@ -117,7 +117,7 @@ Deno.test("the peer flushes while blocks are still coming, and an interruption r
     if (to !== 1 || !isFrame(message, FrameKind.Resync)) return;
     copied += (message as FrameHeader).length / 4096;
   };
-  // Three quarters arrive, then the connection breaks.
+  // The connection breaks after three quarters of the blocks have arrived.
   pair.world.filter = (to, message) =>
     to === 0 || !isFrame(message, FrameKind.Resync) || copied < 0.75 * blocks;
   pair.world.setLink(true);
@@ -133,7 +133,7 @@ Deno.test("the peer flushes while blocks are still coming, and an interruption r
   for (const [block, value] of alpha.disk.cache) assert.equal(beta.disk.get(block), value);
 });
 
-Deno.test("where everything differs only samples are asked about, until something is equal", () => {
+Deno.test("while all blocks differ, a resync compares only samples, until one of them matches", () => {
   const pair = Pair.settled({ extents: 16 });
   const [alpha, beta] = pair.world.nodes;
   pair.world.setLink(false);
@@ -142,7 +142,7 @@ Deno.test("where everything differs only samples are asked about, until somethin
     (_, n) => pair.world.request(0, Write, 512 * n, 512),
   );
   pair.settle(3000);
-  // Beta has the second half by other means.
+  // Give beta the second half of the writes already.
   for (const { blocks, value } of writes.slice(16)) {
     for (const block of blocks) beta.disk.write(block, value, true);
   }
@@ -160,8 +160,8 @@ Deno.test("where everything differs only samples are asked about, until somethin
   assert.ok(sent[1]! < 0.5 * 8192, `${sent[1]} of 8192 that are equal were sent`);
 });
 
-Deno.test("a FLUSH that waits for a member's resync is told to get on for as long as that does", () => {
-  // A member that answers nothing for two timeouts would be given up.
+Deno.test("the timeout of a FLUSH that waits for a resync is reset only while the resync progresses", () => {
+  // Use long timeouts, because a member that acknowledges nothing for two of them would be removed.
   const patient = { timeout: 10_000, resync: { stall: 60_000 } };
   const pair = Pair.settled({ volatileCache: true, extents: 16, ...patient });
   const { world } = pair;
@@ -169,7 +169,7 @@ Deno.test("a FLUSH that waits for a member's resync is told to get on for as lon
   pair.settle(100);
   pair.fail(1, true);
   pair.settle(100);
-  // It is still a member, and may have lost what it answered.
+  // Beta is still a member, but may have lost writes that it acknowledged.
   pair.restart(1, true);
   let frames = 0;
   const isCopy = (message: Parameters<typeof world.filter>[1]) =>

@@ -1,4 +1,4 @@
-/** A volume that has served with one replica gets a second one, or gets it back. */
+/** Tests adding a second replica to a volume that has been served without one. */
 
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
@@ -6,7 +6,7 @@ import { Pair } from "./pair.ts";
 
 const Write = RequestKind.Write;
 
-/** The agent of a Primary ends in order: its log is empty, and it lets the group go. */
+/** Stops a Primary's agent cleanly, which empties its activity log and releases the group. */
 function stop(pair: Pair, index: number): void {
   const node = pair.world.nodes[index]!;
   node.volume!.order({ type: "demote", forced: false });
@@ -19,7 +19,7 @@ function stop(pair: Pair, index: number): void {
   pair.fail(index, false);
 }
 
-/** Alpha serves without a second replica, and is written to. */
+/** Starts alpha without a configured peer, writes one block, and returns its value. */
 function writeAlone(pair: Pair): number {
   pair.cluster.forget(0);
   pair.world.start(0, false, true);
@@ -32,7 +32,10 @@ function writeAlone(pair: Pair): number {
   return write.value;
 }
 
-/** Both are configured and start: the second replica joins, and gets what was written. */
+/**
+ * Starts both nodes with two replicas configured, and asserts that beta joins and receives the
+ * write.
+ */
 function joins(pair: Pair, value: number): void {
   pair.restart(0);
   pair.restart(1);
@@ -43,8 +46,8 @@ function joins(pair: Pair, value: number): void {
   assert.equal(pair.world.nodes[1].disk.get(8), value);
 }
 
-Deno.test("what was written before there was a second replica is copied to it", () => {
-  // Both disks were new files: nothing but the missing bits tells their data apart.
+Deno.test("writes from before a second replica was configured are copied to it", () => {
+  // Both disks are new and have the same generation, and no dirty bit records the write.
   const pair = new Pair();
   pair.cluster.register.upToDate = [pair.world.nodes[0].replicaId];
   const value = writeAlone(pair);
@@ -52,7 +55,7 @@ Deno.test("what was written before there was a second replica is copied to it", 
   joins(pair, value);
 });
 
-Deno.test("a replica that the configuration no longer names leaves the set, and gets all when it is back", () => {
+Deno.test("a replica that is removed from the configuration leaves the in-sync set, and catches up when it is added again", () => {
   const pair = Pair.settled();
   stop(pair, 0);
   pair.fail(1, false);

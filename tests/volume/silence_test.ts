@@ -1,8 +1,8 @@
-/** For how long a disk has been silent, as far as anybody could hear it. */
+/** Tests the measurement of how long a disk has made no progress. */
 import assert from "node:assert/strict";
 import { Silence } from "../../src/volume/silence.ts";
 
-Deno.test("only a disk that owes answers is silent, and only while somebody listens", () => {
+Deno.test("time without progress counts only while I/O is outstanding and the process is running", () => {
   const silence = new Silence(2000);
   let now = 50_000;
   const look = (passed: number, owes: boolean, signs: number) =>
@@ -11,7 +11,7 @@ Deno.test("only a disk that owes answers is silent, and only while somebody list
   assert.equal(look(1000, true, 2), 0, "it has just answered");
   assert.equal(look(1000, true, 2), 1000);
   assert.equal(look(1000, true, 2), 2000);
-  // The process stood still for an hour: what ended meanwhile is not picked up yet.
+  // The process was paused for an hour, so completions may still be waiting to be collected.
   assert.equal(look(3_600_000, true, 2), 4000);
   assert.equal(look(1000, true, 3), 0);
   assert.equal(look(1000, true, 3), 1000);

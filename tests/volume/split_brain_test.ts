@@ -8,7 +8,10 @@ import { Pair } from "./pair.ts";
 
 const Write = RequestKind.Write;
 
-/** Alpha wrote `first` blocks, then beta, promoted by force, `second`; alpha is Secondary by now. */
+/**
+ * Creates a split brain: alpha writes `first` blocks alone, then beta is promoted by force and
+ * writes `second` blocks. Alpha ends as Secondary.
+ */
 function parted(first: number, second: number, options: WorldOptions = {}): Pair {
   const pair = Pair.settled(options);
   const [alpha, beta] = pair.world.nodes;
@@ -26,7 +29,7 @@ function parted(first: number, second: number, options: WorldOptions = {}): Pair
   return pair;
 }
 
-/** What the volume answers to an operator. */
+/** Runs an operator command, and returns its error or null. */
 function operate(pair: Pair, index: number, what: VolumeOperation): string | null {
   const node = pair.world.nodes[index]!;
   const id = node.asks.length + 1;
@@ -37,7 +40,7 @@ function operate(pair: Pair, index: number, what: VolumeOperation): string | nul
   return answer.error;
 }
 
-Deno.test("a Primary tells why its replica is not connected, until it is", () => {
+Deno.test("a Primary reports why its peer is disconnected, until it reconnects", () => {
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   assert.equal(alpha.report!.peers[0]!.why, undefined);
@@ -52,7 +55,7 @@ Deno.test("a Primary tells why its replica is not connected, until it is", () =>
   assert.equal(alpha.report!.peers[0]!.why, undefined);
 });
 
-Deno.test("both sides of a split brain show the same, and discard is the way out", () => {
+Deno.test("both nodes report the same split brain, and discard resolves it", () => {
   const pair = parted(3, 5);
   const [alpha, beta] = pair.world.nodes;
   assert.match(operate(pair, 0, "discard")!, /alpha has not detected a split brain/);
@@ -83,7 +86,7 @@ Deno.test("both sides of a split brain show the same, and discard is the way out
   );
   assert.equal(operate(pair, 0, "discard"), null);
   assert.equal(pair.superblock(0).discard, true);
-  // The wish outlives the agent.
+  // The discard survives a restart of the agent.
   pair.fail(0, false);
   pair.restart(0);
   pair.settle(15_000);
@@ -104,7 +107,7 @@ for (
     ["discard-younger-primary", 3, 5, false],
   ] as const
 ) {
-  Deno.test(`${policy} with ${first} and ${second} changed blocks: ${healed ? "one" : "two"} histories`, () => {
+  Deno.test(`${policy} leaves ${healed ? "one" : "two"} of two histories with ${first} and ${second} changed blocks`, () => {
     const pair = parted(Math.max(first, 1), second, { afterSplitBrain: policy });
     pair.world.setLink(true);
     pair.settle(3000);
@@ -114,7 +117,7 @@ for (
   });
 }
 
-Deno.test("policies give up the target's data or nobody's", () => {
+Deno.test("each split-brain policy discards the Secondary's data exactly when its condition holds", () => {
   const policies: readonly SplitBrainPolicy[] = [
     "disconnect",
     "discard-zero-changes",
@@ -145,10 +148,10 @@ Deno.test("policies give up the target's data or nobody's", () => {
   assert.equal(chosen.size, 3);
 });
 
-Deno.test("a replica of another lineage keeps its data until an operator gives them up", () => {
+Deno.test("a replica with a different lineage keeps its data until an operator discards it", () => {
   const pair = parted(2, 4);
   const [alpha, beta] = pair.world.nodes;
-  // What a forced promotion leaves: the successor has a lineage of its own.
+  // A forced promotion gives the new Primary a new lineage.
   pair.cluster.lineage = "forced";
   pair.fail(1, false);
   pair.restart(1);
@@ -176,7 +179,7 @@ Deno.test("when both replicas are Primary, the message says to demote one before
   assert.match(text, /changes on b, run "bascule standby b", then .* discard data" on b\./);
 });
 
-Deno.test("disconnect holds until connect, and costs a member no write", () => {
+Deno.test("disconnect on either node stops replication until connect, which copies the missed writes", () => {
   for (const index of [0, 1]) {
     const pair = Pair.settled();
     const [alpha, beta] = pair.world.nodes;

@@ -30,11 +30,11 @@ function* sides(currents: readonly string[]): Generator<SyncSide> {
   }
 }
 
-Deno.test("all pairs of tuples, counts and flags: what must hold holds", () => {
+Deno.test("the sync decision keeps its invariants for all combinations of generations and flags", () => {
   const targets = [...sides(["1", "2", "3"])];
   let seen = 0;
   const verdicts = new Set<string>();
-  // Which id is which does not matter, so the source's present generation is fixed.
+  // The ids are interchangeable, so one current generation is enough for the source.
   for (const source of sides(["1"])) {
     for (const plain of targets) {
       for (const blank of [false, true]) {
@@ -75,7 +75,7 @@ Deno.test("all pairs of tuples, counts and flags: what must hold holds", () => {
   assert.deepEqual([...verdicts].sort(), ["bitmap", "full", "none", "split-brain", "unrelated"]);
 });
 
-Deno.test("a new generation keeps the one that the absent peer shares, until it has joined", () => {
+Deno.test("the last shared generation is kept through new generations until the peer rejoins", () => {
   const first: Generations = { current: "1", bitmap: "", history: [] };
   const second = adopt(first, "2");
   assert.deepEqual(second, { current: "2", bitmap: "1", history: ["1"] });
@@ -91,12 +91,12 @@ Deno.test("a new generation keeps the one that the absent peer shares, until it 
   assert.equal(many.history.length, HISTORY_LENGTH);
 });
 
-Deno.test("a peer that missed any number of takeovers is no split brain", () => {
+Deno.test("a peer that has missed 100 generations is not mistaken for a split brain", () => {
   const old = Array.from({ length: 2 * HISTORY_LENGTH }, (_, i) => `old ${i}`);
   let source: Generations = { current: "left", bitmap: "", history: old.slice(0, HISTORY_LENGTH) };
   for (let i = 0; i < 100; i++) source = adopt(source, `${i}`);
   const side = { dirtyBlocks: 1, inconsistent: false, blank: false };
-  // It left with the generation of then, with the one before, or just heard of the next.
+  // The peer may have the last shared generation, the one before it, or the one after it.
   for (
     const [current, verdict] of [["left", "bitmap"], ["old 0", "full"], ["0", "full"]] as const
   ) {

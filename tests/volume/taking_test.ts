@@ -1,4 +1,4 @@
-/** Takes that are decided apart from the owner before, and what a replica is told of them. */
+/** Tests failovers that are decided without the previous Primary, which may still be running. */
 
 import assert from "node:assert/strict";
 import { RequestKind } from "../../src/volume/types.ts";
@@ -6,7 +6,7 @@ import { Pair } from "./pair.ts";
 
 const Write = RequestKind.Write;
 
-/** Alpha serves alone and has written since: beta misses that, and hears nothing. */
+/** Returns a pair in which alpha serves alone, and the disconnected beta has missed a write. */
 function apart(): Pair {
   const pair = Pair.settled();
   pair.world.setLink(false);
@@ -16,8 +16,8 @@ function apart(): Pair {
   return pair;
 }
 
-Deno.test("a replica that is being taken is not synchronized by the owner before", () => {
-  // Breaks when the only data that the new record names are a mixture.
+Deno.test("a replica that is about to take over accepts no resync from the previous Primary", () => {
+  // Breaks when the only member in the new record is Inconsistent.
   const pair = apart();
   const [, beta] = pair.world.nodes;
   const epoch = pair.cluster.register.epoch + 1;
@@ -26,12 +26,12 @@ Deno.test("a replica that is being taken is not synchronized by the owner before
   pair.settle(1000, [0]);
   assert.equal(pair.superblock(1).inconsistent, false);
   assert.ok(beta.asks.some((ask) => ask.type === "minted" && ask.unfit === undefined));
-  // It comes to nothing: nobody tells of a new record, and the owner is let in again.
+  // The failover never happens, so beta accepts the previous Primary again after a timeout.
   pair.settle(8000);
   assert.equal(pair.cluster.register.upToDate.length, 2);
 });
 
-Deno.test("a take ends the session of the owner before, and so does the record of one", () => {
+Deno.test("both a proposed and a chosen failover end the previous Primary's session", () => {
   for (const by of ["mint", "record"] as const) {
     const pair = Pair.settled();
     const [, beta] = pair.world.nodes;
@@ -54,10 +54,10 @@ Deno.test("a take ends the session of the owner before, and so does the record o
   }
 });
 
-Deno.test("a replica that has become a mixture says that it cannot be taken", () => {
+Deno.test("an Inconsistent replica reports that it is unfit to take over", () => {
   const pair = apart();
   const [, beta] = pair.world.nodes;
-  // The resync has begun and gets nowhere.
+  // Hold back all data frames, so that the resync starts but cannot finish.
   pair.world.filter = (_, message) => !("kind" in message);
   pair.world.setLink(true);
   pair.settle(1500);
@@ -70,8 +70,9 @@ Deno.test("a replica that has become a mixture says that it cannot be taken", ()
   assert.deepEqual(minted, [{ type: "minted", generation, unfit: true }]);
 });
 
-Deno.test("a member that left the set while it joined anew is let in again", () => {
-  // Breaks when its JOINED clears the sole mark and no GROW follows: the next lost witness freezes all.
+Deno.test("a member that is removed while its JOIN is outstanding joins again", () => {
+  // Breaks when JOINED clears the sole mark but no GROW follows, so that losing the witness freezes
+  // the volume.
   const pair = Pair.settled({ volatileCache: true });
   const { world, cluster: { register } } = pair;
   pair.fail(1, true);
@@ -84,7 +85,8 @@ Deno.test("a member that left the set while it joined anew is let in again", () 
     !(held && to === 0 && "type" in message && message.type === "JOINED");
   pair.restart(1, true);
   pair.settle(500);
-  // The set has become smaller, which is not durable here before the answer to the first JOIN comes.
+  // Remove beta, and keep that change from becoming durable on alpha until the first JOINED has
+  // arrived.
   world.diskMay = (node, what) => node !== 0 || what !== "disk meta";
   register.version++;
   register.upToDate = ["aaaaaaaa"];
@@ -102,7 +104,8 @@ Deno.test("a member that left the set while it joined anew is let in again", () 
 });
 
 Deno.test("an epoch that is resumed under the sole mark keeps the lineage of its data", () => {
-  // Breaks when a forced promotion is forgotten: the other side's data are then overwritten unasked.
+  // Breaks when a forced promotion is forgotten, so that the other replica's data is overwritten
+  // without consent.
   const pair = Pair.settled();
   const [alpha] = pair.world.nodes;
   pair.world.setLink(false);

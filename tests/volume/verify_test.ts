@@ -15,7 +15,7 @@ function verify(pair: Pair, repair: boolean, index = 0): string | null {
   return answer?.type === "operated" ? answer.error : "no answer";
 }
 
-/** Two equal replicas, some blocks of which were then changed on beta's disk alone. */
+/** Returns an in-sync pair in which these blocks have been corrupted on beta's disk. */
 function spoiled(blocks: readonly number[], options = {}): Pair {
   const pair = Pair.settled({ extents: 4, ...options });
   for (let first = 0; first < 4096; first += 256) pair.world.request(0, Write, first, 200);
@@ -24,7 +24,7 @@ function spoiled(blocks: readonly number[], options = {}): Pair {
   return pair;
 }
 
-Deno.test("a verify of equal replicas finds nothing, sends no data and says so", () => {
+Deno.test("a verification of identical replicas reports no difference and sends no data", () => {
   const pair = spoiled([]);
   let sent = 0;
   pair.world.onDeliver = (_, message) => {
@@ -39,10 +39,10 @@ Deno.test("a verify of equal replicas finds nothing, sends no data and says so",
   assert.equal(sent, 0);
 });
 
-// 230 lies in a gap of zeroes.
+// Block 230 was never written, so it is zero on alpha.
 const SPOILED = [0, 17, 18, 230, 4095];
 
-Deno.test("blocks that differ are out of sync, and nothing else is changed", () => {
+Deno.test("a verification without repair marks differing blocks dirty but does not copy them", () => {
   const pair = spoiled(SPOILED);
   const [alpha, beta] = pair.world.nodes;
   assert.equal(verify(pair, false), null);
@@ -51,7 +51,7 @@ Deno.test("blocks that differ are out of sync, and nothing else is changed", () 
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, SPOILED.length * 4096);
   assert.equal(pair.dirtyOnDisk(0), SPOILED.length, "durably");
   assert.equal(beta.disk.get(17), 4711);
-  // The next meeting brings them in line.
+  // The resync of the next session repairs the blocks.
   pair.world.setLink(false);
   pair.settle(100);
   pair.world.setLink(true);
@@ -60,7 +60,7 @@ Deno.test("blocks that differ are out of sync, and nothing else is changed", () 
   for (const block of SPOILED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
 });
 
-Deno.test("what one verify found the next finds again, and repairs when told to", () => {
+Deno.test("each verification finds the same differences until one of them repairs the blocks", () => {
   const pair = spoiled(SPOILED);
   const [alpha, beta] = pair.world.nodes;
   for (const repair of [false, false, true]) {
@@ -73,7 +73,7 @@ Deno.test("what one verify found the next finds again, and repairs when told to"
   for (const block of SPOILED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
 });
 
-Deno.test("with repair they are copied at once, and the replica never leaves the set", () => {
+Deno.test("a verification with repair copies the differing blocks while the peer stays in the in-sync set", () => {
   const pair = spoiled(SPOILED);
   const [alpha, beta] = pair.world.nodes;
   const { version } = pair.cluster.register;
@@ -92,12 +92,12 @@ Deno.test("with repair they are copied at once, and the replica never leaves the
   assert.deepEqual([write.answered, flush.answered], [0, 0]);
 });
 
-Deno.test("a verify goes on after a lost link and after a restart of the Primary's agent", () => {
+Deno.test("a verification resumes after a lost link and a restart of the Primary's agent", () => {
   const pair = spoiled([30_000], { extents: 40 });
   let asked = 0;
   pair.world.filter = (_, message) => {
     if (!isFrame(message, FrameKind.Sums)) return true;
-    // Slowly, so that there is a middle: one batch a round.
+    // Slow the verification down, so that it can be interrupted halfway.
     return ++asked % 4 === 0;
   };
   assert.equal(verify(pair, false), null);
@@ -127,7 +127,7 @@ Deno.test("a verify goes on after a lost link and after a restart of the Primary
   assert.equal(pair.world.nodes[0].report!.verified!.differing, 1);
 });
 
-Deno.test("blocks that the replica cannot read are written anew, ones of the Primary are skipped", () => {
+Deno.test("unreadable blocks count as differing on the Secondary, and as unverified on the Primary", () => {
   for (const index of [0, 1]) {
     const pair = spoiled([]);
     const [alpha, beta] = pair.world.nodes;
@@ -149,7 +149,7 @@ Deno.test("blocks that the replica cannot read are written anew, ones of the Pri
   }
 });
 
-Deno.test("what the Primary cannot read comes from the replica and is written back", () => {
+Deno.test("a verification repairs the Primary's unreadable blocks with the Secondary's data", () => {
   const pair = spoiled([]);
   const [{ disk }, beta] = pair.world.nodes;
   const value = beta.disk.get(17);
@@ -169,7 +169,7 @@ Deno.test("what the Primary cannot read comes from the replica and is written ba
   assert.equal(pair.cluster.demoted[0], true, "nothing is left behind");
 });
 
-Deno.test("blocks that the replica cannot read are written anew without being told to repair", () => {
+Deno.test("a verification rewrites the Secondary's unreadable blocks even without repair", () => {
   for (const cancelled of [false, true]) {
     const pair = spoiled([]);
     const [alpha, beta] = pair.world.nodes;
@@ -196,8 +196,9 @@ Deno.test("blocks that the replica cannot read are written anew without being to
   }
 });
 
-Deno.test("a replica that leaves the set while it is found to differ is synchronized and joins again", () => {
-  // Breaks when its dirty blocks wait for a meeting that never comes: it is connected.
+Deno.test("a peer that leaves the in-sync set during or after a verification is resynchronized and rejoins", () => {
+  // Breaks when the dirty blocks wait for a new session, which never starts because the peer stays
+  // connected.
   for (const finished of [false, true]) {
     const pair = spoiled(SPOILED);
     const [alpha, beta] = pair.world.nodes;
@@ -205,7 +206,7 @@ Deno.test("a replica that leaves the set while it is found to differ is synchron
     pair.world.filter = (_, message) => finished || !isFrame(message, FrameKind.Differs);
     assert.equal(verify(pair, false), null);
     pair.settle(finished ? 3000 : 20);
-    // Asked for when a session was lost that has come back since.
+    // A removal that was requested during an earlier disconnection is chosen late.
     register.version++;
     register.upToDate = ["aaaaaaaa"];
     register.generation = "00000000000000ee";
@@ -219,7 +220,7 @@ Deno.test("a replica that leaves the set while it is found to differ is synchron
   }
 });
 
-Deno.test("a verify is refused where it cannot be led, and begins by itself when it is due", () => {
+Deno.test("a verification is refused on a Secondary or without a peer, and starts automatically when it is due", () => {
   const pair = spoiled([3], { verify: { every: 20_000, repair: true } });
   assert.match(verify(pair, false, 1)!, /beta is not Primary\. Run this command on alpha/);
   pair.world.setLink(false);
@@ -234,7 +235,7 @@ Deno.test("a verify is refused where it cannot be led, and begins by itself when
   assert.equal(pair.world.nodes[1].disk.get(3), pair.world.nodes[0].disk.get(3));
 });
 
-Deno.test("writes go on while a verify runs, and what is written meanwhile is never called different", () => {
+Deno.test("writes continue during a verification, and are never reported as differences", () => {
   const pair = spoiled([]);
   assert.equal(verify(pair, false), null);
   for (let round = 0; round < 60; round++) {

@@ -10,7 +10,7 @@ const Write = RequestKind.Write;
 const Flush = RequestKind.Flush;
 const Trim = RequestKind.Trim;
 
-Deno.test("two new replicas on zeroed disks become one volume without copying anything", () => {
+Deno.test("two new replicas on zeroed disks need no initial resync", () => {
   const pair = new Pair();
   let copied = 0;
   pair.world.onDeliver = (_, message) => {
@@ -31,7 +31,7 @@ Deno.test("two new replicas on zeroed disks become one volume without copying an
   assert.equal(pair.superblock(1).blank, "no");
 });
 
-Deno.test("replicas on disks of unknown content are copied whole, an interruption goes on", () => {
+Deno.test("a disk with unknown content gets a full resync, which resumes after an interruption", () => {
   const pair = new Pair({ blank: "unknown", extents: 8 });
   const [alpha, beta] = pair.world.nodes;
   for (let block = 0; block < 8 * 1024; block++) alpha.disk.write(block, block + 1, true);
@@ -40,7 +40,7 @@ Deno.test("replicas on disks of unknown content are copied whole, an interruptio
   pair.world.onDeliver = (to, message) => {
     if (to === 1 && message instanceof FrameHeader && message.kind === FrameKind.Resync) {
       copied += message.length / 4096;
-      // Once, in the middle, when a checkpoint has cleared some bits.
+      // Cut the link once, after a checkpoint has cleared some dirty bits.
       if (cut || copied < 7000) return;
       cut = true;
       pair.world.setLink(false);
@@ -48,7 +48,7 @@ Deno.test("replicas on disks of unknown content are copied whole, an interruptio
   };
   pair.world.start(0);
   pair.world.start(1);
-  // The first record names alpha alone.
+  // The first record lists only alpha as in sync.
   Object.assign(pair.cluster.register, { upToDate: ["aaaaaaaa"] });
   pair.settle(20);
   pair.take(0);
@@ -62,7 +62,7 @@ Deno.test("replicas on disks of unknown content are copied whole, an interruptio
   for (let block = 0; block < 8 * 1024; block++) assert.equal(beta.disk.get(block), block + 1);
 });
 
-Deno.test("after a break only changed blocks are compared, all in one frame, and copied", () => {
+Deno.test("after a disconnection, only the changed blocks are compared and copied, in one batch", () => {
   const pair = Pair.settled();
   pair.world.setLink(false);
   const writes = [3, 4, 5, 6, 2000, 9000].map((block) => pair.world.request(0, Write, block));
@@ -94,7 +94,7 @@ for (
     ["C", true, true, true],
   ] as const
 ) {
-  Deno.test(`protocol ${protocol} answers a write no earlier than it says`, () => {
+  Deno.test(`protocol ${protocol} acknowledges a write only when its conditions are met`, () => {
     const pair = Pair.settled({ protocol });
     let mayHere = false;
     let mayThere = false;
@@ -117,14 +117,14 @@ for (
   });
 }
 
-Deno.test("protocol A bounds what is answered and not yet with the replica", () => {
+Deno.test("protocol A acknowledges at most 4 MiB that the peer has not confirmed", () => {
   const pair = Pair.settled({ protocol: "A", extents: 16 });
   pair.world.filter = (to, message) => to === 0 || !(message instanceof FrameHeader);
   const writes = Array.from({ length: 8 }, (_, i) => pair.world.request(0, Write, 256 * i, 256));
   pair.settle(200);
   const answered = writes.filter((one) => one.answered === 0).length;
   assert.equal(answered, 4, "4 MiB of 8");
-  // Lost with the session, they are dirty: the replica gets them by a resync.
+  // The acknowledged writes are lost with the session, so a resync must copy them.
   pair.world.setLink(false);
   pair.world.filter = () => true;
   pair.settle(300);
@@ -134,7 +134,7 @@ Deno.test("protocol A bounds what is answered and not yet with the replica", () 
   assert.equal(pair.world.nodes[1].disk.get(256 * 3), writes[3]!.value);
 });
 
-Deno.test("a FLUSH in protocol A covers writes that the replica has not answered yet", () => {
+Deno.test("under protocol A, a FLUSH covers writes that the peer has not confirmed yet", () => {
   const pair = Pair.settled({ protocol: "A", volatileCache: true });
   pair.world.diskMay = (node, what) => node !== 1 || what !== "disk write";
   const write = pair.world.request(0, Write, 9);
@@ -149,7 +149,7 @@ Deno.test("a FLUSH in protocol A covers writes that the replica has not answered
   assert.equal(pair.world.nodes[1].disk.stable.get(9), write.value);
 });
 
-Deno.test("overlapping writes go one after the other, reads wait for them", () => {
+Deno.test("overlapping writes run in sequence, and overlapping reads wait for them", () => {
   const pair = Pair.settled();
   const sent: number[] = [];
   let may = false;
@@ -182,7 +182,7 @@ Deno.test("overlapping writes go one after the other, reads wait for them", () =
   }
 });
 
-Deno.test("without a lease nothing is answered, reads too; it thaws when the lease is back", () => {
+Deno.test("without a lease, neither reads nor writes are answered until the lease returns", () => {
   const pair = Pair.settled();
   pair.cluster.leases = false;
   const [alpha] = pair.world.nodes;
@@ -199,7 +199,7 @@ Deno.test("without a lease nothing is answered, reads too; it thaws when the lea
   assert.deepEqual(requests.map((one) => one.answered), [0, 0]);
 });
 
-Deno.test("a clean demotion finishes what was asked and leaves nothing to copy", () => {
+Deno.test("a clean demotion finishes the requests in progress and leaves no dirty blocks", () => {
   const pair = Pair.settled({ volatileCache: true });
   const write = pair.world.request(0, Write, 77);
   const [alpha, beta] = pair.world.nodes;
@@ -223,7 +223,7 @@ Deno.test("a clean demotion finishes what was asked and leaves nothing to copy",
   assert.equal(pair.superblock(0).clean, true);
 });
 
-Deno.test("a forced demotion lets the clients go and keeps what they wrote as dirty blocks", () => {
+Deno.test("a forced demotion fails the writes in progress and marks their blocks dirty", () => {
   const pair = Pair.settled();
   pair.world.filter = (to, message) => to === 0 || !(message instanceof FrameHeader);
   const write = pair.world.request(0, Write, 50, 2);
@@ -235,7 +235,7 @@ Deno.test("a forced demotion lets the clients go and keeps what they wrote as di
   assert.ok(pair.dirtyOnDisk(0) >= 2);
 });
 
-Deno.test("a log smaller than the writes evicts after a flush, and a crash still names all", () => {
+Deno.test("a full activity log retains every extent with unflushed writes", () => {
   const pair = Pair.settled({ extents: 64, logSlots: 12, volatileCache: true });
   const writes = Array.from({ length: 64 }, (_, i) => pair.world.request(0, Write, 1024 * i + 3));
   pair.settle(500);
@@ -248,7 +248,7 @@ Deno.test("a log smaller than the writes evicts after a flush, and a crash still
   assert.ok(unstable.every((extent) => logged.has(extent)), "unstable extents stay in the log");
 });
 
-Deno.test("TRIM reaches both replicas, also where holes cannot be made", () => {
+Deno.test("TRIM zeroes the range on both replicas, even if one disk cannot punch holes", () => {
   const pair = Pair.settled();
   pair.world.request(0, Write, 30, 4);
   pair.settle(50);
@@ -262,7 +262,7 @@ Deno.test("TRIM reaches both replicas, also where holes cannot be made", () => {
   }
 });
 
-Deno.test("a Primary whose disk fails acknowledges nothing more and says Diskless", () => {
+Deno.test("a Primary whose disk fails acknowledges nothing more and reports Diskless", () => {
   const pair = Pair.settled();
   const [alpha] = pair.world.nodes;
   alpha.disk.writeError = 5;
@@ -279,7 +279,7 @@ Deno.test("a Primary whose disk fails acknowledges nothing more and says Diskles
   assert.equal(write.answered, 108);
 });
 
-Deno.test("a replica whose disk fails leaves the set, the Primary goes on", () => {
+Deno.test("a Secondary whose disk fails leaves the in-sync set, and the Primary continues", () => {
   const pair = Pair.settled();
   const [, beta] = pair.world.nodes;
   beta.disk.writeError = 5;
@@ -290,7 +290,7 @@ Deno.test("a replica whose disk fails leaves the set, the Primary goes on", () =
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
 });
 
-Deno.test("a replica that does not answer in time is given up, not waited for", () => {
+Deno.test("a Secondary that does not acknowledge a write in time leaves the in-sync set", () => {
   const pair = Pair.settled({ timeout: 1000 });
   pair.world.diskMay = (node, what) => node !== 1 || what !== "disk write";
   const write = pair.world.request(0, Write, 1);
@@ -301,7 +301,7 @@ Deno.test("a replica that does not answer in time is given up, not waited for", 
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
 });
 
-Deno.test("a break that heals at once costs no member: unanswered writes are sent again", () => {
+Deno.test("after a brief link failure, unacknowledged writes are resent and the peer stays a member", () => {
   const pair = Pair.settled();
   const { version } = pair.cluster.register;
   pair.world.filter = (to, message) => to === 0 || !(message instanceof FrameHeader);
@@ -317,7 +317,7 @@ Deno.test("a break that heals at once costs no member: unanswered writes are sen
   assert.equal(pair.world.nodes[1].disk.get(2), writes[1]!.value);
 });
 
-Deno.test("a long write goes as several frames and is answered once", () => {
+Deno.test("a long write is sent as several frames and answered once", () => {
   const pair = Pair.settled();
   const frames: number[] = [];
   pair.world.onDeliver = (to, message) => {
@@ -332,18 +332,18 @@ Deno.test("a long write goes as several frames and is answered once", () => {
   assert.equal(pair.world.nodes[1].disk.get(1599), write.value);
 });
 
-Deno.test("requests out of range, empty, or to a Secondary are answered at once", () => {
+Deno.test("out-of-range requests, empty requests and requests to a Secondary are answered immediately", () => {
   const pair = Pair.settled();
   assert.equal(pair.world.request(1, Read, 0).answered, 108);
   assert.equal(pair.world.request(0, Read, pair.world.layout.blocks, 1).answered, 22);
   assert.equal(pair.world.request(0, Write, 0, 0).answered, 0);
 });
 
-Deno.test("a replica with data of its own is refused, told once, and met again when it is mended", () => {
+Deno.test("a replica with unrelated data is refused, logged once, and accepted after it is recreated", () => {
   const pair = new Pair({ blank: "no" });
   pair.world.start(0);
   pair.world.start(1);
-  // The first record names alpha alone.
+  // The first record lists only alpha as in sync.
   Object.assign(pair.cluster.register, { upToDate: ["aaaaaaaa"] });
   pair.settle(20);
   pair.take(0);
@@ -354,7 +354,7 @@ Deno.test("a replica with data of its own is refused, told once, and met again w
   assert.equal(refusals().length, 1);
   assert.match(refusals()[0]!.text, /changes on beta, run "bascule volume discard data" on beta/);
 
-  // Somebody gives up what beta held; alpha goes on all the while.
+  // An operator recreates beta's replica while alpha keeps running.
   pair.world.crash(1, false);
   beta.disk.metadata = pair.world.format(1, beta.replicaId, "unknown");
   pair.restart(1);

@@ -1,4 +1,4 @@
-/** What the world of two replicas in memory is made of. */
+/** The types of the two-replica simulation in `harness.ts`. */
 
 import type {
   ReplicationProtocol,
@@ -9,25 +9,24 @@ import type {
 import type { RequestKind } from "../../src/volume/types.ts";
 import type { openVolume } from "../../src/volume/volume.ts";
 
-/** Something that will happen. */
+/** A scheduled action, such as the completion of disk I/O. */
 export interface Pending {
   readonly what: string;
   readonly node: number;
   readonly run: () => void;
-  /** It does not happen before this time. */
+  /** The action does not run before this time. */
   readonly dueAt?: number;
-  /** For disk I/O: what a crash does to it. */
+  /** For disk I/O, applies the partial effect that it has if the node crashes first. */
   readonly crash?: (power: boolean) => void;
 }
 
-/** How the world is made. */
 export interface WorldOptions {
   /** Opens each replica in place of `openVolume`. */
   readonly open?: typeof openVolume;
   readonly seed?: number;
   readonly extents?: number;
   readonly logSlots?: number;
-  /** Metadata stand behind the data, and move when the volume grows. */
+  /** Whether the metadata follows the data, so that it moves when the volume grows. */
   readonly internalMetadata?: boolean;
   readonly volatileCache?: boolean;
   readonly protocol?: ReplicationProtocol;
@@ -37,7 +36,7 @@ export interface WorldOptions {
   readonly resync?: Partial<ResyncSettings>;
   readonly verify?: VerifySettings;
   readonly afterSplitBrain?: SplitBrainPolicy;
-  /** Default `hand-over`. */
+  /** The default is `hand-over`. */
   readonly onIoError?: "detach" | "hand-over";
 }
 
@@ -51,7 +50,7 @@ export interface Request {
   readonly value: number;
   readonly fua: boolean;
   buffer: number;
-  /** How often the volume told that it gets on with it. */
+  /** How often the volume has reported progress on the request through `VolumeIo.began`. */
   moves: number;
   answered: number | null;
 }

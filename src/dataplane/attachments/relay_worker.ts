@@ -18,7 +18,7 @@ const CHECK_INTERVAL = 1000;
 /** A busy machine may need this many additional milliseconds to load the Worker. */
 const LOADING_TIME = 30_000;
 
-/** Starts the Worker and carries orders to it. Nothing is heard after `ended` or `fatal`. */
+/** Starts the Worker and sends commands to it. No message is delivered after `ended` or `fatal`. */
 export class RelayWorker {
   readonly stats = new IoStats();
   readonly #lease = new LeaseCell();
@@ -75,7 +75,7 @@ export class RelayWorker {
     });
   }
 
-  /** Orders are carried out in sequence. */
+  /** Commands are executed in sequence. */
   send(order: RelayWorkerOrder): void {
     this.#pipe.send(order);
   }

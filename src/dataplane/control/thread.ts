@@ -31,13 +31,13 @@ export class Thread<Order, Message> {
     return this.#unsent === null;
   }
 
-  /** Sends an order, now or as soon as the Worker is loaded. */
+  /** Sends a command, now or as soon as the Worker is loaded. */
   post(order: Order): void {
     if (this.#unsent === null) this.#worker.postMessage(order);
     else this.#unsent.push(order);
   }
 
-  /** Ends the Worker. Returns the orders that were never sent to it. */
+  /** Ends the Worker. Returns the commands that were never sent to it. */
   end(): Order[] {
     this.#worker.terminate();
     return this.#unsent?.splice(0) ?? [];
