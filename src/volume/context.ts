@@ -1,5 +1,5 @@
 /**
- * The state that all parts of a volume share: its identity on disk, its role, the latest orders
+ * The state that all parts of a volume share: its identity on disk, its role, the latest record
  * from the cluster, the time, and the count of I/O that must finish before the role can change.
  */
 import { WITHDRAWN } from "../protocol/events.ts";

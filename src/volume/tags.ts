@@ -39,7 +39,7 @@ export class Callbacks {
   /** Calls and frees the callback of a completed I/O request. */
   done(index: number, errno: number): void {
     const callback = this.#waiting[index];
-    if (!callback) throw new Error(`completion of callback ${index}, which is not under way`);
+    if (!callback) throw new Error(`completion of callback ${index}, which is not pending`);
     this.#waiting[index] = null;
     this.#free.push(index);
     callback(errno);

@@ -1,4 +1,4 @@
-"""A client that shows a certificate without having its key, by GnuTLS with its own check switched off.
+"""A GnuTLS client that presents a certificate without having its key. The library's check is disabled.
 
 Arguments: port, authority, certificate, another key. Says on standard output how it went.
 """
@@ -40,7 +40,7 @@ done(tls.gnutls_credentials_set(session, CREDENTIALS_CERTIFICATE, credentials))
 tls.gnutls_transport_set_int2(session, connection.fileno(), connection.fileno())
 done(tls.gnutls_handshake(session))
 
-# With TLS 1.3 the server's verdict comes after the handshake. The option LIST is answered only within.
+# With TLS 1.3, a rejection arrives after the handshake. A reply to LIST shows that there was none.
 option = struct.pack(">8sII", b"IHAVEOPT", 3, 0)
 tls.gnutls_record_send(session, option, len(option))
 answer = ctypes.create_string_buffer(100)

@@ -1,5 +1,5 @@
-# What the specification demands of a server in words ("MUST", "SHOULD"), asked of it by libnbd.
-# Run by nbdsh; the environment says where: SOCKET, SIZE (bytes).
+# Uses libnbd to check the MUST and SHOULD requirements of the NBD specification.
+# Run it with nbdsh, with the environment variables SOCKET and SIZE (in bytes).
 import errno
 import os
 
@@ -34,7 +34,7 @@ def fails(number, what, *args, **kwargs):
 
 
 def goes_on(h):
-    """The connection is in step and serves."""
+    """Checks that the connection still works."""
     h.pwrite(b"in step" + bytes(1), 0)
     assert h.pread(7, 0) == b"in step"
 
@@ -49,7 +49,7 @@ def options():
     h.set_export_name("no such export")
     fails(errno.ENOENT, h.opt_info)
     fails(errno.ENOENT, h.opt_go)
-    # After a refusal the negotiation goes on.
+    # The negotiation continues after a refused option.
     h.set_export_name(EXPORT)
     h.add_meta_context("base:")
     h.add_meta_context("x-unknown:thing")
@@ -95,7 +95,7 @@ def announced():
         nbd.SIZE_MINIMUM, nbd.SIZE_PREFERRED, nbd.SIZE_MAXIMUM))
     assert least == 1 and preferred >= max(512, least) and most >= 32 * MIB
     assert preferred & (preferred - 1) == 0
-    # DF belongs to structured replies.
+    # DF is valid only with structured replies.
     assert not connect(structured=False).can_df()
 
 
@@ -109,7 +109,7 @@ def past_the_end(h):
         fails(errno.ENOSPC, h.zero, length, offset)
         fails(errno.EINVAL, h.cache, length, offset)
         goes_on(h)
-    # The last bytes can be had.
+    # The last bytes of the export are accessible.
     h.pwrite(b"\x5a" * unit, SIZE - unit)
     assert h.pread(unit, SIZE - unit) == b"\x5a" * unit
 
@@ -150,7 +150,7 @@ def empty_requests(h):
 
 
 def alignment(h):
-    # Whatever the disk takes: nothing less than one byte is announced.
+    # The advertised minimum block size is one byte, whatever alignment the disk requires.
     h.pwrite(b"\x11" * 8192, 0)
     h.pwrite(b"\x22" * 3000, 1001)
     h.zero(1000, 5001)
@@ -162,7 +162,7 @@ def large(h, structured):
     data = os.urandom(65536) * 512
     h.pwrite(data, 0)
     assert h.pread(len(data), 0) == data
-    # Longer than what is announced: refused, and in step.
+    # A request above the advertised maximum is refused, and the connection stays usable.
     fails(errno.EOVERFLOW if structured else errno.EINVAL, h.pread, 32 * MIB + 1, 0)
     goes_on(h)
     h.zero(SIZE, 0)
@@ -205,7 +205,7 @@ def status(h):
     assert all(length > 0 for length, _ in found)
     at = 0
     for length, flag in found:
-        # What is called zero reads as zeroes; nothing with data is called so.
+        # An extent that is reported as zero must read as zeroes.
         if flag & 2:
             assert not at < MIB + 65536 or at + length <= MIB, found
         at += length
@@ -216,7 +216,7 @@ def status(h):
     ((length, _),) = extents[0]
     assert length <= MIB // 2
     fails(errno.EINVAL, h.block_status, 2 * MIB, SIZE - MIB, gather)
-    # Without a selected context it may not be asked.
+    # BLOCK_STATUS is invalid unless a metadata context was selected.
     bare = connect(contexts=())
     fails(errno.EINVAL, bare.block_status, MIB, 0, gather)
     goes_on(bare)

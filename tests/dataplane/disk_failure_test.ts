@@ -9,7 +9,7 @@ import { Pair, type PairOptions } from "./pair.ts";
 
 /** Waits for the report of the hung disk, which can arrive after the replies to clients. */
 function untilItHangs({ a }: Pair): Promise<void> {
-  return a.until("the failure is told", () => /not responding/.test(a.report.failure ?? ""));
+  return a.until("the hung disk is reported", () => /not responding/.test(a.report.failure ?? ""));
 }
 
 toolTest(
@@ -29,7 +29,7 @@ toolTest(
           const after = await writePieces(client, 20, 60);
           const again = await writePieces(client, 5, 10);
           await client.flush();
-          await pair.a.until("it goes on without its disk", () => pair.a.report.throughPeer);
+          await pair.a.until("a serves from its peer", () => pair.a.report.throughPeer);
           assert.equal(pair.a.report.disk, "Diskless");
           assert.deepEqual(pair.upToDate, [pair.b.report.replicaId]);
           const expected = new Uint8Array(80 * PIECE);
@@ -63,7 +63,7 @@ toolTest(
           disk.mend();
           assert.equal(pair.a.report.disk, "UpToDate");
           await pair.a.until(
-            "it is told",
+            "the event is logged",
             () => /read-error.*read-repaired/.test(pair.a.notes.map(({ rule }) => rule).join(" ")),
           );
           assert.deepEqual(pair.upToDate.length, 2);
@@ -88,11 +88,11 @@ toolTest(
           const rules = () => pair.a.notes.map(({ rule }) => rule);
           disk.silent = true;
           const writing = writePieces(client, 0, 4);
-          await pair.a.until("it is named", () => rules().includes("disk-silent"));
+          await pair.a.until("the hung disk is logged", () => rules().includes("disk-silent"));
           disk.silent = false;
           const data = await writing;
           assert.deepEqual(await client.read(0, data.length), data);
-          await pair.a.until("all is well", () => rules().includes("disk-answers"));
+          await pair.a.until("the recovery is logged", () => rules().includes("disk-answers"));
         } finally {
           await client.close();
         }
@@ -163,7 +163,7 @@ toolTest(
           await sleep(2000);
           await writePieces(client, 4, 200);
           await durable;
-          assert.equal(woken, false, "it waited for the disk");
+          assert.equal(woken, false, "the writes waited for the hung disk");
           await untilItHangs(pair);
         } finally {
           clearTimeout(waker);
@@ -233,13 +233,16 @@ toolTest(
         const opened = async () => {
           pair.startA(true);
           const { a } = pair;
-          await a.until("it is open or refused", () => a.fatal !== null || a.ready !== null);
+          await a.until(
+            "the disk is opened or refused",
+            () => a.fatal !== null || a.ready !== null,
+          );
           return a.fatal;
         };
         assert.match(await opened() ?? "it is open", /is in use/);
         disk.silent = false;
         while (await opened() !== null);
-        await pair.a.until("it reports", () => pair.a.reports.length > 0);
+        await pair.a.until("the first report", () => pair.a.reports.length > 0);
         assert.equal(pair.a.report.unclean, true);
       }, true)
     ),
@@ -287,9 +290,9 @@ toolTest(
           const began = performance.now();
           const all = await outcomes([...small, ...large, other.flush()]);
           assert.deepEqual([...new Set(all)], [NBD_ERROR.EIO]);
-          assert.ok(performance.now() - began < 12_000, "silence for more than the limit");
+          assert.ok(performance.now() - began < 12_000, "requests waited far beyond freeze_limit");
           await pair.a.until(
-            "it is told",
+            "the event is logged",
             () => pair.a.notes.some(({ rule }) => rule === "export-overdue"),
           );
           disk.silent = false;
@@ -333,7 +336,7 @@ toolTest(
         try {
           const data = await writePieces(client, 0, 120);
           await client.flush();
-          await pair.a.until("it goes on without its disk", () => pair.a.report.throughPeer);
+          await pair.a.until("a serves from its peer", () => pair.a.report.throughPeer);
           assert.deepEqual(await client.read(0, data.length), data);
         } finally {
           await client.close();
@@ -361,7 +364,7 @@ toolTest(
           await must("mount", ["-o", "remount,size=128m", small]);
           const data = await writing;
           assert.deepEqual(await client.read(0, data.length), data);
-          await pair.a.until("room is told", () => rules().includes("disk-room"));
+          await pair.a.until("the free space is logged", () => rules().includes("disk-room"));
           assert.equal(pair.a.report.disk, "UpToDate");
         } finally {
           await client.close();

@@ -9,9 +9,9 @@ import { freePort } from "../ports.ts";
 /** A marker that cannot occur in the traffic by chance. */
 const PATTERN = new TextEncoder().encode("a very secret ledger");
 
-for (const how of ["an encrypted", "a proved", "a plain"]) {
-  const [encrypt, authenticate] = [how === "an encrypted", how === "a proved"];
-  Deno.test(`${how} link carries writes and a resync, and an observer sees ${encrypt ? "nothing" : "all"} of the data`, () =>
+for (const how of ["an encrypted", "an authenticated", "a plain"]) {
+  const [encrypt, authenticate] = [how === "an encrypted", how === "an authenticated"];
+  Deno.test(`${how} link carries writes and a resync, and an observer sees ${encrypt ? "none" : "all"} of the data`, () =>
     withRig(async (rig) => {
       const port = freePort();
       const proxy = new LinkProxy(port);
@@ -76,7 +76,7 @@ for (
           );
           await client.flush();
           const noted = () => pair.b.notes.some(({ text }) => said.test(text));
-          await pair.b.until("a note", noted);
+          await pair.b.until("a log event", noted);
           await pair.connected();
           await client.flush();
           pair.assertSame();

@@ -89,7 +89,7 @@ Deno.test("a flipped bit ends the session, is logged, and is not written to disk
     await writeAll(client, 64, 64 * 1024);
     await client.flush();
     await pair.b.until(
-      "a note",
+      "a log event",
       () => pair.b.notes.some(({ rule, text }) => rule === "link-lost" && /checksum/.test(text)),
     );
     await pair.connected();
@@ -120,10 +120,13 @@ Deno.test("a write waits for a disconnected peer as long as the cluster has not 
     let done = false;
     const data = randomBytes(8192);
     const written = client.write(MIB, data).then(() => done = true);
-    await pair.a.until("an ask", () => pair.asked.some((ask) => ask.type === "shrink"));
+    await pair.a.until(
+      "a request to remove the peer",
+      () => pair.asked.some((ask) => ask.type === "shrink"),
+    );
     const { refused } = proxy;
-    await pair.a.until("two more calls in vain", () => proxy.refused >= refused + 2);
-    assert.equal(done, false, "it was answered by one replica alone");
+    await pair.a.until("two more failed connection attempts", () => proxy.refused >= refused + 2);
+    assert.equal(done, false, "the write was acknowledged without the peer");
     proxy.open = true;
     await written;
     pair.assertSame();

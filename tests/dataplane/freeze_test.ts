@@ -79,7 +79,10 @@ Deno.test("clients get EIO from freeze_limit until the volume resumes, and no da
         watch(other.writeZeroes(MIB, MIB)),
       ];
       while (waiting.some(({ state }) => state === "waiting")) {
-        assert.ok(performance.now() - began < FREEZE_LIMIT + 5000, "silence without end");
+        assert.ok(
+          performance.now() - began < FREEZE_LIMIT + 5000,
+          "requests waited far beyond freeze_limit",
+        );
         await sleep(20);
       }
       const took = performance.now() - began;
@@ -100,7 +103,7 @@ Deno.test("clients get EIO from freeze_limit until the volume resumes, and no da
       assert.ok(all.every(({ state }) => state === NBD_ERROR.EIO));
       await newcomer.close();
       await pair.a.until(
-        "a note",
+        "a log event",
         () => pair.a.notes.some(({ rule }) => rule === "export-freeze-limit"),
       );
 
@@ -141,7 +144,7 @@ Deno.test("a client that timed out waiting for a buffer does not block other cli
       let timer: ReturnType<typeof setTimeout> | undefined;
       const late = new Promise<never>((_, reject) => {
         timer = setTimeout(
-          () => reject(new Error("it waits for a client that wants nothing")),
+          () => reject(new Error("the write waits behind an idle client")),
           20_000,
         );
       });
@@ -195,7 +198,10 @@ Deno.test("queued writes of a closed connection do not overwrite those of a new 
       const written = client.write(0, new Uint8Array(512).fill(2));
       pair.a.worker.lease(pair.epoch, Infinity);
       await written;
-      await pair.a.until("the first one is gone", () => pair.a.worker.stats().clients === 1);
+      await pair.a.until(
+        "the first client has disconnected",
+        () => pair.a.worker.stats().clients === 1,
+      );
       assert.deepEqual(await client.read(0, 512), new Uint8Array(512).fill(2));
     } finally {
       await client.close();

@@ -98,7 +98,10 @@ for (const engine of ENGINES) {
       await Promise.all([client.write(0, data), client.write(40 * MIB, data)]);
       assert.deepEqual(await client.read(40 * MIB, data.length), data);
       await client.disconnect();
-      await replica.until("everybody is gone", () => replica.worker.stats().clients === 0);
+      await replica.until(
+        "all clients have disconnected",
+        () => replica.worker.stats().clients === 0,
+      );
       for (let tries = 0; descriptors() > before; tries++) {
         assert.ok(tries < 100, `${descriptors()} descriptors, ${before} before`);
         await sleep(50);

@@ -243,7 +243,7 @@ toolTest(
           for (let n = 0; !going; n++) await qemu.begun(`aio_write -q ${2048 + n % 99 * 64}k 64k`);
         })();
         const written = () => pair.a.worker.stats().requests.write.requests;
-        await pair.a.until("they come in", () => written() > 100);
+        await pair.a.until("the writes arrive", () => written() > 100);
         await pair.demote(pair.a, false);
         going = true;
         await load;
@@ -286,13 +286,16 @@ toolTest(
         ], 120);
       const copying = proxied(`nbdcopy --requests=4 --request-size=262144 "${source}" "$uri"`);
       await pair.a.until(
-        "it copies",
+        "the copy is running",
         () => pair.a.worker.stats().requests.write.requests > 8,
       );
       await pair.demote(pair.a, false);
       await pair.promote(pair.b);
       await copying;
-      assert.ok(pair.b.worker.stats().requests.write.requests > 0, "all was copied before");
+      assert.ok(
+        pair.b.worker.stats().requests.write.requests > 0,
+        "the copy finished before the switchover",
+      );
       await proxied(`nbdcopy "$uri" "${copy}"`);
       await must("cmp", [source, copy]);
       await pair.demote(pair.b, false);

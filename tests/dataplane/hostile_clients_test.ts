@@ -157,7 +157,10 @@ for (const engine of ENGINES) {
       const late = await RawClient.connect(replica);
       await late.ended();
       late.close();
-      await replica.until("a note", () => replica.notes.some((note) => note.level === "warning"));
+      await replica.until(
+        "a log event",
+        () => replica.notes.some((note) => note.level === "warning"),
+      );
       for (const client of crowd) client.close();
       for (let tries = 0;; tries++) {
         const failure = await assertServes(replica).then(() => null, (error: unknown) => error);
@@ -206,7 +209,7 @@ Deno.test("a client that holds all read buffers without reading is disconnected 
       await patient.write(request(NBD_CMD.READ, 40 * MIB, 2 * MIB));
       await patient.read(16 + 2 * MIB);
       await replica.until(
-        "a note",
+        "a log event",
         () => replica.notes.some(({ text }) => text.includes("does not read its replies")),
       );
     } finally {
@@ -255,7 +258,7 @@ Deno.test("a client that does not finish its handshake is disconnected", () =>
     await dawdler.ended();
     dawdler.close();
     await replica.until(
-      "a note",
+      "a log event",
       () => replica.notes.some(({ text }) => text.includes("the handshake took more than")),
     );
   }));

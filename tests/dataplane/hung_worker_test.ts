@@ -28,7 +28,7 @@ toolTest(
           disk.cache = 4 * MIB;
           disk.silent = true;
           const writes = writePieces(client, 0, 200).then(() => answered = true, () => {});
-          await pair.a.until("it is given up", () => pair.a.fatal !== null, 40_000);
+          await pair.a.until("the Worker is abandoned", () => pair.a.fatal !== null, 40_000);
           assert.ok(pair.a.report.unresponsive, "the hung disk was reported in the meantime");
           assert.match(pair.a.fatal!, /is blocked in the kernel/);
           assert.equal(answered, false);

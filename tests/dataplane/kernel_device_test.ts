@@ -5,7 +5,7 @@ import { whyNoNbdModule } from "../../src/agent/volumes/nbd_module.ts";
 import { endConnection } from "../../src/os/net/sockets.ts";
 import { MIB, randomBytes, type Replica, withRig } from "./fixtures.ts";
 
-const NAME = "the kernel has a volume as a device, through a lost connection, until it is closed";
+const NAME = "a kernel device survives a lost connection, and can be detached and cleaned up";
 /** A high device number, which is unlikely to be in use. */
 const PATH = "/dev/nbd15";
 

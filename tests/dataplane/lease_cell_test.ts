@@ -23,7 +23,7 @@ Deno.test("write requests a wake-up when the lease ends, returns or changes its 
   const cell = new LeaseCell();
   assert.equal(cell.write(1, 200, 100), true, "the first");
   assert.equal(cell.write(1, 300, 150), false, "a renewal in time");
-  assert.equal(cell.write(1, 500, 400), true, "back after its end");
+  assert.equal(cell.write(1, 500, 400), true, "a new lease after the expiry");
   assert.equal(cell.write(1, 0, 450), true, "taken away");
   assert.equal(cell.write(2, 600, 460), true, "another epoch");
 });

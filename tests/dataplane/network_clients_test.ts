@@ -19,7 +19,7 @@ Deno.test("a client that was disconnected while the address was missing gets tic
     if (isHere) prompted.push(ends);
     return isHere;
   });
-  const host = { vacated() {}, tellPeer() {}, note: () => assert.fail("nothing goes wrong") };
+  const host = { vacated() {}, tellPeer() {}, note: () => assert.fail("no warning is expected") };
   const clients = new NetworkClients(host, left, () => isHere);
   const connection = {} as NbdConnection;
   const end = (now: number) => {
@@ -28,7 +28,7 @@ Deno.test("a client that was disconnected while the address was missing gets tic
     clients.turn(now, true);
   };
   end(1000);
-  assert.equal(prompted.length, 0, "who was told needs no prompt");
+  assert.equal(prompted.length, 0, "a client that saw the close needs no tickle ACK");
   isHere = false;
   end(2000);
   isHere = true;

@@ -53,11 +53,11 @@ Deno.test("replication switches to the second address when the first hangs, and 
     assert.equal(second.forwarded, 0);
     first.hold();
     const data = await writeAll(client, 100);
-    assert.ok(second.forwarded > 50 * PIECE, `${second.forwarded} bytes took the second way`);
+    assert.ok(second.forwarded > 50 * PIECE, `${second.forwarded} bytes used the second address`);
     assert.deepEqual(
       pair.asked.filter((ask) => ask.type === "shrink"),
       [],
-      "a member was given up",
+      "the peer was removed from the in-sync set",
     );
     await pair.connected();
     first.resume();
@@ -68,7 +68,7 @@ Deno.test("replication switches to the second address when the first hangs, and 
     );
     await pair.connected();
     await writeAll(client, 20);
-    await pair.a.until("the first way is in use", () => first.forwarded > before + 20 * PIECE);
+    await pair.a.until("the first address is in use", () => first.forwarded > before + 20 * PIECE);
     await client.flush();
     assert.deepEqual(await client.read(20 * PIECE, 80 * PIECE), data.subarray(20 * PIECE));
     pair.assertSame();

@@ -37,7 +37,7 @@ export class QemuIo {
     const before = answers();
     await this.#commands.write(new TextEncoder().encode(`${command}\n`));
     for (const deadline = performance.now() + 40_000; answers() === before;) {
-      if (performance.now() > deadline) throw new Error(`${command}: no end\n${this.said}`);
+      if (performance.now() > deadline) throw new Error(`${command}: timed out\n${this.said}`);
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#heard = resolve;
       const timer = setTimeout(resolve, 200);

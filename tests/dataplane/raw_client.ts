@@ -80,7 +80,7 @@ export class RawClient {
     } finally {
       clearTimeout(timer);
     }
-    throw new Error("the server goes on talking");
+    throw new Error("the server keeps sending instead of closing the connection");
   }
 
   /** Half-closes the connection, so that replies can still be read. */

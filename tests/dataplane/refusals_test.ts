@@ -15,7 +15,7 @@ import {
 async function refusal(rig: Rig, options: ReplicaOptions): Promise<string> {
   const replica = rig.start({ keepDisk: true, ...options });
   await replica.until("an answer", () => replica.fatal !== null || replica.ready !== null);
-  assert.equal(replica.ready, null, "it serves");
+  assert.equal(replica.ready, null, "the Worker started although it should have failed");
   return replica.fatal!;
 }
 

@@ -71,7 +71,7 @@ Deno.test("a replaced data disk with separate metadata is refused until the stat
 
     const memory = new ReplicaMemory(rig.directory, places, false);
     memory.growing(2 * size);
-    assert.deepEqual(memory.sizes, [size, 2 * size], "it may have grown when it is killed");
+    assert.deepEqual(memory.sizes, [size, 2 * size], "a crash may leave either size");
     begin();
     assert.deepEqual(memory.sizes, [size]);
 
@@ -92,9 +92,9 @@ Deno.test("a replaced data disk with separate metadata is refused until the stat
     failing.close();
     Deno.readFileSync(disk);
     const again = open();
-    assert.equal(again.lostCache, true, "its cache may have lost what it had completed");
+    assert.equal(again.lostCache, true, "the lost cache must be remembered");
     const { fd } = again.disk;
-    assert.ok(!isCachedRange(fd, 0, size), "a resync would compare what the disk does not hold");
+    assert.ok(!isCachedRange(fd, 0, size), "stale cached pages must be dropped");
     again.opened();
     again.close();
     begin();

@@ -106,7 +106,10 @@ for (const engine of ENGINES) {
     Deno.test(`${engine}: when three volumes share ${kind}, each client reaches the volume that it names`, () =>
       withSharing(where, async (sharing) => {
         for (const index of NAMES.keys()) await sharing.serve(index);
-        await soon("all are there", async () => (await sharing.open("gamma")).disconnect());
+        await soon(
+          "all volumes are served",
+          async () => (await sharing.open("gamma")).disconnect(),
+        );
         // Any Worker may accept a connection, so use enough clients to exercise handovers between
         // all of them.
         const clients = await Promise.all(
@@ -236,7 +239,10 @@ Deno.test("a volume at its connection limit does not turn away the clients of ot
       for (let n = 0; n < 20; n++) clients.push(await sharing.open("beta"));
       await assert.rejects(sharing.open("alpha"));
       const [alpha, beta] = sharing.replicas;
-      await alpha!.until("a note", () => alpha!.notes.some(({ text }) => /64 clients/.test(text)));
+      await alpha!.until(
+        "a log event",
+        () => alpha!.notes.some(({ text }) => /64 clients/.test(text)),
+      );
       assert.deepEqual(beta!.notes, []);
     } finally {
       for (const client of clients) await client.close();

@@ -45,7 +45,10 @@ async function assertServes(replica: Replica, rounds = 5): Promise<void> {
     }
     await client.close();
   })().finally(() => isDone = true);
-  await Promise.all([work, replica.until("it serves", () => isDone, 30_000)]);
+  await Promise.all([
+    work,
+    replica.until("the Worker started although it should have failed", () => isDone, 30_000),
+  ]);
 }
 
 testUnless(

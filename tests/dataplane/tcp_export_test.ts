@@ -50,7 +50,7 @@ Deno.test("vacating an address disconnects idle, negotiating and stalled clients
     let again: NbdConnection | null = null;
     for (let tries = 0; again === null; tries++) {
       again = await NbdConnection.open(where, "data").catch(() => null);
-      assert.ok(again !== null || tries < 600, "nobody comes in any more");
+      assert.ok(again !== null || tries < 600, "the export does not accept clients again");
       await sleep(50);
     }
     await again.disconnect();
@@ -80,7 +80,7 @@ Deno.test("clients outside the allow list are refused, and their address is logg
     assert.equal(await greeting(port, "127.0.0.2"), "closed");
     assert.equal(await greeting(port, "127.8.0.1"), "closed");
     await replica.until(
-      "a note",
+      "a log event",
       () =>
         replica.notes.some(({ rule, text }) =>
           rule === "export-refused" && text.includes("127.0.0.2")

@@ -251,11 +251,11 @@ Deno.test(
     writeInto(disk, SIZE, encodeSuperblock(alone, sequence + 1));
     const { isTerminal } = Deno.stdin;
     Deno.stdin.isTerminal = () => false;
-    assert.equal(await bascule("volume", "create", "data", "--force"), 2, "nobody is there to ask");
+    assert.equal(await bascule("volume", "create", "data", "--force"), 2, "it cannot prompt");
     Deno.stdin.isTerminal = isTerminal;
     assert.equal(readReplica(volumeIn(directory), "a").replicaId, superblock.replicaId);
     assert.equal(await bascule("volume", "create", "data", "--force", "--yes"), 0);
-    assert.equal(await bascule("volume", "create", "data", "--force"), 0, "a new one is no loss");
+    assert.equal(await bascule("volume", "create", "data", "--force"), 0, "no data is lost");
   }),
 );
 

@@ -151,5 +151,5 @@ export class ByteDisk implements VolumeIo {
 }
 
 function unused(): never {
-  throw new Error("nothing here asks for this");
+  throw new Error("ByteDisk does not implement this method");
 }

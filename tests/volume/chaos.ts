@@ -138,7 +138,7 @@ export function chaos(options: ChaosOptions): string | null {
     if (options.grows && random.is(0.15)) {
       const extents = node.wanted / EXTENT_BYTES + 1 + random.below(2);
       if (extents > EXTENTS_MAX) return;
-      steps.push(`${node.name} is to have ${extents} extents`);
+      steps.push(`${node.name} is configured with ${extents} extents`);
       node.resize(extents * EXTENT_BYTES);
       return;
     }
@@ -147,7 +147,7 @@ export function chaos(options: ChaosOptions): string | null {
       if (bad < 0) hangs[index] = true;
       else if (random.is(0.3)) return mendDisk(bad);
       else world.nodes[bad]!.volume?.silent(silence += DISK_TIMEOUT / 2);
-      steps.push(bad < 0 ? `disk of ${node.name} hangs` : "that is noticed");
+      steps.push(bad < 0 ? `disk of ${node.name} hangs` : "the hang is noticed");
       return;
     }
     if (options.disks && random.is(0.3)) {
@@ -212,7 +212,7 @@ export function chaos(options: ChaosOptions): string | null {
     Object.assign(node.disk, { writeError: 0, readError: 0, metaError: 0 });
     hangs[index] = false;
     world.nodes[index]!.volume?.silent(silence = 0);
-    steps.push(`disk of ${node.name} mended`);
+    steps.push(`disk of ${node.name} repaired`);
     if (node.report?.disk !== "Diskless") return;
     world.crash(index, false);
     down[index] = true;
@@ -254,7 +254,7 @@ export function chaos(options: ChaosOptions): string | null {
   }
 
   // Recovery phase: repair all faults and send no new requests.
-  steps.push("PEACE");
+  steps.push("RECOVERY");
   peace = true;
   for (const index of [0, 1]) {
     if (alone[index] && !down[index]) {
@@ -299,7 +299,7 @@ export function chaos(options: ChaosOptions): string | null {
         }
       }
     }
-    if (history.harm.length > 0) return fail(`in peace: ${history.harm[0]}`);
+    if (history.harm.length > 0) return fail(`during the recovery: ${history.harm[0]}`);
   }
   if (!healed()) {
     return fail(

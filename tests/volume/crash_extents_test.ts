@@ -8,7 +8,7 @@ import { Pair } from "./pair.ts";
 const EXTENT = 1024;
 
 for (const taker of [0, 1]) {
-  const who = taker === 0 ? "it takes again itself" : "its peer takes";
+  const who = taker === 0 ? "is promoted again" : "its peer takes over";
   Deno.test(`after a Primary crashes and ${who}, exactly the extents in its activity log are dirty`, () => {
     const pair = Pair.settled();
     const [alpha, beta] = pair.world.nodes;
@@ -42,7 +42,7 @@ for (const taker of [0, 1]) {
     } else {
       dirty = pair.dirtyOnDisk(0);
     }
-    assert.equal(dirty, logged.length * EXTENT, "more, or less, than the log's extents is dirty");
+    assert.equal(dirty, logged.length * EXTENT, "exactly the logged extents must be dirty");
     pair.settle(5000);
     assert.deepEqual([...pair.cluster.register.upToDate].sort(), ["aaaaaaaa", "bbbbbbbb"]);
     for (const extent of touched) {

@@ -45,7 +45,7 @@ Deno.test("a resync that makes no progress is retried with growing delays", () =
   const before = alpha.notes.length;
   pair.settle(60_000);
   const told = alpha.notes.length - before;
-  assert.ok(told > 0 && told <= 20, `${told} notes a minute`);
+  assert.ok(told > 0 && told <= 20, `${told} events per minute`);
   pair.world.filter = () => true;
   pair.settle(11_000);
   assert.equal(pair.cluster.register.upToDate.length, 2);

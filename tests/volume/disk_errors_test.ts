@@ -34,7 +34,7 @@ Deno.test("a Primary whose disk fails leaves the in-sync set, and then serves fr
   const [alpha, beta] = pair.world.nodes;
   const before = pair.world.request(0, Write, 7);
   pair.world.run(50);
-  assert.equal(before.answered, null, "it was answered while the record still names alpha");
+  assert.equal(before.answered, null, "the write must wait while alpha is a member");
   pair.settle(200);
   assert.deepEqual(pair.cluster.register.upToDate, ["bbbbbbbb"]);
   assert.equal(before.answered, 0);
@@ -42,7 +42,7 @@ Deno.test("a Primary whose disk fails leaves the in-sync set, and then serves fr
   assert.equal(alpha.report!.role, "Primary");
   assert.equal(alpha.report!.throughPeer, true);
   assert.equal(alpha.report!.frozen, false);
-  assert.equal(beta.report!.peers[0]!.disk, "Diskless", "the replica says so, too");
+  assert.equal(beta.report!.peers[0]!.disk, "Diskless", "beta reports it too");
 
   alpha.disk.readError = EIO;
   const more = [8, 5000, 7].map((block) => pair.world.request(0, Write, block, 2));
@@ -54,7 +54,7 @@ Deno.test("a Primary whose disk fails leaves the in-sync set, and then serves fr
   assert.equal(read.answered, 0);
   assert.deepEqual(pair.world.dataOf(read), [more[2]!.value, more[2]!.value, more[0]!.value]);
   assert.equal(beta.disk.get(5001), more[1]!.value);
-  assert.equal(pair.dirtyOnDisk(1), pair.world.layout.blocks, "beta's bits must name all of alpha");
+  assert.equal(pair.dirtyOnDisk(1), pair.world.layout.blocks, "all blocks must be dirty on beta");
 });
 
 Deno.test("writes lost in a Secondary's failed flush are resynchronized when its disk works again", () => {
@@ -104,7 +104,7 @@ Deno.test("a diskless Primary is demoted cleanly, and its repaired disk is resyn
   assert.equal(write.answered, 0);
   alpha.volume!.order({ type: "demote", forced: false });
   pair.settle(100);
-  assert.equal(pair.cluster.demoted[0], true, "it was not demoted clean");
+  assert.equal(pair.cluster.demoted[0], true, "the demotion was not clean");
   pair.cluster.release(alpha);
   pair.settle(50);
   pair.take(1);
@@ -153,7 +153,7 @@ Deno.test("a write is not acknowledged if the peer loses it in a power failure d
   pair.restart(1, true);
   pair.settle(3000, [0, 1]);
   assert.equal(pair.world.nodes[1].disk.get(7), 0);
-  assert.equal(write.answered, null, "nobody holds it");
+  assert.equal(write.answered, null, "no replica has the write");
 });
 
 Deno.test("if the Primary crashes during the detach, its peer takes over with all acknowledged writes", () => {
@@ -214,9 +214,9 @@ Deno.test("under protocol A, a FLUSH is not acknowledged if only the failed disk
   pair.world.filter = filter;
   pair.world.setLink(true);
   pair.settle(5000);
-  assert.notEqual(beta.disk.get(7), early.value, "beta was sent it after all: this tests nothing");
-  assert.equal(flush.answered, null, "a FLUSH was answered that covers what is lost");
-  assert.equal(alpha.report!.throughPeer, false, "the group must move, not wait here");
+  assert.notEqual(beta.disk.get(7), early.value, "the test requires that beta missed the write");
+  assert.equal(flush.answered, null, "a FLUSH that covers a lost write was answered");
+  assert.equal(alpha.report!.throughPeer, false, "the group must fail over");
   assert.match(
     alpha.notes.map(({ text }) => text).join("\n"),
     /beta is missing 1 of the blocks that were acknowledged/,
@@ -228,14 +228,14 @@ Deno.test("a diskless Primary stops serving and acknowledges no FLUSH after its 
   const [alpha] = pair.world.nodes;
   const first = pair.world.request(0, Write, 7);
   pair.settle(300);
-  assert.equal(first.answered, 0, "beta stands in");
+  assert.equal(first.answered, 0, "alpha serves from beta's disk");
   pair.fail(1, true);
   const flush = pair.world.request(0, Flush);
   pair.settle(100);
   pair.restart(1, true);
   pair.settle(5000);
-  assert.equal(flush.answered, null, "a FLUSH was answered that covers what is lost");
-  assert.equal(alpha.report!.throughPeer, false, "the group must move, not wait here");
+  assert.equal(flush.answered, null, "a FLUSH that covers a lost write was answered");
+  assert.equal(alpha.report!.throughPeer, false, "the group must fail over");
 });
 
 Deno.test("an unreadable block is fetched from the peer and rewritten locally", () => {
@@ -332,7 +332,7 @@ Deno.test("a Primary with a full disk detaches it, but a sole replica waits for 
   const read = sole.world.request(0, Read, 1);
   sole.settle(3000);
   assert.ok(waiting.every((one) => one.answered === null));
-  assert.equal(read.answered, 0, "reads go on");
+  assert.equal(read.answered, 0, "reads continue");
   assert.equal(alpha.report!.disk, "UpToDate");
   alpha.disk.writeError = 0;
   sole.settle(2000);
@@ -416,7 +416,7 @@ Deno.test("a resync skips unreadable blocks, and finishes once they are overwrit
     assert.equal(beta.disk.get(block), alpha.disk.get(block), `block ${block}`);
   }
   const stalled = alpha.notes.filter(({ rule }) => rule === "resync-stalled");
-  assert.equal(stalled.length, 0, "what is stuck is not begun anew over and over");
+  assert.equal(stalled.length, 0, "a stuck resync must not be restarted");
 });
 
 Deno.test("a disk is considered failed when a resync finds 300 unreadable blocks", () => {

@@ -141,7 +141,7 @@ const HELLO = {
 } as const;
 
 for (const internal of [true, false]) {
-  const where = internal ? "behind its data" : "of their own";
+  const where = internal ? "internal" : "external";
   Deno.test(`a Secondary with ${where} metadata survives a crash at any write while it grows`, () => {
     const follow = (disk: ByteDisk) => {
       const volume = open(disk, LARGE, ["beta"]);

@@ -66,7 +66,7 @@ Deno.test("writes wait for a replica as long as the outcome of its GROW is unkno
   pair.settle(1000, [1]);
   pair.world.setLink(true);
   pair.world.run(5);
-  assert.equal(write.answered, null, "a reconnect settles nothing");
+  assert.equal(write.answered, null, "a reconnection does not resolve the GROW");
   pair.world.setLink(false);
   pair.world.run(20);
   pair.settle(5000);
@@ -89,7 +89,7 @@ Deno.test("GROW is requested only after the peer is flushed and Consistent and t
       assert.equal(
         pair.superblock(1).generations.current,
         pair.superblock(0).generations.current,
-        "with the whole tuple",
+        "both replicas have the same generation",
       );
       assert.equal(pair.superblock(0).sole, null, "no mark, durably");
       assert.equal(pair.world.nodes[1].disk.stable.get(42), late.value, "flushed by JOIN");
@@ -279,7 +279,7 @@ Deno.test("frames of another session are dropped", () => {
   beta.volume!.frame(0, header, 999_999);
   pair.world.run(20);
   assert.equal(beta.disk.get(12), before);
-  assert.equal(beta.buffers.has(999_999), false, "its buffer is given back");
+  assert.equal(beta.buffers.has(999_999), false, "the frame's buffer is released");
 });
 
 Deno.test("a write reaches neither disk before its activity log entry is durable", () => {
@@ -318,7 +318,7 @@ Deno.test("a crashed Primary's activity log determines which blocks the new Prim
   };
   pair.settle(3000);
   assert.equal(compared, 1025, "the extent in the log, and the block written meanwhile");
-  assert.equal(copied, 1, "the other block that differs is made to zeroes without sending any");
+  assert.equal(copied, 1, "the other differing block is zeroed without sending data");
   assert.equal(lost.answered, null);
   assert.equal(alpha.disk.get(3 * 1024 + 9), beta.disk.get(3 * 1024 + 9));
   assert.equal(alpha.disk.get(77), own.value);
@@ -456,7 +456,7 @@ Deno.test("the sole mark is restored if the session ends between JOINED and GROW
   world.setLink(true);
   for (let i = 0; i < 1000 && !(joined && !world.linkUp); i++) world.run(5);
   assert.ok(joined && !world.linkUp, "it never joined");
-  assert.equal(pair.cluster.proposals.length, 0, "GROW was asked already");
+  assert.equal(pair.cluster.proposals.length, 0, "GROW was requested too early for this test");
   // The mark must return without the record being delivered again.
   world.run(100);
   assert.deepEqual(pair.superblock(0).sole, marked);

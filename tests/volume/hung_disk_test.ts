@@ -62,7 +62,7 @@ Deno.test("a Primary whose disk hangs completes both pending and new requests th
   const all = [...writes, ...reads, flush];
   alpha.volume!.silent(0.9 * DISK_TIMEOUT);
   pair.settle(500);
-  assert.ok(all.every(({ answered }) => answered === null), "the disk had its time");
+  assert.ok(all.every(({ answered }) => answered === null), "requests wait until the timeout");
 
   timeOut(pair);
   assert.ok(all.every(({ answered }) => answered === 0));
@@ -89,7 +89,7 @@ Deno.test("a Primary whose disk hangs completes both pending and new requests th
     writes[1]!.value,
   ]);
   assert.equal(beta.disk.get(18), later[1]!.value);
-  assert.equal(alpha.report!.disk, "Diskless", "it is whole only when it was opened anew");
+  assert.equal(alpha.report!.disk, "Diskless", "the disk stays unused until it is reopened");
 });
 
 Deno.test("a write that reaches a hung disk late is overwritten by the resync after it is reopened", () => {
@@ -130,7 +130,7 @@ Deno.test("with on_io_error = hand-over, a hung disk does not delay the demotion
   assert.equal(alpha.report!.disk, "Diskless");
   alpha.volume!.order({ type: "demote", forced: true });
   assert.equal(alpha.report!.role, "Secondary");
-  assert.ok([write, read].every(({ answered }) => answered === 108), "clients are let go");
+  assert.ok([write, read].every(({ answered }) => answered === 108), "requests get ESHUTDOWN");
   pair.take(1);
   const next = pair.world.request(1, Write, 8);
   pair.settle(5000);

@@ -40,7 +40,7 @@ Deno.test("a lost session cancels a join unless GROW has been requested", () => 
   assert.equal(countedIn(after(sent, joined, asked, lost, record(5, "own"))), R, "nothing newer");
   assert.deepEqual(after(sent, joined, asked, lost, record(6, "own")), OUT);
   const again = after(sent, joined, asked, lost, sent, lost);
-  assert.equal(countedIn(again), R, "another JOIN settles nothing");
+  assert.equal(countedIn(again), R, "another JOIN does not resolve the GROW");
 });
 
 Deno.test("a JOIN that only renews a member's generation does not lead to a GROW", () => {

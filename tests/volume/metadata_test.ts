@@ -160,7 +160,7 @@ Deno.test("a durable superblock update survives any sequence of torn writes and 
       const { newest, overwriteOrder } = readSuperblocks(bytes);
       assert.ok(newest.error === undefined, newest.error);
       const { superblock, sequence } = newest;
-      assert.ok(superblock.epoch >= relied, "an older one is found than was relied upon");
+      assert.ok(superblock.epoch >= relied, "a durable update was lost");
       relied = superblock.epoch;
       const fates = [...life];
       const metadata = {

@@ -65,7 +65,7 @@ Deno.test("a member that was restored from an old copy leaves the in-sync set be
       beta.disk.get(block) === value
     );
     const isMember = pair.cluster.register.upToDate.includes(beta.replicaId);
-    assert.ok(holdsAll || !isMember || step < 50, "it counts as up to date, and is not");
+    assert.ok(holdsAll || !isMember || step < 50, "an outdated replica is a member");
   }
   assert.equal(pair.cluster.register.upToDate.length, 2);
   for (const [block, value] of alpha.disk.cache) assert.equal(beta.disk.get(block), value);
@@ -130,7 +130,7 @@ Deno.test("a Primary that was restored from an old copy does not overwrite its p
   pair.take(0);
   pair.settle(6000);
   assert.equal(alpha.disk.get(200), 0);
-  assert.equal(beta.disk.get(200), kept, "nobody said that it may go");
+  assert.equal(beta.disk.get(200), kept, "beta's data must be kept until it is discarded");
   for (const { report, name } of [alpha, beta]) {
     assert.equal(report!.peers[0]!.connection, "StandAlone", name);
     assert.match(report!.split!.reason, /old copy/);

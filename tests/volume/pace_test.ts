@@ -96,8 +96,8 @@ Deno.test("the rate stays at its floor, a fraction of the best rate, however slo
   run.go(20_000, machine);
   assert.ok(run.pace.floor > 0.09 * FAST, `${run.pace.floor / MIB} MiB/s`);
   assert.ok(run.rate > 0.85 * run.pace.floor, `${run.rate / MIB} MiB/s`);
-  assert.ok(run.mean > 2, "which costs them more than the factor here");
-  assert.ok(new Run().pace.floor >= 4 * MIB, "before anything is known");
+  assert.ok(run.mean > 2, "the floor takes precedence over the latency factor");
+  assert.ok(new Run().pace.floor >= 4 * MIB, "the floor before any measurement");
 });
 
 Deno.test("the baseline latency is measured during pauses, and follows a change of the workload", () => {

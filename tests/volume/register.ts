@@ -338,7 +338,7 @@ export class History {
           this.truth.set(block, request.value);
           this.served.get(block)!.add(request.value);
         } else if (!this.served.get(block)!.has(request.value) && !this.lossy) {
-          this.harm.push(`write ${request.value} acknowledged, though the history went on without`);
+          this.harm.push(`write ${request.value} was acknowledged after a failover had lost it`);
         }
         if (request.fua && current) this.#floor(block, request.value);
       }

@@ -156,7 +156,10 @@ Deno.test("while all blocks differ, a resync compares only samples, until one of
   pair.world.setLink(true);
   pair.settle(6000);
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
-  assert.ok(asked[0]! > 0 && asked[0]! < 0.02 * 8192, `${asked[0]} of 8192 that differ were asked`);
+  assert.ok(
+    asked[0]! > 0 && asked[0]! < 0.02 * 8192,
+    `${asked[0]} of 8192 differing blocks compared`,
+  );
   assert.ok(sent[1]! < 0.5 * 8192, `${sent[1]} of 8192 that are equal were sent`);
 });
 

@@ -8,12 +8,12 @@ Deno.test("time without progress counts only while I/O is outstanding and the pr
   const look = (passed: number, owes: boolean, signs: number) =>
     silence.look(now += passed, owes, signs);
   assert.equal(look(0, false, 1), 0);
-  assert.equal(look(1000, true, 2), 0, "it has just answered");
+  assert.equal(look(1000, true, 2), 0, "the disk has just made progress");
   assert.equal(look(1000, true, 2), 1000);
   assert.equal(look(1000, true, 2), 2000);
   // The process was paused for an hour, so completions may still be waiting to be collected.
   assert.equal(look(3_600_000, true, 2), 4000);
   assert.equal(look(1000, true, 3), 0);
   assert.equal(look(1000, true, 3), 1000);
-  assert.equal(look(1000, false, 3), 0, "it owes nothing");
+  assert.equal(look(1000, false, 3), 0, "no I/O is outstanding");
 });

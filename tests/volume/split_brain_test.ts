@@ -77,7 +77,7 @@ Deno.test("both nodes report the same split brain, and discard resolves it", () 
   assert.deepEqual([own.dirtyBlocks, peer.dirtyBlocks], [3, 5]);
   assert.ok(own.lastWrite > 0 && own.lastWrite < peer.lastWrite, "alpha wrote before beta");
   assert.deepEqual(beta.report!.split, { ...alpha.report!.split!, own: peer, peer: own });
-  assert.equal(alpha.disk.get(500), 0, "nothing was copied unasked");
+  assert.equal(alpha.disk.get(500), 0, "nothing is copied before the discard");
   assert.notEqual(alpha.disk.get(10), 0);
 
   assert.match(
@@ -94,7 +94,7 @@ Deno.test("both nodes report the same split brain, and discard resolves it", () 
   assert.equal(beta.report!.split, undefined);
   assert.equal(pair.superblock(0).discard, false);
   assert.deepEqual(pair.cluster.register.upToDate.toSorted(), ["aaaaaaaa", "bbbbbbbb"]);
-  for (const block of [10, 11, 12]) assert.equal(alpha.disk.get(block), 0, "given up");
+  for (const block of [10, 11, 12]) assert.equal(alpha.disk.get(block), 0, "discarded");
   for (let i = 0; i < 5; i++) assert.equal(alpha.disk.get(500 + i), beta.disk.get(500 + i));
 });
 
@@ -107,7 +107,7 @@ for (
     ["discard-younger-primary", 3, 5, false],
   ] as const
 ) {
-  Deno.test(`${policy} leaves ${healed ? "one" : "two"} of two histories with ${first} and ${second} changed blocks`, () => {
+  Deno.test(`${policy} ${healed ? "resolves" : "does not resolve"} a split brain with ${first} and ${second} changed blocks`, () => {
     const pair = parted(Math.max(first, 1), second, { afterSplitBrain: policy });
     pair.world.setLink(true);
     pair.settle(3000);
@@ -163,7 +163,7 @@ Deno.test("a replica with a different lineage keeps its data until an operator d
   for (const node of [alpha, beta]) {
     assert.equal(node.report!.peers[0]!.connection, "StandAlone", node.name);
     assert.match(node.report!.standAlone!, /promoted by force/);
-    assert.equal(node.report!.split!.blocks, null, "nobody compared them");
+    assert.equal(node.report!.split!.blocks, null, "the number is unknown");
   }
   assert.equal(operate(pair, 0, "discard"), null);
   pair.settle(15_000);

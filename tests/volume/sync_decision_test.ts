@@ -53,7 +53,7 @@ Deno.test("the sync decision keeps its invariants for all combinations of genera
           }
           const tracked = bound && (s.current === t.current || s.bitmap === t.current);
           if (source.dirtyBlocks > 0 || target.dirtyBlocks > 0) {
-            assert.notEqual(verdict, "none", `any bit forbids nothing: ${what}`);
+            assert.notEqual(verdict, "none", `dirty blocks need a resync: ${what}`);
           }
           if (tracked) assert.ok(verdict === "none" || verdict === "bitmap", what);
           else assert.ok(verdict !== "none" && verdict !== "bitmap", what);
@@ -65,7 +65,7 @@ Deno.test("the sync decision keeps its invariants for all combinations of genera
           const older = s.history.includes(t.current) || t.current === s.current ||
             t.current === s.bitmap;
           if (apart && !older && !target.blank && !target.inconsistent) {
-            assert.equal(verdict, "split-brain", `it was written apart: ${what}`);
+            assert.equal(verdict, "split-brain", `the target has diverged: ${what}`);
           }
         }
       }

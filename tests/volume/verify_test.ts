@@ -138,9 +138,9 @@ Deno.test("unreadable blocks count as differing on the Secondary, and as unverif
     disk.readError = 0;
     pair.settle(4000);
     const { differing, unread } = alpha.report!.verified!;
-    if (index === 0) assert.equal(differing, 0, "nothing is said of what was not compared");
+    if (index === 0) assert.equal(differing, 0, "unverified blocks do not count as differing");
     else assert.ok(differing >= 32, `what cannot be read differs: ${differing} blocks`);
-    assert.equal(unread! > 0, index === 0, "but that it was not");
+    assert.equal(unread! > 0, index === 0, "unverified blocks are counted");
     assert.equal(alpha.report!.disk, "UpToDate");
     assert.equal(beta.report!.disk, "UpToDate");
     assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
@@ -166,7 +166,7 @@ Deno.test("a verification repairs the Primary's unreadable blocks with the Secon
   assert.deepEqual([differing, unread], [0, 0]);
   pair.world.nodes[0].volume!.order({ type: "demote", forced: false });
   pair.settle(100);
-  assert.equal(pair.cluster.demoted[0], true, "nothing is left behind");
+  assert.equal(pair.cluster.demoted[0], true, "no internal read blocks the demotion");
 });
 
 Deno.test("a verification rewrites the Secondary's unreadable blocks even without repair", () => {

@@ -165,7 +165,7 @@ Deno.test("overlapping writes run in sequence, and overlapping reads wait for th
   const apart = pair.world.request(0, Write, 20);
   const read = pair.world.request(0, Read, 11);
   pair.settle(100);
-  assert.equal(sent.length, 2, "the first and the one apart");
+  assert.equal(sent.length, 2, "only the two writes that do not overlap are sent");
   assert.equal(read.answered, null);
   may = true;
   pair.settle(100);

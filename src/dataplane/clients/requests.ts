@@ -217,7 +217,7 @@ export function volumeRequest(command: number, keep: boolean): RequestKind {
     case NBD_CMD.WRITE_ZEROES:
       return keep ? RequestKind.ZeroAllocated : RequestKind.Zero;
     default:
-      throw new Error(`NBD command ${command} came through the session`);
+      throw new Error(`the session passed on the unexpected NBD command ${command}`);
   }
 }
 

@@ -94,7 +94,7 @@ export class LeaseCell {
 function toMicroseconds(milliseconds: number): bigint {
   if (milliseconds === Infinity) return FOREVER;
   if (!(milliseconds >= 0 || milliseconds === WITHDRAWN)) {
-    throw new RangeError(`a lease until ${milliseconds} ms`);
+    throw new RangeError(`invalid end of a lease: ${milliseconds} ms`);
   }
   return BigInt(Math.floor(milliseconds * 1000));
 }

@@ -244,7 +244,7 @@ export const MAX_ORDER_BYTES = 1 << 20;
 export function encodeOrder(order: unknown): Uint8Array<ArrayBuffer> {
   const json = new TextEncoder().encode(JSON.stringify(order));
   if (json.length > MAX_ORDER_BYTES) {
-    throw new RangeError(`an order of ${json.length} bytes is longer than ${MAX_ORDER_BYTES}`);
+    throw new RangeError(`a command of ${json.length} bytes is longer than ${MAX_ORDER_BYTES}`);
   }
   const bytes = new Uint8Array(4 + json.length);
   new DataView(bytes.buffer).setUint32(0, json.length);
@@ -265,7 +265,7 @@ export class OrderReader<Order = WorkerOrder> {
     let at = 0;
     while (joined.length - at >= 4) {
       const length = view.getUint32(at);
-      if (length > MAX_ORDER_BYTES) throw new Error(`an order of ${length} bytes is out of step`);
+      if (length > MAX_ORDER_BYTES) throw new Error(`invalid command length ${length}`);
       if (joined.length - at < 4 + length) break;
       const json = new TextDecoder().decode(joined.subarray(at + 4, at + 4 + length));
       at += 4 + length;

@@ -199,7 +199,7 @@ export class DirtyBitmap {
   #change(first: number, blocks: number, dirty: boolean): void {
     const end = first + blocks;
     if (first < 0 || end > this.#layout.blocks) {
-      throw new Error(`blocks ${first} to ${end} of a volume of ${this.#layout.blocks}`);
+      throw new Error(`blocks ${first} to ${end} are outside a volume of ${this.#layout.blocks}`);
     }
     let block = first;
     while (block < end) {

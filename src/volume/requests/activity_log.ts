@@ -151,7 +151,7 @@ export class ActivityLog {
     for (let extent = firstExtent(op); extent <= last; extent++) {
       const slot = this.#slotOf[extent]!;
       if (slot < 0 || this.#inFlight[slot] === 0) {
-        throw new Error(`extent ${extent} left the activity log under a write`);
+        throw new Error(`extent ${extent} left the activity log during a write`);
       }
       this.#inFlight[slot]!--;
       this.#lastDone[slot] = done;

@@ -267,8 +267,8 @@ export class OpTable {
 
   /** Returns an operation to the pool. */
   free(op: Op): void {
-    if (op.state === OpState.Free) throw new Error(`operation ${op.index} was given back twice`);
-    if (op.place >= 0) throw new Error(`operation ${op.index} was given back with its range`);
+    if (op.state === OpState.Free) throw new Error(`operation ${op.index} was freed twice`);
+    if (op.place >= 0) throw new Error(`operation ${op.index} was freed with its range locked`);
     op.state = OpState.Free;
     op.buffer = -1;
     if (op.ofClient) this.clients--;
