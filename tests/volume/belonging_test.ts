@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { crc32 } from "node:zlib";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
 import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
@@ -45,6 +46,11 @@ Deno.test("the owner is stored in the superblock's additions, which older versio
 
 Deno.test("a superblock whose additions extend past its page is rejected", () => {
   const page = encodeSuperblock(decodeSuperblock(firstPage("a")).superblock!, 2);
-  new DataView(page.buffer).setUint32(28, META_PAGE_BYTES);
+  const view = new DataView(page.buffer);
+  view.setUint32(28, META_PAGE_BYTES);
   assert.equal(decodeSuperblock(page).error, "wrong checksum");
+  // With a matching checksum, the length itself must be rejected.
+  view.setUint32(12, 0);
+  view.setUint32(12, crc32(page));
+  assert.equal(decodeSuperblock(page).error, "invalid header");
 });

@@ -157,8 +157,11 @@ Deno.test("a write is not acknowledged if the peer loses it in a power failure d
 });
 
 Deno.test("if the Primary crashes during the detach, its peer takes over with all acknowledged writes", () => {
-  const pair = failing();
-  const acknowledged = pair.world.requests.filter((one) => one.answered === 0);
+  const pair = Pair.settled({ onIoError: "detach" });
+  const acknowledged = [3, 5000].map((block) => pair.world.request(0, Write, block));
+  pair.settle(100);
+  assert.ok(acknowledged.every((one) => one.answered === 0));
+  Object.assign(pair.world.nodes[0].disk, { writeError: EIO, metaError: EIO });
   const write = pair.world.request(0, Write, 7);
   pair.world.run(5);
   pair.world.crash(0, false);

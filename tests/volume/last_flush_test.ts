@@ -14,7 +14,7 @@ function isAtOnce(pair: Pair, node = 0): boolean {
 }
 
 function flushed(options: WorldOptions = {}): Pair {
-  const pair = Pair.settled(options);
+  const pair = Pair.settled({ volatileCache: true, ...options });
   pair.world.request(0, RequestKind.Write, 1);
   pair.settle(100);
   assert.deepEqual([isAtOnce(pair), isAtOnce(pair)], [false, true]);

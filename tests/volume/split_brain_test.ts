@@ -100,7 +100,7 @@ Deno.test("both nodes report the same split brain, and discard resolves it", () 
 
 for (
   const [policy, first, second, healed] of [
-    ["disconnect", 0, 5, false],
+    ["disconnect", 1, 5, false],
     ["discard-zero-changes", 3, 5, false],
     ["discard-least-changes", 3, 5, true],
     ["discard-least-changes", 6, 5, false],
@@ -108,7 +108,7 @@ for (
   ] as const
 ) {
   Deno.test(`${policy} ${healed ? "resolves" : "does not resolve"} a split brain with ${first} and ${second} changed blocks`, () => {
-    const pair = parted(Math.max(first, 1), second, { afterSplitBrain: policy });
+    const pair = parted(first, second, { afterSplitBrain: policy });
     pair.world.setLink(true);
     pair.settle(3000);
     const { connection } = pair.world.nodes[1].report!.peers[0]!;
