@@ -16,7 +16,7 @@ import { reserveDescriptors, runInRealTime } from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
 import { ScriptArguments } from "../status/script_arguments.ts";
-import { endLogging, logNote, logText, setUpLogging } from "../status/logging.ts";
+import { endLogging, logText, setUpLogging, writeEventToLog } from "../status/logging.ts";
 import { ResourceLogs } from "../status/resource_logs.ts";
 import { afterShutdown } from "./after_shutdown.ts";
 import { Agent } from "./agent.ts";
@@ -195,7 +195,7 @@ function openState({ config, node }: DaemonOptions) {
   const note = (full: Note) => {
     if (!logs.handle(full)) return;
     const entry = secrets.hide(full);
-    logNote(entry);
+    writeEventToLog(entry);
     journal.append(entry);
     alerts.handle(entry);
   };

@@ -20,7 +20,7 @@ import { againstRollback, againstStart } from "./volumes/rollback_guard.ts";
 import { firstChanged } from "../config/changes/resource_changes.ts";
 import { lackOf } from "../resource/host/prerequisites.ts";
 import { askForInstances } from "./groups/instance_commands.ts";
-import { groupMeantOn } from "../config/ties/instances.ts";
+import { groupNamedOn } from "../config/ties/instances.ts";
 import { checksOn } from "../config/ties/check_results.ts";
 import { lackOfCheck } from "../resource/host/check_needs.ts";
 import { canonical } from "../config/syntax/canonical.ts";
@@ -89,7 +89,7 @@ export class Requests {
       const what = resource ?? group ?? "the agent";
       note("info", "command", `Command received: restart ${what} on ${state.self.node}`);
       if (group === undefined) return this.#restart(disconnect);
-      const name = groupMeantOn(state.config.groups, group, state.self.node)?.name ?? group;
+      const name = groupNamedOn(state.config.groups, group, state.self.node)?.name ?? group;
       return restartGroup(state, groups, name, resource);
     }
     if (command.type === "push") {

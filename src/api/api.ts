@@ -27,7 +27,7 @@ export { COMMAND_TIMEOUT, SOCKET };
 /** A file in the runtime directory that exists from the start of the first agent after a boot. */
 export const LOCK = "agent.lock";
 /** The interval at which the server checks that its socket file still exists. */
-const LOOK = 2000;
+const SOCKET_CHECK_INTERVAL_MS = 2000;
 const MAX_BODY = 64 * 1024;
 /** `sun_path` holds 108 bytes, including the terminating NUL. See unix(7). */
 const MAX_PATH = 107;
@@ -104,7 +104,7 @@ export interface StatusApi {
 export function serveApi(
   runtimeDir: string,
   provider: StatusProvider,
-  options: { readonly commandTimeout?: number; readonly lookEvery?: number } = {},
+  options: { readonly commandTimeout?: number; readonly checkIntervalMs?: number } = {},
 ): StatusApi {
   const path = `${runtimeDir}/${SOCKET}`;
   if (new TextEncoder().encode(path).length > MAX_PATH) {
@@ -118,7 +118,7 @@ export function serveApi(
   let serving = serve();
   let change = Promise.resolve();
   const renew = async () => {
-    if (isThere(path)) return;
+    if (exists(path)) return;
     await serving.close();
     try {
       serving = serve();
@@ -126,7 +126,10 @@ export function serveApi(
       // The next periodic check retries.
     }
   };
-  const timer = setInterval(() => change = change.then(renew), options.lookEvery ?? LOOK);
+  const timer = setInterval(
+    () => change = change.then(renew),
+    options.checkIntervalMs ?? SOCKET_CHECK_INTERVAL_MS,
+  );
   return {
     path,
     async close() {
@@ -171,7 +174,7 @@ function serveOnce(
   }
 }
 
-function isThere(path: string): boolean {
+function exists(path: string): boolean {
   try {
     Deno.lstatSync(path);
     return true;
@@ -214,18 +217,18 @@ async function answer(
 ): Promise<Response> {
   const url = new URL(request.url);
   const route = ROUTES.get(url.pathname);
-  if (route === undefined) return refusal(404, `unknown path ${url.pathname}`);
+  if (route === undefined) return errorResponse(404, `unknown path ${url.pathname}`);
   if (request.method !== route.method) {
-    return refusal(405, `${url.pathname} requires ${route.method}, not ${request.method}`);
+    return errorResponse(405, `${url.pathname} requires ${route.method}, not ${request.method}`);
   }
   try {
     return await route.answer({ request, url, provider, commandTimeout });
   } catch (error) {
-    return refusal(500, errorMessage(error));
+    return errorResponse(500, errorMessage(error));
   }
 }
 
-interface Asked {
+interface RequestContext {
   readonly request: Request;
   readonly url: URL;
   readonly provider: StatusProvider;
@@ -234,7 +237,7 @@ interface Asked {
 
 interface Route {
   readonly method: "GET" | "POST";
-  answer(asked: Asked): Response | Promise<Response>;
+  answer(asked: RequestContext): Response | Promise<Response>;
 }
 
 /** Only privileged clients reach the socket, and their scripts may compare the full ids. */
@@ -256,10 +259,10 @@ function metrics(document: StatusDocument): Response {
   return new Response(metricsText(document), { headers: { "content-type": METRICS_TYPE } });
 }
 
-async function answerEvents({ url, provider }: Asked): Promise<Response> {
+async function answerEvents({ url, provider }: RequestContext): Promise<Response> {
   const after = url.searchParams.get("after") ?? "0";
   if (!/^\d{1,15}$/.test(after)) {
-    return refusal(400, `after=${after} is not an event id. Specify a non-negative integer`);
+    return errorResponse(400, `after=${after} is not an event id. Specify a non-negative integer`);
   }
   const { journal } = provider;
   const events = await journal.page(Number(after));
@@ -268,22 +271,28 @@ async function answerEvents({ url, provider }: Asked): Promise<Response> {
   });
 }
 
-function answerAllEvents({ url, provider }: Asked): Response {
+function answerAllEvents({ url, provider }: RequestContext): Response {
   const log = provider.allEvents?.(url.searchParams.get("cursor"));
-  return log === undefined ? refusal(404, `unknown path ${url.pathname}`) : Response.json(log);
+  return log === undefined
+    ? errorResponse(404, `unknown path ${url.pathname}`)
+    : Response.json(log);
 }
 
-async function answerCommand({ request, provider, commandTimeout }: Asked): Promise<Response> {
+async function answerCommand(
+  { request, provider, commandTimeout }: RequestContext,
+): Promise<Response> {
   const body = await readBody(request);
   if (body === undefined) {
-    return refusal(413, `the request body exceeds the limit of ${MAX_BODY} bytes`);
+    return errorResponse(413, `the request body exceeds the limit of ${MAX_BODY} bytes`);
   }
   let command: AgentCommand;
   try {
     command = checkCommand(JSON.parse(body));
   } catch (error) {
-    if (error instanceof ShapeError) return refusal(400, error.message);
-    if (error instanceof SyntaxError) return refusal(400, "the request body is not valid JSON");
+    if (error instanceof ShapeError) return errorResponse(400, error.message);
+    if (error instanceof SyntaxError) {
+      return errorResponse(400, "the request body is not valid JSON");
+    }
     throw error;
   }
   const late = Promise.withResolvers<undefined>();
@@ -292,13 +301,13 @@ async function answerCommand({ request, provider, commandTimeout }: Asked): Prom
     const error = await Promise.race([provider.command(command), late.promise]);
     if (error === undefined) {
       const seconds = commandTimeout / 1000;
-      return refusal(
+      return errorResponse(
         504,
         `the command has not finished after ${seconds} s and is still in progress. To follow ` +
           'it, run "bascule status"',
       );
     }
-    return error === null ? Response.json({}) : refusal(409, error);
+    return error === null ? Response.json({}) : errorResponse(409, error);
   } finally {
     cancel();
   }
@@ -392,6 +401,6 @@ async function readBody(request: Request): Promise<string | undefined> {
   return text + decoder.decode();
 }
 
-function refusal(status: number, error: string): Response {
+function errorResponse(status: number, error: string): Response {
   return Response.json({ error }, { status });
 }

@@ -10,7 +10,7 @@ export const COMMAND_TIMEOUT = 60_000;
  * How long the client waits for a response. A query is answered from memory, so a delay means that
  * the agent is suspended or starved of CPU. A command has to wait for the cluster.
  */
-const PATIENCE = { GET: 5_000, POST: COMMAND_TIMEOUT + 5_000 };
+const TIMEOUT_MS = { GET: 5_000, POST: COMMAND_TIMEOUT + 5_000 };
 
 /** A file in the runtime directory. It has the reason while the agent waits for mains power. */
 export const POWER_FILE = "awaiting-mains";
@@ -44,7 +44,7 @@ export async function request(
 ): Promise<unknown> {
   const socket = `${runtimeDir}/${SOCKET}`;
   // `setTimeout` would make the runtime load the timers of Node.js.
-  const limit = AbortSignal.timeout(PATIENCE[method]);
+  const limit = AbortSignal.timeout(TIMEOUT_MS[method]);
   try {
     const { status, text } = await exchange(socket, method, path, body, limit);
     const answer: unknown = JSON.parse(text);
@@ -54,7 +54,7 @@ export async function request(
     if (error instanceof AgentRefused) throw error;
     throw new AgentUnreachable(
       await Deno.readTextFile(`${runtimeDir}/${POWER_FILE}`).catch(() => "") ||
-        whyUnreachable(socket, error, limit.aborted ? PATIENCE[method] : null),
+        whyUnreachable(socket, error, limit.aborted ? TIMEOUT_MS[method] : null),
       { cause: error },
     );
   }

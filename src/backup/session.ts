@@ -11,7 +11,7 @@ import { encodeMessage, GREETING, type Message, MessageReader } from "./stream.t
  * Milliseconds after which a receiver gives up a silent sender. When the sender's machine has died,
  * sshd may keep the session, and with it the lock, for hours.
  */
-const PATIENCE = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 const KEEPALIVE = encodeMessage({ json: null, data: NOTHING });
 
 const request = object({ type: text(1, 32), argument: (value: unknown) => value }, "drop");
@@ -111,7 +111,7 @@ export function childTransport(child: Deno.ChildProcess, rate = Infinity): Trans
   const send = (bytes: Uint8Array) => {
     sending = sending.then(() => writePaced(writer, bytes, rate)).catch(() => {});
   };
-  const timer = setInterval(() => send(KEEPALIVE), PATIENCE / 6);
+  const timer = setInterval(() => send(KEEPALIVE), IDLE_TIMEOUT_MS / 6);
   return {
     isRemote: true,
     async exchange(request) {
@@ -133,10 +133,10 @@ export async function receive(
   receiver: Receiver,
   input: ReadableStream<Uint8Array>,
   output: WritableStream<Uint8Array>,
-  patience = PATIENCE,
+  timeoutMs = IDLE_TIMEOUT_MS,
 ): Promise<void> {
   using _pauses = watchPauses();
-  const [reader, writer] = [new MessageReader(input, patience), output.getWriter()];
+  const [reader, writer] = [new MessageReader(input, timeoutMs), output.getWriter()];
   try {
     await writer.write(encode(GREETING));
     for (let message = await reader.next(); message !== null; message = await reader.next()) {

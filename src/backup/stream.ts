@@ -27,12 +27,12 @@ export function encodeMessage({ json, data }: Message): Uint8Array<ArrayBuffer> 
 /** Splits a stream into messages. Its methods must be called one at a time. */
 export class MessageReader {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
-  readonly #patience: number | undefined;
+  readonly #timeoutMs: number | undefined;
   #rest: Uint8Array = new Uint8Array(0);
 
-  /** With `patience`, a read rejects if no byte arrives for so many milliseconds. */
-  constructor(stream: ReadableStream<Uint8Array>, patience?: number) {
-    this.#patience = patience;
+  /** With `timeoutMs`, a read rejects if no byte arrives for so many milliseconds. */
+  constructor(stream: ReadableStream<Uint8Array>, timeoutMs?: number) {
+    this.#timeoutMs = timeoutMs;
     this.#reader = stream.getReader();
   }
 
@@ -66,11 +66,11 @@ export class MessageReader {
   }
 
   async #read(): Promise<Uint8Array | undefined> {
-    const patience = this.#patience;
-    if (patience === undefined) return (await this.#reader.read()).value;
+    const timeoutMs = this.#timeoutMs;
+    if (timeoutMs === undefined) return (await this.#reader.read()).value;
     const { promise, reject } = Promise.withResolvers<never>();
-    const giveUp = () => reject(new BackupError(`the sender was silent for ${patience / 1000} s`));
-    const cancel = afterRunning(patience, giveUp);
+    const giveUp = () => reject(new BackupError(`the sender was silent for ${timeoutMs / 1000} s`));
+    const cancel = afterRunning(timeoutMs, giveUp);
     return (await Promise.race([this.#reader.read(), promise]).finally(cancel)).value;
   }
 

@@ -14,11 +14,11 @@ import { selfCommand } from "../agent/self.ts";
 import { errorMessage } from "../base/errors.ts";
 import { VOLUME } from "../demo/configuration.ts";
 import { runLoadClient } from "../demo/load_client.ts";
-import { runMountStory, whyNoMount } from "../demo/mount_story.ts";
+import { runMountDemo, whyNoMount } from "../demo/mount_story.ts";
 import { enterPrivateNamespaces, insidePrivateNamespaces } from "../demo/namespaces.ts";
 import { serveRecords } from "../demo/record_service.ts";
 import { SERVICE_PORT, serviceHost } from "../demo/stage.ts";
-import { runStory } from "../demo/story.ts";
+import { runFailoverDemo } from "../demo/story.ts";
 import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "./base/exit.ts";
 import { printLine } from "./base/output.ts";
@@ -72,18 +72,20 @@ export async function runDemo(options: DemoOptions): Promise<number> {
     await runLoadClient(options.target, SERVICE_PORT, options.records ?? 1);
     return EXIT.done;
   }
-  if (insidePrivateNamespaces()) return await story(runStory("namespaces", options.verbose));
+  if (insidePrivateNamespaces()) {
+    return await exitCodeOf(runFailoverDemo("namespaces", options.verbose));
+  }
   const code = options.mount ? EXIT.done : await showFailover(options);
   if (code !== EXIT.done) return code;
   const why = whyNoMount();
-  if (why === null) return await story(runMountStory(options.verbose));
+  if (why === null) return await exitCodeOf(runMountDemo(options.verbose));
   if (options.mount) throw new CommandError(`demo: cannot mount a file system: ${why}`);
   printLine(`\nSkipped: mounting a file system on the volume, because ${why}.`);
   return EXIT.done;
 }
 
 async function showFailover({ loopback, verbose }: DemoOptions): Promise<number> {
-  if (loopback) return await story(runStory("loopback", verbose));
+  if (loopback) return await exitCodeOf(runFailoverDemo("loopback", verbose));
   const outcome = await enterPrivateNamespaces([
     ...selfCommand(),
     "demo",
@@ -93,10 +95,10 @@ async function showFailover({ loopback, verbose }: DemoOptions): Promise<number>
   printLine(
     `The demo uses loopback, because network namespaces are unavailable (${outcome.refused}).`,
   );
-  return await story(runStory("loopback", verbose));
+  return await exitCodeOf(runFailoverDemo("loopback", verbose));
 }
 
-async function story(played: Promise<void>): Promise<number> {
+async function exitCodeOf(played: Promise<void>): Promise<number> {
   try {
     await played;
     return EXIT.done;

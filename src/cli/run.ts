@@ -13,7 +13,7 @@ import { runAgent } from "../agent/daemon.ts";
 import { whyNoTls } from "../agent/tls/tls_library.ts";
 import { checkKeyFile } from "../config/secrets/key_file.ts";
 import { formatProblem } from "../config/syntax/problem.ts";
-import { distrusted } from "../config/secrets/trust.ts";
+import { permissionProblems } from "../config/secrets/trust.ts";
 import type { Config } from "../config/types.ts";
 import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "./base/exit.ts";
@@ -89,7 +89,7 @@ export async function runRun(options: RunOptions): Promise<number> {
  * some other user can, it prints a warning.
  */
 function checkTrust({ file, paths }: Config): void {
-  const found = distrusted({
+  const found = permissionProblems({
     "the configuration": file,
     "the agent's state": paths.state,
     "the agent's sockets": paths.runtime,

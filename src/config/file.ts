@@ -15,7 +15,7 @@ const MAX_BYTES = 1 << 20;
  * Commands need it to reach an agent that still runs with an earlier configuration. Returns
  * undefined if the file is unreadable.
  */
-export function directoryDespiteMistakes(path: string, key: keyof PathsConfig): string | undefined {
+export function directoryDespiteErrors(path: string, key: keyof PathsConfig): string | undefined {
   const text = readText(path);
   const written = new RegExp(String.raw`^(?!\s*#).*\b${key}\s*=\s*(["'])(.+?)\1`, "m").exec(
     text ?? "",
@@ -27,7 +27,7 @@ const PLAIN_PATHS = /^\[paths\].*\n(?:state\b.*\n)?runtime *= *"((?:\/[\w-][\w.-
 
 /**
  * The runtime directory of a configuration that omits it or writes it in the usual way. Undefined if
- * only the parser can tell. For an invalid file, it agrees with {@link directoryDespiteMistakes}.
+ * only the parser can tell. For an invalid file, it agrees with {@link directoryDespiteErrors}.
  */
 export function evidentRuntime(text: string): string | undefined {
   // An escape sequence can spell a key, and a string can contain lines that look like a table.

@@ -15,7 +15,7 @@ import { createHash } from "node:crypto";
 import { Claims } from "./values/claims.ts";
 import { readCluster, readPaths } from "./sections/cluster.ts";
 import { readGroups } from "./groups/groups.ts";
-import { heartbeatBytes, slowLine, whyTooLarge } from "./sections/heartbeat_room.ts";
+import { heartbeatBytes, slowSerialWarning, whyTooLarge } from "./sections/heartbeat_room.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { withOcfs2 } from "./groups/ocfs2.ts";
 import { readNotify } from "./sections/notify.ts";
@@ -98,7 +98,7 @@ export function parseConfig(
     if (groupsTable !== undefined && tooLarge !== null) problems.error(groupsTable.at, tooLarge);
     const optional = readOptional(reader, nodes, volumes, groupsTable?.value, problems);
     if (written === undefined) return undefined;
-    const slow = slowLine(nodes.nodes, heartbeatBytes(listed), written.deadtime);
+    const slow = slowSerialWarning(nodes.nodes, heartbeatBytes(listed), written.deadtime);
     if (nodesTable !== undefined && slow !== null) problems.warning(nodesTable.at, slow);
     const { ping: _ofGroups, ...cluster } = written;
     const checked = {

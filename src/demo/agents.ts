@@ -7,7 +7,7 @@ import { selfCommand } from "../agent/self.ts";
 import { errorMessage } from "../base/errors.ts";
 import { writeAllSync } from "../os/write_all.ts";
 import type { Files } from "./configuration.ts";
-import { type NodeName, NODES, type Stage } from "./stage.ts";
+import { type DemoNetwork, type NodeName, NODES } from "./stage.ts";
 
 /** The number of lines of each agent's log that are shown after a failure. */
 const LOG_LINES = 40;
@@ -21,12 +21,12 @@ interface Running {
 }
 
 export class Agents {
-  readonly #stage: Stage;
+  readonly #network: DemoNetwork;
   readonly #files: Files;
   readonly #running = new Map<NodeName, Running>();
 
-  constructor(stage: Stage, files: Files) {
-    this.#stage = stage;
+  constructor(network: DemoNetwork, files: Files) {
+    this.#network = network;
     this.#files = files;
   }
 
@@ -74,7 +74,7 @@ export class Agents {
     const running = this.#running.get(node);
     if (!running) throw new Error(`${node} is not running`);
     running.expected = true;
-    await this.#stage.powerCut(node, running.child.pid);
+    await this.#network.powerCut(node, running.child.pid);
     await running.child.status;
     await running.logged;
   }
@@ -116,14 +116,14 @@ export class Agents {
   async end(): Promise<void> {
     await Promise.all([...this.#running].map(async ([node, running]) => {
       running.expected = true;
-      if (running.ended === null) await this.#stage.powerCut(node, running.child.pid);
+      if (running.ended === null) await this.#network.powerCut(node, running.child.pid);
       await running.child.status;
       await running.logged;
     }));
   }
 
   #command(node: NodeName, command: readonly string[]): string[] {
-    return this.#stage.on(node, [
+    return this.#network.on(node, [
       ...selfCommand(),
       ...command,
       "--config",

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type NodeName, NODES, type Stage } from "./stage.ts";
+import { type DemoNetwork, type NodeName, NODES } from "./stage.ts";
 
 /** The name of the demo's volume. */
 export const VOLUME = "data";
@@ -57,26 +57,26 @@ export class Files {
  * environment variables.
  */
 export function configuration(
-  stage: Stage,
+  network: DemoNetwork,
   files: Files,
   self: readonly string[],
   sizeMiB: number,
 ): string {
   const service = [...self, "demo", "--role", "service"];
-  return cluster(stage, files, { sizeMiB, deadtime: 1000 }, [
-    ...(stage.virtualAddress === null ? [] : [`"ip:${stage.virtualAddress}"`]),
+  return cluster(network, files, { sizeMiB, deadtime: 1000 }, [
+    ...(network.virtualAddress === null ? [] : [`"ip:${network.virtualAddress}"`]),
     `{ kind = "process", name = "records", command = ${JSON.stringify(service)} }`,
   ]);
 }
 
 /** Returns the configuration for the mount demo. No node fails in it, so deadtime can be long. */
-export function mountConfiguration(stage: Stage, files: Files): string {
+export function mountConfiguration(network: DemoNetwork, files: Files): string {
   const mount = JSON.stringify(`mount:${files.mountPoint}`);
-  return cluster(stage, files, { sizeMiB: 32, deadtime: 5000 }, [mount]);
+  return cluster(network, files, { sizeMiB: 32, deadtime: 5000 }, [mount]);
 }
 
 function cluster(
-  stage: Stage,
+  network: DemoNetwork,
   files: Files,
   { sizeMiB, deadtime }: { readonly sizeMiB: number; readonly deadtime: number },
   resources: readonly string[],
@@ -92,7 +92,7 @@ function cluster(
     ...NODES.flatMap((name) => [
       `[nodes.${name}]`,
       ...(name === "witness" ? [`witness = true`] : []),
-      `links = ${JSON.stringify(stage.links(name))}`,
+      `links = ${JSON.stringify(network.links(name))}`,
       ``,
     ]),
     `[volumes.${VOLUME}]`,
@@ -101,7 +101,7 @@ function cluster(
     `[volumes.${VOLUME}.replicas]`,
     ...NODES.filter((name) => name !== "witness").map((name) =>
       `${name} = { disk = ${JSON.stringify(files.disk(name))}, ` +
-      `address = "${stage.replicaAddress(name)}" }`
+      `address = "${network.replicaAddress(name)}" }`
     ),
     ``,
     `[groups.${GROUP}]`,

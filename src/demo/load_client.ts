@@ -21,12 +21,12 @@ import {
 } from "./record_protocol.ts";
 
 /** A request that takes longer is abandoned and retried on a new connection. */
-const PATIENCE = 250;
+const REQUEST_TIMEOUT_MS = 250;
 /**
  * The timeout is short because a SYN to a moving address is lost, and the kernel retransmits it
  * only after a second.
  */
-const CONNECT_PATIENCE = 100;
+const CONNECT_TIMEOUT_MS = 100;
 /** The delay after a failed attempt, in milliseconds. */
 const RETRY = 10;
 
@@ -106,7 +106,7 @@ class LoadClient {
       const index = this.#next % this.#capacity;
       const generation = Math.floor(this.#next / this.#capacity);
       const content = recordContent(index, generation);
-      await this.#insist(Operation.write, index, content);
+      await this.#requestWithRetry(Operation.write, index, content);
       this.#next++;
       this.#count++;
       this.#acknowledged.set(index, { generation, hash: recordHash(content) });
@@ -114,7 +114,7 @@ class LoadClient {
       const gap = now - this.#lastAck;
       this.#lastAck = now;
       this.#longestGap = Math.max(this.#longestGap, gap);
-      if (gap > PATIENCE) emit({ type: "answered", afterMs: gap });
+      if (gap > REQUEST_TIMEOUT_MS) emit({ type: "answered", afterMs: gap });
       if (now - reported > 100) {
         emit({ type: "progress", acknowledged: this.#count });
         reported = now;
@@ -125,7 +125,7 @@ class LoadClient {
   async #verify(): Promise<void> {
     let lost = 0;
     for (const [index, { hash }] of this.#acknowledged) {
-      const content = await this.#insist(Operation.read, index);
+      const content = await this.#requestWithRetry(Operation.read, index);
       if (recordHash(content) !== hash) lost++;
     }
     const records = this.#acknowledged.size;
@@ -133,7 +133,11 @@ class LoadClient {
   }
 
   /** Retries a request until it succeeds. */
-  async #insist(operation: number, index: number, content?: Uint8Array): Promise<Uint8Array> {
+  async #requestWithRetry(
+    operation: number,
+    index: number,
+    content?: Uint8Array,
+  ): Promise<Uint8Array> {
     while (true) {
       try {
         return await this.#exchange(operation, index, content);
@@ -146,7 +150,7 @@ class LoadClient {
 
   async #exchange(operation: number, index: number, content?: Uint8Array): Promise<Uint8Array> {
     const conn = this.#conn ??= await this.#connect();
-    const timer = setTimeout(() => this.#drop(), PATIENCE);
+    const timer = setTimeout(() => this.#drop(), REQUEST_TIMEOUT_MS);
     try {
       const request = new Uint8Array(REQUEST_HEADER + (content?.length ?? 0));
       const view = new DataView(request.buffer);
@@ -163,7 +167,7 @@ class LoadClient {
   }
 
   async #connect(): Promise<Deno.TcpConn> {
-    const signal = AbortSignal.timeout(CONNECT_PATIENCE);
+    const signal = AbortSignal.timeout(CONNECT_TIMEOUT_MS);
     // Try the addresses in turn, because without a virtual IP address the service can be on either
     // node.
     const hostname = this.#hosts[this.#attempts++ % this.#hosts.length] ?? "";

@@ -5,7 +5,7 @@
  */
 import { selfCommand } from "../agent/self.ts";
 import type { LoadReport } from "./load_client.ts";
-import type { Stage } from "./stage.ts";
+import type { DemoNetwork } from "./stage.ts";
 
 type ReportOf<T extends LoadReport["type"]> = Extract<LoadReport, { type: T }>;
 
@@ -27,10 +27,10 @@ export class LoadProcess {
   }
 
   /** Starts the client, which then waits for commands. */
-  static start(stage: Stage, records: number): LoadProcess {
+  static start(network: DemoNetwork, records: number): LoadProcess {
     const role = ["demo", "--role", "client", "--records", `${records}`];
-    for (const target of stage.clientTargets) role.push("--target", target);
-    const [program = "", ...args] = stage.on("client", [...selfCommand(), ...role]);
+    for (const target of network.clientTargets) role.push("--target", target);
+    const [program = "", ...args] = network.on("client", [...selfCommand(), ...role]);
     const child = new Deno.Command(program, {
       args,
       stdin: "piped",
@@ -48,8 +48,8 @@ export class LoadProcess {
   }
 
   /** Waits for the next report of this type, and discards any earlier reports. */
-  async next<T extends LoadReport["type"]>(type: T, patience = 30_000): Promise<ReportOf<T>> {
-    const deadline = performance.now() + patience;
+  async next<T extends LoadReport["type"]>(type: T, timeoutMs = 30_000): Promise<ReportOf<T>> {
+    const deadline = performance.now() + timeoutMs;
     while (performance.now() < deadline) {
       for (let report = this.#reports.shift(); report; report = this.#reports.shift()) {
         if (report.type === type) return report as ReportOf<T>;
@@ -59,7 +59,7 @@ export class LoadProcess {
       await new Promise<void>((resolve) => this.#wake = resolve);
       clearTimeout(timer);
     }
-    throw new Error(`the client did not report "${type}" within ${patience / 1000} s`);
+    throw new Error(`the client did not report "${type}" within ${timeoutMs / 1000} s`);
   }
 
   /** Kills the client and waits for it to exit. */

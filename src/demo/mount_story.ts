@@ -12,11 +12,11 @@ import { request } from "../api/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";
 import { Files, GROUP, mountConfiguration, VOLUME } from "./configuration.ts";
-import { loopbackStage, type NodeName, NODES } from "./stage.ts";
+import { loopbackNetwork, type NodeName, NODES } from "./stage.ts";
 import { Timeline } from "./timeline.ts";
 
 /** How long to wait for an agent to reach an expected state. */
-const PATIENCE = 180_000;
+const TIMEOUT_MS = 180_000;
 /** The fixed id of the kernel's initial PID namespace. Any other id indicates a container. */
 const FIRST_NAMESPACE = "pid:[4026531836]";
 
@@ -29,16 +29,16 @@ export function whyNoMount(): string | null {
 }
 
 /** Formats, mounts, writes a file and moves the group; throws unless the other node has that file. */
-export async function runMountStory(verbose: boolean): Promise<void> {
+export async function runMountDemo(verbose: boolean): Promise<void> {
   const files = new Files(await Deno.realPath(await Deno.makeTempDir({ prefix: "bascule-demo-" })));
-  const stage = loopbackStage();
-  const agents = new Agents(stage, files);
+  const network = loopbackNetwork();
+  const agents = new Agents(network, files);
   const timeline = new Timeline();
   const followers = verbose ? NODES.map((node) => timeline.follow(node, files.runtime(node))) : [];
   try {
     createKeyFile(files.key);
     await Deno.mkdir(files.mountPoint);
-    await Deno.writeTextFile(files.configuration, mountConfiguration(stage, files));
+    await Deno.writeTextFile(files.configuration, mountConfiguration(network, files));
     await agents.withLogsOnFailure(() => play(agents, files, timeline));
   } finally {
     await Promise.all(followers.map((follower) => follower.stop()));
@@ -49,12 +49,12 @@ export async function runMountStory(verbose: boolean): Promise<void> {
 
 async function play(agents: Agents, files: Files, timeline: Timeline): Promise<void> {
   const until = async (node: NodeName, is: (status: StatusDocument) => boolean) => {
-    for (const end = performance.now() + PATIENCE; performance.now() < end; await pause(200)) {
+    for (const end = performance.now() + TIMEOUT_MS; performance.now() < end; await pause(200)) {
       agents.check();
       const status = await request(files.runtime(node), "GET", "/v1/status").catch(() => null);
       if (status !== null && is(status as StatusDocument)) return;
     }
-    throw new Error(`timed out after ${PATIENCE / 1000} s waiting for ${node}`);
+    throw new Error(`timed out after ${TIMEOUT_MS / 1000} s waiting for ${node}`);
   };
   const mountedBy = async (node: NodeName) => {
     await until(

@@ -13,7 +13,7 @@ export type NodeName = typeof NODES[number];
 export const SERVICE_PORT = 7000;
 
 /** The network in which the two data nodes, the witness and the client run. */
-export interface Stage {
+export interface DemoNetwork {
   /** A one-line description that the demo prints. */
   readonly description: string;
   /** Returns the heartbeat address of each link of a node. */
@@ -37,7 +37,7 @@ export interface Stage {
 const NUMBER: Record<NodeName, number> = { node1: 1, node2: 2, witness: 9 };
 
 /** Network namespaces: a LAN with a virtual address, and a second network for heartbeats and data. */
-export async function namespaceStage(): Promise<Stage> {
+export async function namespaceNetwork(): Promise<DemoNetwork> {
   const hosts: Host[] = NODES.map((name) => ({
     name,
     addresses: [`10.77.0.${NUMBER[name]}/24`, `10.77.1.${NUMBER[name]}/24`],
@@ -70,7 +70,7 @@ export function serviceHost(node: string): string {
 }
 
 /** Uses the loopback interface, which has no virtual IP address and no links to disconnect. */
-export function loopbackStage(): Stage {
+export function loopbackNetwork(): DemoNetwork {
   return {
     description: "All nodes share the loopback interface, so there is no virtual IP address.",
     links: (node) => [

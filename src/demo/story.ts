@@ -15,43 +15,52 @@ import { configuration, Files, GROUP, VOLUME } from "./configuration.ts";
 import type { LoadReport } from "./load_client.ts";
 import { LoadProcess } from "./load_process.ts";
 import { RECORD_SIZE } from "./record_protocol.ts";
-import { loopbackStage, namespaceStage, type NodeName, NODES, type Stage } from "./stage.ts";
+import {
+  type DemoNetwork,
+  loopbackNetwork,
+  namespaceNetwork,
+  type NodeName,
+  NODES,
+} from "./stage.ts";
 import { entriesAfter, type JournalFollower, Timeline } from "./timeline.ts";
 
 const SIZE_MIB = 256;
 /** The timeout of each wait for the cluster. */
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 /** How long the client writes before and after the crash, milliseconds. */
 const LOAD_TIME = 3000;
 
 /** Runs the demo; throws if a record was lost. `verbose`: also print the agents' event logs. */
-export async function runStory(where: "namespaces" | "loopback", verbose: boolean): Promise<void> {
-  const stage = where === "namespaces" ? await namespaceStage() : loopbackStage();
+export async function runFailoverDemo(
+  where: "namespaces" | "loopback",
+  verbose: boolean,
+): Promise<void> {
+  const network = where === "namespaces" ? await namespaceNetwork() : loopbackNetwork();
   const directory = await Deno.makeTempDir({ prefix: "bascule-demo-" });
-  const story = new Story(stage, new Files(directory), verbose);
+  const demo = new FailoverDemo(network, new Files(directory), verbose);
   try {
-    await story.play();
+    await demo.play();
   } finally {
-    await story.end();
-    await stage.remove();
+    await demo.end();
+    await network.remove();
     await Deno.remove(directory, { recursive: true });
   }
 }
 
 type Verified = Extract<LoadReport, { type: "verified" }>;
 
-class Story {
-  readonly #stage: Stage;
+class FailoverDemo {
+  readonly #network: DemoNetwork;
   readonly #files: Files;
   readonly #timeline = new Timeline();
   readonly #agents: Agents;
   readonly #followers: readonly JournalFollower[];
   #load: LoadProcess | null = null;
 
-  constructor(stage: Stage, files: Files, verbose: boolean) {
-    this.#stage = stage;
+  constructor(network: DemoNetwork, files: Files, verbose: boolean) {
+    this.#network = network;
     this.#files = files;
-    this.#agents = new Agents(stage, files);
+    this.#agents = new Agents(network, files);
     this.#followers = verbose
       ? NODES.map((node) => this.#timeline.follow(node, files.runtime(node)))
       : [];
@@ -64,14 +73,14 @@ class Story {
   async #chapters(): Promise<void> {
     const timeline = this.#timeline;
     timeline.chapter("1. Start two data nodes, a witness and a client");
-    timeline.line(`   ${this.#stage.description}`);
+    timeline.line(`   ${this.#network.description}`);
     await this.#setUp();
     const first = await this.#waitForOwner();
     timeline.event(this.#runningOn(first));
     timeline.event(
       `the client starts writing ${RECORD_SIZE / 1024} KiB records to the replicated volume`,
     );
-    const load = this.#load = LoadProcess.start(this.#stage, this.#records());
+    const load = this.#load = LoadProcess.start(this.#network, this.#records());
     load.send("load");
     await this.#waitInSync(first, null);
     await sleep(LOAD_TIME);
@@ -81,7 +90,7 @@ class Story {
     await load.next("mark");
     const crashedAt = timeline.now();
     await this.#agents.powerCut(first);
-    const cables = this.#stage.virtualAddress === null ? "" : ", and its network links are cut";
+    const cables = this.#network.virtualAddress === null ? "" : ", and its network links are cut";
     timeline.event(`every process on ${first} is killed with SIGKILL${cables}`, crashedAt);
     const { afterMs } = await load.next("answered");
     const answeredAt = timeline.now();
@@ -101,7 +110,7 @@ class Story {
 
     timeline.chapter(`4. Resync: ${first} returns and receives only the blocks that changed`);
     load.send("load");
-    await this.#stage.powerOn(first);
+    await this.#network.powerOn(first);
     this.#agents.start(first);
     timeline.event(`${first} starts again while the client keeps writing`);
     await this.#waitInSync(second, first);
@@ -140,7 +149,7 @@ class Story {
   }
 
   async #setUp(): Promise<void> {
-    const text = configuration(this.#stage, this.#files, selfCommand(), SIZE_MIB);
+    const text = configuration(this.#network, this.#files, selfCommand(), SIZE_MIB);
     createKeyFile(this.#files.key);
     await Deno.writeTextFile(this.#files.configuration, text);
     await this.#agents.prepare(VOLUME);
@@ -148,7 +157,7 @@ class Story {
   }
 
   #runningOn(node: NodeName): string {
-    const address = this.#stage.virtualAddress?.split("/")[0];
+    const address = this.#network.virtualAddress?.split("/")[0];
     const suffix = address === undefined ? "" : `, with the virtual IP address ${address}`;
     return `group ${GROUP} is running on ${node}${suffix}`;
   }
@@ -235,7 +244,7 @@ class Story {
       } MiB, in two passes)`,
     );
     timeline.line(`  records lost                  ${figure(sum("lost"))}`);
-    if (this.#stage.virtualAddress === null) {
+    if (this.#network.virtualAddress === null) {
       timeline.line(
         "\nSkipped: the virtual IP address and cut links, because they require network namespaces.",
       );
@@ -245,14 +254,14 @@ class Story {
   }
 
   async #until<T>(what: string, probe: () => Promise<T | null>): Promise<T> {
-    const deadline = performance.now() + PATIENCE;
+    const deadline = performance.now() + TIMEOUT_MS;
     while (performance.now() < deadline) {
       const found = await probe();
       if (found !== null) return found;
       this.#agents.check();
       await sleep(20);
     }
-    throw new Error(`timed out after ${PATIENCE / 1000} s waiting for ${what}`);
+    throw new Error(`timed out after ${TIMEOUT_MS / 1000} s waiting for ${what}`);
   }
 }
 

@@ -23,7 +23,7 @@ import { readXml } from "./pacemaker/xml.ts";
 import { reactorIncludes } from "./reactor/files.ts";
 import { importReactor } from "./reactor/reactor.ts";
 import { type Answers, applyAnswers, realNamesOf } from "./result/answers.ts";
-import { Draft, type Surroundings } from "./result/draft.ts";
+import { Draft, type HostFacts } from "./result/draft.ts";
 import { finish, type Gap } from "./result/finish.ts";
 import { writeConfiguration, writeSummary } from "./result/write.ts";
 import { type Account, accountOf } from "./tree/account.ts";
@@ -99,7 +99,7 @@ export function includesOf(file: SourceFile, main = file): readonly string[] {
  */
 export function importConfiguration(
   files: readonly SourceFile[],
-  surroundings: Surroundings,
+  surroundings: HostFacts,
   answers: Answers = {},
 ): Imported {
   let { draft, roots } = translate(files, new Draft(surroundings));

@@ -10,16 +10,16 @@ export interface Explanation {
 }
 
 /** An event that needs no action. */
-export function news(means: string): Explanation {
+export function informational(means: string): Explanation {
   return { urgency: "none", means };
 }
 
 /** The cluster keeps working, but is degraded until the problem is fixed. */
-export function soon(means: string, remedy: string): Explanation {
+export function actSoon(means: string, remedy: string): Explanation {
   return { urgency: "soon", means, remedy };
 }
 
 /** A service is down, or will be after the next failure. */
-export function now(means: string, remedy: string): Explanation {
+export function actNow(means: string, remedy: string): Explanation {
   return { urgency: "now", means, remedy };
 }

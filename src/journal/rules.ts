@@ -6,7 +6,7 @@
  */
 import { AGENT_RULES, GUARD_RULES, WATCHDOG_RULES } from "./agent_rules.ts";
 import type { Explanation } from "./explanation.ts";
-import { DECISION_RULES, LIFE_RULES, RESOURCE_RULES } from "./group_rules.ts";
+import { DECISION_RULES, LIFECYCLE_RULES, RESOURCE_RULES } from "./group_rules.ts";
 import { LINK_RULES, VOTER_RULES } from "./node_rules.ts";
 import { POWER_RULES } from "./power_rules.ts";
 import { SNAPSHOT_RULES } from "./snapshot_rules.ts";
@@ -16,7 +16,7 @@ import { ATTACHMENT_RULES } from "./attachment_rules.ts";
 /** The rules by subject, in the order of the manual. */
 export const CHAPTERS = {
   "Decisions about groups": DECISION_RULES,
-  "Groups on a node": LIFE_RULES,
+  "Groups on a node": LIFECYCLE_RULES,
   "Resources": RESOURCE_RULES,
   "Nodes and links": LINK_RULES,
   "Voters and configuration": VOTER_RULES,

@@ -1,52 +1,58 @@
 /** Event rules about snapshots. */
-import { news, now, soon } from "./explanation.ts";
+import { actNow, actSoon, informational } from "./explanation.ts";
 
 /** Snapshots and their stores. */
 export const SNAPSHOT_RULES = {
-  "snapshot-created": news("The replica has stored a new snapshot."),
-  "snapshot-deleted": news("A snapshot was deleted on request, or because it is no longer needed."),
-  "snapshot-failed": soon(
+  "snapshot-created": informational("The replica has stored a new snapshot."),
+  "snapshot-deleted": informational(
+    "A snapshot was deleted on request, or because it is no longer needed.",
+  ),
+  "snapshot-failed": actSoon(
     "A snapshot could not be created on this node. The volume is not affected.",
     "Remove the cause that the message reports, and create the snapshot again.",
   ),
-  "snapshot-dropped": soon(
+  "snapshot-dropped": actSoon(
     "A snapshot was lost on this node, usually because its store was full, slow or damaged.",
     "Check with `bascule snapshot list` whether the other node still has it. Use a larger or " +
       "faster store, or keep fewer snapshots.",
   ),
-  "snapshot-hook": soon(
+  "snapshot-hook": actSoon(
     "A command that runs before or after a snapshot has failed, or the freeze has.",
     "Check that the application has resumed its work, and correct the command.",
   ),
-  "snapshot-export": soon(
+  "snapshot-export": actSoon(
     "The socket for reading snapshots is not available. The snapshots are still maintained.",
     "Remove the cause that the message reports, and run `bascule restart`.",
   ),
-  "store-failed": soon(
+  "store-failed": actSoon(
     "The snapshot store cannot be used, so this node has no snapshots. The volume is not affected.",
     "Run `bascule health`, which shows how to repair the store.",
   ),
-  "store-available": news("A snapshot store that had failed is in use again. It is empty."),
-  "rollback": news("A rollback to a snapshot has begun or finished."),
-  "rollback-failed": now(
+  "store-available": informational(
+    "A snapshot store that had failed is in use again. It is empty.",
+  ),
+  "rollback": informational("A rollback to a snapshot has begun or finished."),
+  "rollback-failed": actNow(
     "A rollback stopped before its end. The volume is a mixture of two states.",
     "Repeat the rollback, if necessary after moving the group to the other node.",
   ),
-  "backup-done": news("A scheduled backup has finished, or the other node had already made it."),
-  "backup-cancelled": news(
+  "backup-done": informational(
+    "A scheduled backup has finished, or the other node had already made it.",
+  ),
+  "backup-cancelled": informational(
     "An administrator has cancelled the backups. The schedule resumes later.",
   ),
-  "backup-error": soon(
+  "backup-error": actSoon(
     "A scheduled backup has failed. It is retried automatically.",
     "Remove the cause that the message reports, and run `bascule backup run`.",
   ),
-  "restore-test-done": news("A backup has passed the scheduled restore test."),
-  "restore-test-error": soon(
+  "restore-test-done": informational("A backup has passed the scheduled restore test."),
+  "restore-test-error": actSoon(
     "A scheduled restore test has failed. It is retried automatically.",
     "Run `bascule backup test`, which shows the complete output of the check.",
   ),
-  "offsite-done": news("The off-site copy is being updated again after a failure."),
-  "offsite-error": soon(
+  "offsite-done": informational("The off-site copy is being updated again after a failure."),
+  "offsite-error": actSoon(
     "An update of the off-site copy has failed. It is retried automatically.",
     "Remove the cause that the message reports, and run `bascule offsite run`.",
   ),

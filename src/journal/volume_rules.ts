@@ -1,109 +1,111 @@
 /** Event rules about volumes: replicas, their disks and their clients. */
-import { type Explanation, news, now, soon } from "./explanation.ts";
+import { actNow, actSoon, type Explanation, informational } from "./explanation.ts";
 
 /** The roles of replicas, and replication between them. */
 export const REPLICA_RULES = {
-  "open": news("The replica's disk has been opened."),
-  "promoted": news("The replica is now Primary and serves reads and writes."),
-  "demoted": news("The replica is now Secondary."),
-  "demoted-by-force": soon(
+  "open": informational("The replica's disk has been opened."),
+  "promoted": informational("The replica is now Primary and serves reads and writes."),
+  "demoted": informational("The replica is now Secondary."),
+  "demoted-by-force": actSoon(
     "The replica was demoted by force. Requests that were in progress were not acknowledged.",
     "Check the preceding events for the cause.",
   ),
-  "promote-refused": now(
+  "promote-refused": actNow(
     "The replica cannot become Primary. The message reports why.",
     "Check the replicas with `bascule volume status`. The other node may have newer data.",
   ),
-  "moved-on": news("The Primary continues in a new epoch without interruption."),
-  "record": news("The replica has learned which replicas are in sync."),
-  "connected": news("The replicas are connected."),
-  "session-lost": soon(
+  "moved-on": informational("The Primary continues in a new epoch without interruption."),
+  "record": informational("The replica has learned which replicas are in sync."),
+  "connected": informational("The replicas are connected."),
+  "session-lost": actSoon(
     "The replicas are no longer connected. They reconnect automatically.",
     "If this happens often, check the replication network and the other node's disk.",
   ),
-  "link-lost": soon(
+  "link-lost": actSoon(
     "The replication connection was closed or could not be established.",
     "Check the replication network: cable, firewall (the TCP port of `address`) and MTU.",
   ),
-  "link-path": news("The replicas are connected through the reported address."),
-  "link-width": soon(
+  "link-path": informational("The replicas are connected through the reported address."),
+  "link-width": actSoon(
     "Large packets are lost on the replication network (MTU mismatch), so smaller packets are " +
       "used. This event is also logged when large packets work again.",
     "Set the same MTU on all network interfaces and switches along the path.",
   ),
-  "link-accept": soon(
+  "link-accept": actSoon(
     "A connection from the other replica could not be accepted.",
     "Fix the cause that the message reports.",
   ),
-  "link-refused": news(
+  "link-refused": informational(
     "A replication connection was refused because it did not authenticate with the cluster key.",
   ),
-  "sync-decision": news(
+  "sync-decision": informational(
     "The replicas have determined which resync is needed: none, the changed blocks, or all blocks.",
   ),
-  "resync-done": news("The resync has finished."),
-  "resync-stalled": soon(
+  "resync-done": informational("The resync has finished."),
+  "resync-stalled": actSoon(
     "The resync made no progress and is being resumed from its last position.",
     "Check the other node's disk and the replication network.",
   ),
-  "resync-incomplete": now(
+  "resync-incomplete": actNow(
     "Some blocks cannot be read on the Primary, so the other replica cannot become up to date.",
     "Rewrite these blocks by restoring the affected files, or replace the disk after a switchover.",
   ),
-  "split-brain": now(
+  "split-brain": actNow(
     "Split brain: both nodes ran the group, or both replicas were written independently. If the " +
       "data has diverged, replication stops until an administrator decides.",
     "Compare the replicas with `bascule volume status VOLUME`. Then run `bascule volume discard " +
       "VOLUME` on the node whose changes you want to discard.",
   ),
-  "unrelated": now(
+  "unrelated": actNow(
     "The replicas have no common history, or the Primary's disk is an old copy.",
     "Compare the replicas with `bascule volume status VOLUME`. Then run `bascule volume discard " +
       "VOLUME` on the node whose data you want to discard.",
   ),
-  "discard": news(
+  "discard": informational(
     "An administrator discarded the data of the replica. It will be overwritten from the other " +
       "replica.",
   ),
-  "disconnected": news(
+  "disconnected": informational(
     "An administrator disconnected the replicas. Run `bascule volume connect VOLUME` to " +
       "reconnect them.",
   ),
-  "decline": soon(
+  "decline": actSoon(
     "The local replica refused a connection from the Primary. The message reports why.",
     "Fix the cause that the message reports.",
   ),
-  "declined": soon(
+  "declined": actSoon(
     "The other replica refused the connection. The message reports why.",
     "Fix the cause that the message reports.",
   ),
-  "protocol": now(
+  "protocol": actNow(
     "The other node sent an invalid replication message.",
     "Compare the versions of bascule on both nodes, and report the problem as a bug.",
   ),
-  "verify-begin": news("A verification has started. It compares all blocks of both replicas."),
-  "verify-resume": news("An interrupted verification has resumed."),
-  "verify-end": news("An administrator stopped the verification."),
-  "verify-done": soon(
+  "verify-begin": informational(
+    "A verification has started. It compares all blocks of both replicas.",
+  ),
+  "verify-resume": informational("An interrupted verification has resumed."),
+  "verify-end": informational("An administrator stopped the verification."),
+  "verify-done": actSoon(
     "The verification has finished. The message reports the result.",
     "If blocks differ, run `bascule health`, which shows how to keep the data of either node.",
   ),
-  "verify-differs": soon(
+  "verify-differs": actSoon(
     "A block differs between the replicas.",
     "Check the disks and memory of both nodes to find the damaged replica. `bascule health` " +
       "shows how to keep the data of the other one.",
   ),
-  "difference-repaired": soon(
+  "difference-repaired": actSoon(
     "A resync has overwritten the blocks that a verification found to differ.",
     "Check the disks and memory of both nodes. `bascule snapshot list VOLUME` and " +
       "`bascule backup list VOLUME` show the copies that may contain the damage.",
   ),
-  "resize": soon(
+  "resize": actSoon(
     "The volume cannot grow yet. The message reports why.",
     "Fix the cause that the message reports.",
   ),
-  "grown": news("The replica has been enlarged."),
-  "hand-over": soon(
+  "grown": informational("The replica has been enlarged."),
+  "hand-over": actSoon(
     "A disk failed, so the group must fail over. In a two-node cluster with fencing, this event " +
       "is also logged when a node shuts down and hands its vote to the other node.",
     "If `bascule status` shows a replica as Diskless, replace that disk. A shutdown needs no action.",
@@ -112,63 +114,65 @@ export const REPLICA_RULES = {
 
 /** Events about the backing disk of a replica. */
 export const DISK_RULES = {
-  "disk-failed": now(
+  "disk-failed": actNow(
     "The replica's disk failed and is no longer used.",
     "Check the kernel log. After replacing the disk, run `bascule volume create VOLUME` on that " +
       "node.",
   ),
-  "detach": now(
+  "detach": actNow(
     "The Primary's disk failed. The Primary continues by using the other node's replica.",
     "Move the group to the other node, replace the disk, and run `bascule volume create VOLUME` " +
       "on the node with the new disk.",
   ),
-  "detached": news(
+  "detached": informational(
     "The Primary is diskless and serves all requests from the other node's replica.",
   ),
-  "reattach": news("The agent will retry a disk that failed."),
-  "disk-silent": now(
+  "reattach": informational("The agent will retry a disk that failed."),
+  "disk-silent": actNow(
     "The disk is not responding, and requests that need it are waiting.",
     "Check the kernel log, the disk controller and the cable.",
   ),
-  "disk-answers": news("The disk is responding again."),
-  "disk-full": now(
+  "disk-answers": informational("The disk is responding again."),
+  "disk-full": actNow(
     "The file system that holds the replica is full, so writes are waiting.",
     "Free space on that file system. Writes then resume automatically.",
   ),
-  "disk-room": news("The file system has free space again, and writes have resumed."),
-  "read-error": soon(
+  "disk-room": informational("The file system has free space again, and writes have resumed."),
+  "read-error": actSoon(
     "Some blocks cannot be read from the disk. The other replica is used for them where possible.",
     "Run `bascule volume verify VOLUME --repair`, and consider replacing the disk.",
   ),
-  "read-repaired": soon(
+  "read-repaired": actSoon(
     "An unreadable block was rewritten from the other replica.",
     "Consider replacing the disk.",
   ),
-  "unreadable": now(
+  "unreadable": actNow(
     "No replica can read a block, so a client received an I/O error.",
     "Restore the affected file from a backup.",
   ),
-  "disk-changed": now(
+  "disk-changed": actNow(
     "Another program has held or written the replica's disk. The replica cannot take over until " +
       "all its blocks have been compared with an up-to-date replica.",
     "Find the cause with `bascule check --host`. If no other replica is up to date, check the " +
       "data and run `bascule volume accept VOLUME`.",
   ),
-  "disk-accepted": news("An administrator accepted a disk that was changed outside bascule."),
-  "metadata-damage": soon(
+  "disk-accepted": informational(
+    "An administrator accepted a disk that was changed outside bascule.",
+  ),
+  "metadata-damage": actSoon(
     "Parts of the replica's metadata were unreadable, so the resync copies more blocks than usual.",
     "Consider replacing the disk.",
   ),
-  "volume-failed": now(
+  "volume-failed": actNow(
     "The volume cannot be opened. The message reports why.",
     "Fix the cause that the message reports.",
   ),
-  "volume-open": news("The volume has been opened after an earlier failure."),
-  "state": soon(
+  "volume-open": informational("The volume has been opened after an earlier failure."),
+  "state": actSoon(
     "The agent cannot record the state of the replica.",
     "Check the path that the message names, and the disk under the state directory.",
   ),
-  "end-unclean": news(
+  "end-unclean": informational(
     "The volume was closed without being marked clean, so the next resync covers a few more " +
       "blocks.",
   ),
@@ -176,66 +180,66 @@ export const DISK_RULES = {
 
 /** Events about NBD clients and the kernel's block device. */
 export const CLIENT_RULES = {
-  "export-listen": now(
+  "export-listen": actNow(
     "The NBD export cannot be served. The message reports why, and the agent keeps retrying.",
     "Check whether another process is using the port or socket.",
   ),
-  "export-accept": soon(
+  "export-accept": actSoon(
     "An NBD client's connection could not be accepted.",
     "If the connection limit was reached, increase `connections` for the export.",
   ),
-  "export-refused": soon(
+  "export-refused": actSoon(
     "An NBD client outside the allowed networks was refused.",
     "If the client should be able to write to the volume, add its network to `allow`.",
   ),
-  "export-client": news(
+  "export-client": informational(
     "An NBD client violated the protocol or disconnected during a request, and its connection " +
       "was closed.",
   ),
-  "export-overdue": now(
+  "export-overdue": actNow(
     "A request waited longer than `freeze_limit`, so its client received an error.",
     "Find out why the disk, the other replica or the lease was unavailable for so long.",
   ),
-  "export-freeze-limit": now(
+  "export-freeze-limit": actNow(
     "I/O has been frozen for longer than `freeze_limit`. Clients receive errors until I/O resumes.",
     "Restore a majority of the voters.",
   ),
-  "export-left-clients": soon(
+  "export-left-clients": actSoon(
     "Connections of clients to the previous active node could not be reset. Those clients wait " +
       "until they time out.",
     "Restart any clients that hang.",
   ),
-  "tls-credentials": now(
+  "tls-credentials": actNow(
     "The TLS certificate or key cannot be used, so no client can connect over TLS.",
     "Run `bascule check` to see which file is at fault.",
   ),
-  "tls-handshake": soon(
+  "tls-handshake": actSoon(
     "The TLS handshake with a client failed.",
     "Check the client's certificates and TLS version.",
   ),
-  "tls-relay": soon(
+  "tls-relay": actSoon(
     "The TLS thread crashed and is being restarted.",
     "If this happens again, report it as a bug.",
   ),
-  "device": soon(
+  "device": actSoon(
     "The volume's kernel block device could not be set up.",
     "Fix the cause that the message reports.",
   ),
-  "device-lost": now(
+  "device-lost": actNow(
     "Another program disconnected the volume's kernel block device.",
     "Do not run `nbd-client -d` on the device. Run `bascule move GROUP` to set up the device " +
       "again.",
   ),
-  "device-open": soon(
+  "device-open": actSoon(
     "The kernel block device was disconnected while a process had it open.",
     "Stop the processes that the message names before the next switchover.",
   ),
-  "device-reconnect": soon(
+  "device-reconnect": actSoon(
     "The kernel block device lost its connection and has not reconnected yet.",
     "The agent keeps retrying. If the problem persists, check the kernel log.",
   ),
-  "device-reconnected": news("The kernel block device has reconnected. No data was lost."),
-  "device-users": news(
+  "device-reconnected": informational("The kernel block device has reconnected. No data was lost."),
+  "device-users": informational(
     "The agent could not determine which processes use the kernel block device.",
   ),
 } satisfies Record<string, Explanation>;

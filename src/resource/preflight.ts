@@ -1,6 +1,6 @@
 /** How a resource finds out in advance that its start on this machine would be refused. */
 import { dirname, resolve } from "node:path";
-import { tiesOf } from "../config/ties/ties.ts";
+import { constraintsOf } from "../config/ties/ties.ts";
 import { providesVolume } from "../config/ties/shared.ts";
 import type { GroupConfig, ResourceConfig } from "../config/types.ts";
 
@@ -65,7 +65,7 @@ async function throughFirstLink(path: string): Promise<string | undefined> {
 
 /** The resources of other groups that always run on `node` before this group starts there. */
 export function providersOf(groups: readonly GroupConfig[], group: string, node: string): Earlier {
-  const { earlier, partners } = tiesOf(groups, group);
+  const { earlier, partners } = constraintsOf(groups, group);
   return groups.filter(({ name, candidates }) =>
     earlier.includes(name) && (partners.includes(name) || candidates.every((each) => each === node))
   ).flatMap(({ resources }) => resources);

@@ -24,7 +24,7 @@ export const FILE = "journal.jsonl";
 /** The name of the previous, rotated file. */
 export const OLD_FILE = "journal.1.jsonl";
 /** The number of bytes that the search for a page skips at a time. */
-const PIECE = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
 /**
  * Reads the event log of a state directory, the oldest entry first. An agent may be writing to it.
@@ -42,7 +42,7 @@ export function readPage(dir: string, after: number, most: number): JournalEntry
   for (const name of [OLD_FILE, FILE]) {
     const bytes = readBytes(`${dir}/${name}`);
     for (let at = 0; at < bytes.length;) {
-      const end = bytes.indexOf(0x0a, at + PIECE) + 1 || bytes.length;
+      const end = bytes.indexOf(0x0a, at + CHUNK_BYTES) + 1 || bytes.length;
       const last = page.at(-1)?.id ?? after;
       const piece = bytes.subarray(at, end);
       at = end;

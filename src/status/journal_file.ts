@@ -8,13 +8,13 @@ import { sleep } from "../os/process/timers.ts";
 import { WriteAside } from "../os/process/write_aside.ts";
 
 /** The maximum amount of data that is buffered while the disk is stalled. */
-const MOST = 4 * 1024 * 1024;
+const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;
 /** The interval at which a pending write is checked. */
-const RETRY = 5;
+const POLL_INTERVAL_MS = 5;
 /** How long `flush` waits for the disk. */
-const LAST_WAIT = 2_000;
+const FLUSH_TIMEOUT_MS = 2_000;
 
-export interface JournalPlace {
+export interface JournalFileOptions {
   readonly path: string;
   /** The path to which the file is renamed before it would exceed `maxBytes`. */
   readonly oldPath: string;
@@ -27,7 +27,7 @@ export interface JournalPlace {
 export class JournalFile {
   /** Incremented both at the start and at the end of each rotation. */
   rotations = 0;
-  readonly #place: JournalPlace;
+  readonly #options: JournalFileOptions;
   #fd: number;
   #size: number;
   readonly #waiting: Uint8Array[] = [];
@@ -42,16 +42,16 @@ export class JournalFile {
   #closed = false;
 
   /** Opens an existing file whose current length is `size`. */
-  constructor(place: JournalPlace, size: number) {
-    this.#place = place;
-    this.#fd = fs.openSync(place.path, "a");
+  constructor(options: JournalFileOptions, size: number) {
+    this.#options = options;
+    this.#fd = fs.openSync(options.path, "a");
     this.#size = size;
   }
 
   /** Queues a line, which must not end with a newline. */
   append(line: string): void {
     if (this.#closed) return;
-    if (this.#waitingBytes > MOST) return this.#fail("the disk is not responding");
+    if (this.#waitingBytes > MAX_BUFFERED_BYTES) return this.#fail("the disk is not responding");
     const bytes = new TextEncoder().encode(`${line}\n`);
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
@@ -60,7 +60,7 @@ export class JournalFile {
 
   /** Synchronously makes all lines durable, unless the disk fails or hangs. */
   flush(): void {
-    this.#advance(performance.now() + LAST_WAIT);
+    this.#advance(performance.now() + FLUSH_TIMEOUT_MS);
     try {
       if (this.#write === null) fs.fdatasyncSync(this.#fd);
     } catch (error) {
@@ -71,7 +71,7 @@ export class JournalFile {
   /** Resolves when all queued lines have been written. */
   async written(): Promise<void> {
     while (this.#write !== null || this.#rotating !== null) {
-      await sleep(RETRY);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
@@ -93,7 +93,9 @@ export class JournalFile {
     while (this.#write !== null || this.#begin(end !== undefined)) {
       const { bytes, aside } = this.#write!;
       const count = aside.result((end ?? 0) - performance.now());
-      if (count === null) return void (this.#timer = setTimeout(() => this.#advance(), RETRY));
+      if (count === null) {
+        return void (this.#timer = setTimeout(() => this.#advance(), POLL_INTERVAL_MS));
+      }
       this.#write = null;
       this.#size += Math.max(0, count);
       if (count === bytes.length) this.#failed = false;
@@ -106,7 +108,7 @@ export class JournalFile {
   /** Starts the next write if possible, and returns whether it did. */
   #begin(isLast: boolean): boolean {
     if (this.#waiting.length === 0 || this.#rotating !== null && !isLast) return false;
-    let room = isLast ? Infinity : this.#place.maxBytes - this.#size;
+    let room = isLast ? Infinity : this.#options.maxBytes - this.#size;
     const beyond = this.#waiting.findIndex(({ length }) => (room -= length) < 0);
     if (beyond === 0 && this.#size > 0) {
       this.#rotating = this.#rotate();
@@ -121,7 +123,7 @@ export class JournalFile {
   }
 
   async #rotate(): Promise<void> {
-    const { path, oldPath } = this.#place;
+    const { path, oldPath } = this.#options;
     await this.#syncing;
     this.rotations++;
     try {
@@ -152,6 +154,6 @@ export class JournalFile {
   #fail(why: string): void {
     if (this.#failed) return;
     this.#failed = true;
-    this.#place.onFailure(why);
+    this.#options.onFailure(why);
   }
 }

@@ -15,7 +15,7 @@ const LINGER = 5_000;
  */
 const DESCRIPTORS = 32;
 
-interface Question {
+interface PageRequest {
   readonly dir: string;
   readonly after: number;
   readonly most: number;
@@ -27,7 +27,7 @@ type FromWorker =
   | { readonly type: "failed"; readonly reason: string };
 
 interface Waiting extends PromiseWithResolvers<string> {
-  readonly question: Question;
+  readonly question: PageRequest;
 }
 
 /** Sends page requests from the main thread to the Worker. */
@@ -51,7 +51,7 @@ export class PageReader {
     const waiting = { question, ...Promise.withResolvers<string>() };
     const isRunning = this.#worker !== null;
     if (!isRunning && !hasDescriptors()) {
-      return Promise.reject(this.#unread("the agent has too many open files"));
+      return Promise.reject(this.#readError("the agent has too many open files"));
     }
     if (!isRunning) this.#start();
     if (this.#waiting.push(waiting) === 1 && isRunning) this.#askNext();
@@ -63,12 +63,12 @@ export class PageReader {
     clearTimeout(this.#idle);
     this.#worker?.terminate();
     this.#worker = null;
-    for (const { reject } of this.#waiting.splice(0)) reject(this.#unread(reason));
+    for (const { reject } of this.#waiting.splice(0)) reject(this.#readError(reason));
   }
 
   #start(): void {
     const worker = startWorker(this.#moduleUrl, JOURNAL_PAGES);
-    worker.onmessage = ({ data }) => this.#heard(data as FromWorker);
+    worker.onmessage = ({ data }) => this.#handleMessage(data as FromWorker);
     worker.onerror = (event) => {
       // An error in the Worker must not terminate the agent.
       event.preventDefault();
@@ -77,9 +77,9 @@ export class PageReader {
     this.#worker = worker;
   }
 
-  #heard(message: FromWorker): void {
+  #handleMessage(message: FromWorker): void {
     if (message.type === "page") this.#waiting.shift()?.resolve(message.json);
-    if (message.type === "failed") this.#waiting.shift()?.reject(this.#unread(message.reason));
+    if (message.type === "failed") this.#waiting.shift()?.reject(this.#readError(message.reason));
     this.#askNext();
   }
 
@@ -90,7 +90,7 @@ export class PageReader {
     else this.#idle = setTimeout(() => this.close(), LINGER);
   }
 
-  #unread(reason: string): Error {
+  #readError(reason: string): Error {
     return new Error(`cannot read the event log in ${this.#dir}: ${reason}`);
   }
 }
@@ -116,7 +116,7 @@ export function serveJournalPages(): void {
   const scope = globalThis as unknown as Pick<Worker, "postMessage" | "onmessage">;
   const tell = (message: FromWorker) => scope.postMessage(message);
   scope.onmessage = ({ data }) => {
-    const { dir, after, most } = data as Question;
+    const { dir, after, most } = data as PageRequest;
     try {
       tell({ type: "page", json: JSON.stringify(readPage(dir, after, most)) });
     } catch (error) {

@@ -56,7 +56,7 @@ export function isOutputRead(): boolean {
 }
 
 /** Writes an event to the agent's log. */
-export function logNote(note: Note): void {
+export function writeEventToLog(note: Note): void {
   const { level, rule, node } = note;
   const shown = eventText(note);
   getLogger(CATEGORY)[level]("{text}", { text: shown, rule, ...(node !== undefined && { node }) });
@@ -94,7 +94,7 @@ export function formatLine({ time, level, node, rule }: LineHead, text: string):
     level.padEnd("warning".length),
     node,
     rule.padEnd(RULE_WIDTH),
-    harmless(text),
+    sanitizeLogLine(text),
   ].join(" ");
 }
 
@@ -102,7 +102,7 @@ export function formatLine({ time, level, node, rule }: LineHead, text: string):
  * Replaces control characters with spaces, so that the text stays on one line and cannot control a
  * terminal.
  */
-export function harmless(text: string): string {
+export function sanitizeLogLine(text: string): string {
   // deno-lint-ignore no-control-regex
   return text.replace(/[\x00-\x1f\x7f-\x9f]+/g, " ");
 }

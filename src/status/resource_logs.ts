@@ -17,14 +17,14 @@ const MAX_BYTES = 4 * 1024 * 1024;
  * Lines are batched for this long. A batch is limited to a quarter of a file, because votes are
  * stored on the same disk.
  */
-const GATHER = 200;
+const BATCH_DELAY_MS = 200;
 /** How long `flush` waits for the disk. */
-const LAST_WAIT = 500;
+const FLUSH_TIMEOUT_MS = 500;
 /**
  * The rate limit for copying a resource's output to the agent's log (`within` is in milliseconds).
  * journald drops all messages of a unit that floods it.
  */
-const SHOWN = { lines: 100, within: 60_000 } as const;
+const ECHO_LIMIT = { lines: 100, within: 60_000 } as const;
 
 /**
  * Returns the paths of a resource's current and previous log files. Each line has the UTC time in
@@ -85,27 +85,27 @@ export class ResourceLogs {
     this.#writing ??= this.#writeAll();
     if (rule !== "output") return true;
     const now = performance.now();
-    if (now - log.shownSince > SHOWN.within) [log.shown, log.shownSince] = [0, now];
-    if (++log.shown === SHOWN.lines + 1) {
+    if (now - log.shownSince > ECHO_LIMIT.within) [log.shown, log.shownSince] = [0, now];
+    if (++log.shown === ECHO_LIMIT.lines + 1) {
       this.#tell(
         "info",
         `${group}: ${id} prints too much for the agent's log. To see its output, run ` +
           `"bascule logs ${group}"`,
       );
     }
-    return log.shown <= SHOWN.lines;
+    return log.shown <= ECHO_LIMIT.lines;
   }
 
   /**
    * Writes the remaining lines before the agent exits. Resolves when they are written or the
    * timeout expires.
    */
-  async flush(patience = LAST_WAIT): Promise<void> {
+  async flush(timeoutMs = FLUSH_TIMEOUT_MS): Promise<void> {
     // Stop reading the output of resources, because anything read after the last write would be
     // lost.
     leaveOutlets();
     this.#hurry.abort();
-    await waitAtMost(patience, this.#writing);
+    await waitAtMost(timeoutMs, this.#writing);
     this.#hurry = new AbortController();
   }
 
@@ -130,7 +130,7 @@ export class ResourceLogs {
    */
   async #writeAll(): Promise<void> {
     while (this.#due.size > 0) {
-      await pause(GATHER, this.#hurry.signal);
+      await pause(BATCH_DELAY_MS, this.#hurry.signal);
       for (const log of [...this.#due]) await this.#write(log);
     }
     this.#writing = null;

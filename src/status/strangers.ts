@@ -10,24 +10,24 @@ import type { Note } from "../protocol/messages.ts";
 /** The events that any client can cause by connecting to a port. */
 const RULES = ["export-accept", "export-refused", "tls-credentials", "tls-handshake"];
 /** The maximum number of events per rule that are stored in each time window. */
-const MOST = 10;
-const SPAN = 60_000;
+const MAX_EVENTS = 10;
+const WINDOW_MS = 60_000;
 
 /** Limits how many events about unauthenticated clients reach the event log. */
-export class Strangers {
+export class EventRateLimiter {
   readonly #kept = new Map<string, { since: number; count: number }>();
 
   /** Returns the event, demoted to the debug level if its rule has exceeded the limit. */
-  judge(note: Note, now: number): Note {
+  limit(note: Note, now: number): Note {
     if (!RULES.includes(note.rule)) return note;
     let kept = this.#kept.get(note.rule);
-    if (kept === undefined || now - kept.since >= SPAN) {
+    if (kept === undefined || now - kept.since >= WINDOW_MS) {
       kept = { since: now, count: 0 };
       this.#kept.set(note.rule, kept);
     }
     kept.count++;
-    if (kept.count > MOST) return { ...note, level: "debug" };
-    const last = kept.count === MOST
+    if (kept.count > MAX_EVENTS) return { ...note, level: "debug" };
+    const last = kept.count === MAX_EVENTS
       ? " (further events of this kind are suppressed for up to a minute)"
       : "";
     return { ...note, text: note.text + last };

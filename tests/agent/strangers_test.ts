@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import type { Note } from "../../src/protocol/messages.ts";
-import { Strangers } from "../../src/status/strangers.ts";
+import { EventRateLimiter } from "../../src/status/strangers.ts";
 
 const note = (rule: Note["rule"]): Note => ({ level: "warning", rule, text: "no", known: {} });
 
 Deno.test("whoever is refused without end does not push the cluster's decisions out of the journal", () => {
-  const strangers = new Strangers();
+  const strangers = new EventRateLimiter();
   const kept = (rule: Note["rule"], now: number) =>
-    Array.from({ length: 1000 }, () => strangers.judge(note(rule), now))
+    Array.from({ length: 1000 }, () => strangers.limit(note(rule), now))
       .filter(({ level }) => level !== "debug");
   const first = kept("tls-handshake", 5);
   assert.equal(first.length, 10);

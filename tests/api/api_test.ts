@@ -37,7 +37,7 @@ withDirectory(
   "the API recreates its socket after the runtime directory is deleted",
   async (dir) => {
     const runtime = `${dir}/run`;
-    const api = serveApi(runtime, PROVIDER, { lookEvery: 10 });
+    const api = serveApi(runtime, PROVIDER, { checkIntervalMs: 10 });
     try {
       for (let round = 0; round < 2; round++) {
         Deno.removeSync(runtime, { recursive: true });

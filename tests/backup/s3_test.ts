@@ -68,7 +68,7 @@ const STEPS: Record<string, (bucket: string) => Promise<void>> = {
     // Breaks when a damaged object is set aside by uploading what was downloaded.
     await assert.rejects(repository.verify());
     fault = "silence";
-    using impatient = at(proxy.bucket, { patience: 20 })();
+    using impatient = at(proxy.bucket, { timeoutMs: 20 })();
     await assert.rejects(impatient.read("backups/1"), /the server was silent/);
     fault = undefined;
     assert.deepEqual((await repository.verify()).damaged, []);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { objections, routeOf, unsettled } from "../../src/cli/operate/drill_checks.ts";
+import { drillBlockers, pendingAfterMove, routeOf } from "../../src/cli/operate/drill_checks.ts";
 import { AgentWatch, ClientWatch, probeOf } from "../../src/cli/operate/drill_watch.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";
@@ -20,7 +20,7 @@ const VOLUME: VolumeStatus = {
   upToDate: ["a", "b"],
   generation: "1",
 };
-const SOUND: StatusDocument = {
+const HEALTHY: StatusDocument = {
   cluster: "web",
   node: "a",
   quorum: { have: true, mode: "majority", votes: 3, expected: 3 },
@@ -31,8 +31,8 @@ const SOUND: StatusDocument = {
 
 Deno.test("a drill reports each condition that makes it unsafe to start", () => {
   const found = (document: Partial<StatusDocument>, group: Partial<GroupStatus> = {}) =>
-    objections({ ...SOUND, ...document }, { ...GROUP, ...group });
-  const node = (change: object) => ({ nodes: [{ ...SOUND.nodes[0]!, ...change }] });
+    drillBlockers({ ...HEALTHY, ...document }, { ...GROUP, ...group });
+  const node = (change: object) => ({ nodes: [{ ...HEALTHY.nodes[0]!, ...change }] });
   assert.deepEqual(found({}), []);
   const cases: [Partial<StatusDocument>, Partial<GroupStatus>, RegExp][] = [
     [
@@ -40,7 +40,7 @@ Deno.test("a drill reports each condition that makes it unsafe to start", () => 
       {},
       /^the cluster is in maintenance mode\. Run "bascule maintenance off"$/,
     ],
-    [{ quorum: { ...SOUND.quorum, have: false } }, {}, /^there is no quorum/],
+    [{ quorum: { ...HEALTHY.quorum, have: false } }, {}, /^there is no quorum/],
     [node({ state: "late" }), {}, /^a is late/],
     [node({ state: "standby" }), {}, /"bascule unstandby a"$/],
     [
@@ -81,11 +81,11 @@ Deno.test("a drill reports each condition that makes it unsafe to start", () => 
 
 Deno.test("a drill visits the other nodes, returns, and checks the group after each move", () => {
   assert.deepEqual(routeOf(GROUP), { home: "a", stops: ["b", "a"] });
-  assert.deepEqual(unsettled(SOUND, "web", "a"), []);
-  assert.deepEqual(unsettled(SOUND, "web", "b"), ["web is running on a"]);
+  assert.deepEqual(pendingAfterMove(HEALTHY, "web", "a"), []);
+  assert.deepEqual(pendingAfterMove(HEALTHY, "web", "b"), ["web is running on a"]);
   const resources = [{ id: "process:x", kind: "process", state: "failed" } as const];
-  const broken = { ...SOUND, groups: [{ ...GROUP, resources }] };
-  assert.deepEqual(unsettled(broken, "web", "a"), ["process:x is failed"]);
+  const broken = { ...HEALTHY, groups: [{ ...GROUP, resources }] };
+  assert.deepEqual(pendingAfterMove(broken, "web", "a"), ["process:x is failed"]);
 });
 
 Deno.test("client downtime is measured even if the delayed probes eventually succeed", async () => {
@@ -150,12 +150,14 @@ Deno.test("a drill takes groups with colocation constraints along, and waits for
   const candidates = [GROUP.candidates![0]!, { ...GROUP.candidates![1]!, against }];
   const web = { ...GROUP, ties, candidates };
   const withApp = (change: object) => ({
-    ...SOUND,
+    ...HEALTHY,
     groups: [web, { ...web, name: "app", resources: [], ...change }],
   });
-  assert.deepEqual(objections(withApp({}), web), []);
-  assert.match(objections(withApp({ state: "failed" }), web).join(), /^app is failed/);
-  assert.deepEqual(unsettled(withApp({ state: "starting" }), "web", "a"), ["app is starting"]);
+  assert.deepEqual(drillBlockers(withApp({}), web), []);
+  assert.match(drillBlockers(withApp({ state: "failed" }), web).join(), /^app is failed/);
+  assert.deepEqual(pendingAfterMove(withApp({ state: "starting" }), "web", "a"), [
+    "app is starting",
+  ]);
 });
 
 Deno.test("an HTTP probe follows redirects, as in version 0.2.0", async () => {

@@ -1,6 +1,6 @@
 /** The gateway that `init` offers as a ping target. */
 import assert from "node:assert/strict";
-import { configurationOf, mistakesIn } from "../../src/cli/init/answers.ts";
+import { answerErrors, configurationOf } from "../../src/cli/init/answers.ts";
 import { gatewayOf } from "../../src/cli/init/gateway.ts";
 
 const ANY = "0".repeat(32);
@@ -27,5 +27,5 @@ Deno.test("init writes and validates the ping targets", () => {
     configurationOf({ ...answers, ping: ["192.0.2.254"] }),
     /^ping = \["192.0.2.254"\]$/m,
   );
-  assert.equal(mistakesIn({ ...answers, ping: ["router"] })[0]?.[1], "--ping");
+  assert.equal(answerErrors({ ...answers, ping: ["router"] })[0]?.[1], "--ping");
 });

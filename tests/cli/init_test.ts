@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { type Answers, configurationOf, gapsIn, mistakesIn } from "../../src/cli/init/answers.ts";
+import {
+  answerErrors,
+  type Answers,
+  combinationErrors,
+  configurationOf,
+} from "../../src/cli/init/answers.ts";
 import { writeFiles } from "../../src/cli/init/this_machine.ts";
 import { shellLine } from "../../src/base/quote.ts";
 import { configOf } from "../config/sample.ts";
@@ -83,7 +88,7 @@ Deno.test("init reports each invalid answer with the option that caused it", () 
   ];
   for (const [change, expected] of cases) {
     const answers = { ...GOOD, ...change };
-    assert.match([...gapsIn(answers), ...mistakesIn(answers)].join(), expected);
+    assert.match([...combinationErrors(answers), ...answerErrors(answers)].join(), expected);
   }
 });
 

@@ -1,6 +1,6 @@
 /** A running group gains a volume with a mount: `config push` and `volume format`, with a stand-in agent. */
 import assert from "node:assert/strict";
-import { whyTaken } from "../../src/cli/volume/volume_device.ts";
+import { whyVolumeBusy } from "../../src/cli/volume/volume_device.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { mountOf } from "../../src/config/groups/mounts.ts";
 import { type AgentCommand, serveApi } from "../../src/api/api.ts";
@@ -100,9 +100,15 @@ await deviceTest(
 Deno.test("format claims a file system only if its own node has mounted it", () => {
   const text = files("/dev/sdc").mount;
   const [group, mount] = [runningGroup(text), mountOf(configOf(text).groups, "logs")];
-  assert.match(whyTaken("logs", { node: "a", group }, mount), /has a file system, which a has/);
-  assert.match(whyTaken("logs", { node: "b", group }, mount), /^volume logs is served by a, so/);
+  assert.match(
+    whyVolumeBusy("logs", { node: "a", group }, mount),
+    /has a file system, which a has/,
+  );
+  assert.match(
+    whyVolumeBusy("logs", { node: "b", group }, mount),
+    /^volume logs is served by a, so/,
+  );
   const resources = group.resources.map((each) => ({ ...each, state: "failed" as const }));
   const failing = { node: "a", group: { ...group, resources } };
-  assert.match(whyTaken("logs", failing, mount), /^mount:\/srv is failed/);
+  assert.match(whyVolumeBusy("logs", failing, mount), /^mount:\/srv is failed/);
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { untilAll, whyNoRotation } from "../../src/cli/config/config_rotate_key.ts";
+import { waitForKeys, whyNoRotation } from "../../src/cli/config/config_rotate_key.ts";
 import { keyFileTexts, parseKeys } from "../../src/config/secrets/key_file.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { DOCUMENT, withDirectory } from "../status/fixtures.ts";
@@ -26,7 +26,7 @@ Deno.test("rotate-key is refused if it could lock out a node", () => {
 Deno.test("rotate-key names an agent that has not loaded the new key, and keeps the old key", async () => {
   // Breaks when an agent of commit 4ba41b5, which never reloads its keys, is locked out.
   for (const keys of [{ a: [2, 1], b: [1] }, { a: [2, 1] }]) {
-    const waiting = untilAll(
+    const waiting = waitForKeys(
       () => Promise.resolve(statusWith(keys)),
       0,
       (held) => held.includes(2),

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
-import { distrusted } from "../../src/config/secrets/trust.ts";
+import { permissionProblems } from "../../src/config/secrets/trust.ts";
 
 Deno.test("what others may change is told, and what everybody may change is refused", () => {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-trust-" });
   const file = `${directory}/bascule.toml`;
-  const look = (path: string, user?: number) => distrusted({ "the configuration": path }, user);
+  const look = (path: string, user?: number) =>
+    permissionProblems({ "the configuration": path }, user);
   try {
     Deno.writeTextFileSync(file, "");
     Deno.chmodSync(file, 0o644);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type BrowserContextOptions, chromium, type Page } from "playwright-core";
 
 /** The longest wait for anything in the browser, in milliseconds. */
-const PATIENCE = 90_000;
+const TIMEOUT_MS = 90_000;
 
 /** Opens a page. The default is a light desktop screen. */
 export type Open = (url: string, options?: BrowserContextOptions) => Promise<Page>;
@@ -32,10 +32,10 @@ export async function withBrowser(
       "--disable-gpu",
       "--disable-lcd-text",
     ];
-    await using browser = await chromium.launch({ executablePath, args, timeout: PATIENCE });
+    await using browser = await chromium.launch({ executablePath, args, timeout: TIMEOUT_MS });
     await body(async (url, options) => {
       const page = await browser.newPage({ viewport: { width: 1400, height: 900 }, ...options });
-      page.setDefaultTimeout(PATIENCE);
+      page.setDefaultTimeout(TIMEOUT_MS);
       page.on("pageerror", (error) => faults.push(`script error: ${error.stack}`));
       page.on("dialog", (dialog) => faults.push(`dialog: ${dialog.message()}`));
       page.on("console", (message) => {

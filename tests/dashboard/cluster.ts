@@ -12,7 +12,7 @@ const HOSTS = [
   { name: "witness", number: 9, networks: [0, 1] },
   { name: "client", number: 100, networks: [0] },
 ] as const;
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** The running cluster, and a browser on a client machine. */
 export interface Site {
@@ -51,7 +51,7 @@ export async function withSite(body: (site: Site) => Promise<void>): Promise<voi
 
 /** Waits for a condition, with the limits that suit these tests. */
 export function until(what: string, condition: () => unknown): Promise<void> {
-  return poll(what, condition, { timeout: PATIENCE, interval: 100 });
+  return poll(what, condition, { timeout: TIMEOUT_MS, interval: 100 });
 }
 
 function configuration(network: Network, nodes: readonly Node[]): string {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { importConfiguration, includesOf } from "../../src/import/import.ts";
 import type { Answers } from "../../src/import/result/answers.ts";
-import type { Surroundings } from "../../src/import/result/draft.ts";
+import type { HostFacts } from "../../src/import/result/draft.ts";
 import { ImportError, type SourceFile } from "../../src/import/tree/item.ts";
 import { errorsOf, imported, NOWHERE, sample, topOf } from "./importing.ts";
 
@@ -12,7 +12,7 @@ const WITNESS = { witness: { name: "witness", addresses: ["203.0.113.9"] } };
 function imports(
   name: string,
   files: readonly SourceFile[],
-  surroundings: Surroundings,
+  surroundings: HostFacts,
   answers: Answers,
 ): void {
   Deno.test(`import: ${name}`, () => {
@@ -28,7 +28,7 @@ function imports(
 
 const TALK = sample("2005", "ha.cf", "authkeys", "haresources", "drbd.conf");
 /** A node of that cluster: names and devices are known. */
-const SERVEUR_A: Surroundings = {
+const SERVEUR_A: HostFacts = {
   addressesOf: (
     host,
   ) => ({ "serveur-a": ["130.66.201.1"], "serveur-b": ["130.66.201.2"] }[host] ?? []),

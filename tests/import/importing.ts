@@ -4,13 +4,13 @@ import { parseConfig } from "../../src/config/parse.ts";
 import { formatProblem } from "../../src/config/syntax/problem.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import type { Answers } from "../../src/import/result/answers.ts";
-import type { Surroundings } from "../../src/import/result/draft.ts";
+import type { HostFacts } from "../../src/import/result/draft.ts";
 import type { SourceFile } from "../../src/import/tree/item.ts";
 
 const SAMPLES = new URL("samples/", import.meta.url).pathname;
 
 /** A machine that is not a node of the old cluster. */
-export const NOWHERE: Surroundings = { addressesOf: () => [], sizeOf: () => undefined };
+export const NOWHERE: HostFacts = { addressesOf: () => [], sizeOf: () => undefined };
 
 /** Files from a folder in `samples/`, with the files that the DRBD 9 sample includes. */
 export function sample(folder: string, ...names: string[]): SourceFile[] {

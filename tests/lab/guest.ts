@@ -12,7 +12,7 @@ import type { Room } from "./network.ts";
 import { dirname } from "node:path";
 
 /** Longest that a guest may take for one command, its boot included, milliseconds: it is slow. */
-const PATIENCE = 600_000;
+const TIMEOUT_MS = 600_000;
 
 /** A guest. What is on its disks outlives its power. */
 export class Guest {
@@ -71,7 +71,7 @@ export class Guest {
   /** Waits until it has powered itself off; rejects if the power has to be cut. */
   async poweredOff(): Promise<void> {
     const machine = this.#running;
-    const timer = setTimeout(() => void machine.kill(), PATIENCE);
+    const timer = setTimeout(() => void machine.kill(), TIMEOUT_MS);
     await machine.off();
     clearTimeout(timer);
     this.#machine = null;
@@ -101,7 +101,7 @@ export class Guest {
   }
 
   /** Runs a line of bash in it to its end. */
-  async run(command: string, patience = PATIENCE): Promise<Outcome> {
+  async run(command: string, patience = TIMEOUT_MS): Promise<Outcome> {
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(() => {
       const end = this.console.split("\n").slice(-15).join("\n");

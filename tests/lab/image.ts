@@ -48,7 +48,7 @@ const HERE = new URL(".", import.meta.url).pathname;
 /** An image that no run has used for so long is removed, milliseconds. */
 const KEPT = 7 * 86_400_000;
 /** Longest time for a slow step of the build, such as the download, in milliseconds. */
-const PATIENCE = 10 * 60_000;
+const TIMEOUT_MS = 10 * 60_000;
 
 /** Paths of what a guest boots. Nothing writes to them. */
 export interface Image {
@@ -133,7 +133,7 @@ async function fromScratch(
   await Deno.writeTextFile(`${folder}/status`, "");
   const options = [`Dir::State::status=${folder}/status`, `Dir::Cache::archives=${archives}`]
     .concat(["APT::Install-Recommends=0", "APT::Sandbox::User=root"]).flatMap((set) => ["-o", set]);
-  return await must([...apt, "-qq", "-y", ...options], PATIENCE);
+  return await must([...apt, "-qq", "-y", ...options], TIMEOUT_MS);
 }
 
 /** Makes `folder`/image. */
@@ -152,7 +152,7 @@ async function build(
   await Deno.rename(`${root}/lib/modules`, `${folder}/all-modules`);
   await Deno.mkdir(`${folder}/kernel/lib`, { recursive: true });
   await Deno.rename(`${folder}/all-modules`, `${folder}/kernel/lib/modules`);
-  await must(["depmod", "-b", `${folder}/kernel`, release!], PATIENCE);
+  await must(["depmod", "-b", `${folder}/kernel`, release!], TIMEOUT_MS);
   await keepModules(folder, release!);
   await makeInitrd(folder, release!);
   await configure(root);
@@ -163,7 +163,7 @@ async function build(
   await must([
     ...["mke2fs", "-q", "-t", "ext4", "-m", "0", "-E", "lazy_itable_init=0", "-d", root],
     ...[`${image}/root.img`, "1536M"],
-  ], PATIENCE);
+  ], TIMEOUT_MS);
 }
 
 /** An emulated processor takes seconds to unpack its kernel: one that is packed with xz starts unpacked. */
@@ -182,7 +182,10 @@ async function unpack(packages: readonly string[], root: string): Promise<void> 
   const without = LEFT_OUT.map((path) => `--exclude=./${path}`);
   for (const path of packages) {
     const pipe = 'set -o pipefail; dpkg-deb --fsys-tarfile "$0" | tar -x -C "$@"';
-    await must(["bash", "-c", pipe, path, root, "--keep-directory-symlink", ...without], PATIENCE);
+    await must(
+      ["bash", "-c", pipe, path, root, "--keep-directory-symlink", ...without],
+      TIMEOUT_MS,
+    );
   }
 }
 

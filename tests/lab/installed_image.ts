@@ -14,7 +14,7 @@ import { cacheOf, guestImage, type Image } from "./image.ts";
 
 const SCRIPT = new URL("guest/install.sh", import.meta.url).pathname;
 /** Longest build, milliseconds. */
-const PATIENCE = 45 * 60_000;
+const TIMEOUT_MS = 45 * 60_000;
 
 /** Kept beside the image whose kernel it boots under QEMU, and removed with it. */
 export async function installedImage(debian: Debian): Promise<Image> {
@@ -40,7 +40,7 @@ export async function installedImage(debian: Debian): Promise<Image> {
       ];
       await must(
         [...apt, ...apart, "bash", SCRIPT, debian.codename, folder, `${made}.new`],
-        PATIENCE,
+        TIMEOUT_MS,
       );
       await Deno.rename(`${made}.new`, made);
     } finally {

@@ -29,7 +29,7 @@ import { Room, Switch } from "./network.ts";
 import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
 /** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
-const PATIENCE = 600_000;
+const TIMEOUT_MS = 600_000;
 const MIB = 1 << 20;
 const TOOLS = "root cc apt-get dpkg-deb cpio depmod mke2fs xz ip taskset".split(" ");
 /** Removes the files of the lab when nobody holds the other end of its standard input any more. */
@@ -238,9 +238,9 @@ export class Lab {
 
   /** Waits for a condition; fails with `what` when it does not come. */
   async until(what: string, probe: () => Promise<boolean>): Promise<void> {
-    const deadline = performance.now() + PATIENCE;
+    const deadline = performance.now() + TIMEOUT_MS;
     while (!await probe()) {
-      assert.ok(performance.now() < deadline, `waited ${PATIENCE / 1000} s in vain: ${what}`);
+      assert.ok(performance.now() < deadline, `waited ${TIMEOUT_MS / 1000} s in vain: ${what}`);
       // Each question takes from the processors what the answer is waiting for.
       await this.sleep(1);
     }
@@ -362,7 +362,10 @@ export class Lab {
       await writePackage({ ...release, executable }, folder, "none");
     } else await Deno.writeFile(`${folder}/bascule`, executable, { mode: 0o755 });
     const size = Math.ceil(executable.length / MIB * 1.05) + 8;
-    await must(["mkfs.ext4", "-q", "-O", "^has_journal", "-d", folder, disk, `${size}M`], PATIENCE);
+    await must(
+      ["mkfs.ext4", "-q", "-O", "^has_journal", "-d", folder, disk, `${size}M`],
+      TIMEOUT_MS,
+    );
     await Deno.remove(folder, { recursive: true });
     return disk;
   }

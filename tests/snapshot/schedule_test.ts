@@ -6,7 +6,7 @@ import { Ages, type Birth } from "../../src/snapshot/ages.ts";
 import { expired, isDue } from "../../src/snapshot/schedule.ts";
 import { againstExpiry } from "../../src/status/expiry.ts";
 import { wrongClocks } from "../../src/status/health/clock_problems.ts";
-import { MOST_SENT } from "../../src/status/health/findings.ts";
+import { MAX_SENT } from "../../src/status/health/findings.ts";
 import type { NodeStatus, StatusDocument } from "../../src/status/types.ts";
 import type { VolumeReport } from "../../src/volume/types.ts";
 
@@ -121,6 +121,6 @@ Deno.test("the active node makes the copies unless the passive node reports no p
   }
   assert.equal(duty(finding("backup-failed")), "second");
   assert.equal(duty(finding("backup-overdue")), "second");
-  assert.equal(duty(finding("backup-failed", "log", MOST_SENT)), "second");
+  assert.equal(duty(finding("backup-failed", "log", MAX_SENT)), "second");
   assert.equal(duty({ state: "offline" }), "second");
 });

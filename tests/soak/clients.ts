@@ -6,7 +6,7 @@ import { BLOCK, dataOf, imageAfter, offsetOf, SLOTS, writeAt } from "./history.t
 import { within } from "./waiting.ts";
 
 /** After this many milliseconds without an answer, a client connects again. */
-const PATIENCE = 3000;
+const TIMEOUT_MS = 3000;
 
 /** A Unix socket or a TCP address. */
 export type Place = string | Deno.ConnectOptions;
@@ -24,7 +24,7 @@ export interface Client {
 /** Returns the whole response to an HTTP request, or an empty string if there is none. */
 export async function get(hostname: string, port: number, path = "/"): Promise<string> {
   try {
-    const signal = AbortSignal.timeout(PATIENCE);
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
     const connection = await Deno.connect({ hostname, port, signal });
     const request = `GET ${path} HTTP/1.0\r\nHost: ${hostname}\r\n\r\n`;
     await connection.write(new TextEncoder().encode(request));
@@ -38,7 +38,7 @@ export async function get(hostname: string, port: number, path = "/"): Promise<s
 /** Connects to an export, or returns undefined. */
 export async function connect(place: Place, name: string): Promise<NbdConnection | undefined> {
   const opening = NbdConnection.open(place, name);
-  const nbd = await within(PATIENCE, opening);
+  const nbd = await within(TIMEOUT_MS, opening);
   if (nbd === undefined) opening.then((late) => late.close(), () => {});
   return nbd;
 }
@@ -50,7 +50,7 @@ export async function withExport<T>(
   work: (nbd: NbdConnection) => Promise<T>,
 ): Promise<T | undefined> {
   const nbd = await connect(place, name);
-  const result = nbd && await within(10 * PATIENCE, work(nbd));
+  const result = nbd && await within(10 * TIMEOUT_MS, work(nbd));
   await nbd?.close();
   return result;
 }
@@ -109,7 +109,7 @@ export class Writer implements Client {
     return this.exclusively(async () => {
       const begun = Date.now();
       this.#nbd ??= await connect(this.places[this.#attempts++ % this.places.length]!, this.volume);
-      if (this.#nbd && await within(PATIENCE, this.#write(this.#nbd))) {
+      if (this.#nbd && await within(TIMEOUT_MS, this.#write(this.#nbd))) {
         this.#times.push(Date.now());
         this.servedAt = begun;
         // A shared volume is served in several places, which must all show the same data.
@@ -124,7 +124,7 @@ export class Writer implements Client {
   rewrite(): Promise<boolean> {
     return this.exclusively(async () => {
       const writing = this.#nbd?.write(0, imageAfter(this.acknowledged())).then(() => true);
-      const isDone = writing && await within(10 * PATIENCE, writing);
+      const isDone = writing && await within(10 * TIMEOUT_MS, writing);
       this.validSince = Date.now();
       this.losses.length = 0;
       return isDone === true;

@@ -1,7 +1,11 @@
 /** The health, the dashboard, the metrics and the drill of a shared volume. */
 import assert from "node:assert/strict";
 import type { AttachmentStatus } from "../../src/attachment/types.ts";
-import { objections, restartedUsers, unsettled } from "../../src/cli/operate/drill_checks.ts";
+import {
+  drillBlockers,
+  pendingAfterMove,
+  restartedUsers,
+} from "../../src/cli/operate/drill_checks.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { metricsText } from "../../src/status/metrics/text.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
@@ -89,10 +93,10 @@ Deno.test("each attachment has metrics", () => {
 
 Deno.test("a drill of a Primary requires that its users stay attached and keep running", () => {
   const healthy = documentWith();
-  assert.deepEqual(objections(healthy, healthy.groups[2]!), []);
+  assert.deepEqual(drillBlockers(healthy, healthy.groups[2]!), []);
   const expected = ["the attachment of volume data on node2 is unresponsive"];
-  assert.deepEqual(objections(SILENT, SILENT.groups[2]!), expected);
-  assert.deepEqual(unsettled(SILENT, "@data", "node1"), expected);
+  assert.deepEqual(drillBlockers(SILENT, SILENT.groups[2]!), expected);
+  assert.deepEqual(pendingAfterMove(SILENT, "@data", "node1"), expected);
   const groups = healthy.groups.map((each, index) => ({ ...each, epoch: 1 + index }));
   assert.deepEqual(restartedUsers(healthy, { ...healthy, groups }, "@data"), ["web@node2"]);
 });

@@ -1,7 +1,7 @@
 /** How the results of several nodes combine into the state and the availability of an endpoint. */
 import assert from "node:assert/strict";
 import { HistoryFile } from "../../src/agent/endpoints/history_file.ts";
-import { MOST_SPANS, WINDOW } from "../../src/status/endpoints/history.ts";
+import { MAX_SPANS, WINDOW } from "../../src/status/endpoints/history.ts";
 import { EndpointObserver } from "../../src/status/endpoints/observer.ts";
 import { StartGrace } from "../../src/status/endpoints/start_grace.ts";
 import { endpoints } from "../../src/wire/network_shapes.ts";
@@ -152,7 +152,7 @@ Deno.test("a peer cannot move a span that is already known", () => {
 Deno.test("the history is limited in age and in size, and keeps its totals", async () => {
   // Breaks when dropping old spans changes the availability.
   const nodes = new Nodes().run(1001, PAIR);
-  for (let round = 1; round <= MOST_SPANS; round++) {
+  for (let round = 1; round <= MAX_SPANS; round++) {
     nodes.run(1, { ...PAIR, b: "down" }).run(1, PAIR);
     if (round % 100 === 0) nodes.on("a");
   }
@@ -164,7 +164,7 @@ Deno.test("the history is limited in age and in size, and keeps its totals", asy
       1_000_000,
       node === "a" ? 3_000_000 : 3_001_000,
     ]);
-    assert.ok(nodes.all.get(node)!.history.spans.get("b")!.length <= MOST_SPANS);
+    assert.ok(nodes.all.get(node)!.history.spans.get("b")!.length <= MAX_SPANS);
   }
   nodes.now += WINDOW;
   const { measuredMs, outageCount } = nodes.run(3, WELL).on("b");

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { endLogging, logNote, logText, setUpLogging } from "../../src/status/logging.ts";
+import { endLogging, logText, setUpLogging, writeEventToLog } from "../../src/status/logging.ts";
 import { note } from "./fixtures.ts";
 
 function logged(level: "debug" | "info" | undefined, body: () => void): string[] {
@@ -19,9 +19,15 @@ function logged(level: "debug" | "info" | undefined, body: () => void): string[]
 
 Deno.test("a note is one line: time, level, node, rule, group, text", () => {
   const lines = logged(undefined, () => {
-    logNote(note("took it from node2"));
-    logNote({ level: "error", rule: "peer-dead", node: "witness", text: "silent", known: {} });
-    logNote(note("tick", "debug"));
+    writeEventToLog(note("took it from node2"));
+    writeEventToLog({
+      level: "error",
+      rule: "peer-dead",
+      node: "witness",
+      text: "silent",
+      known: {},
+    });
+    writeEventToLog(note("tick", "debug"));
   });
   const time = String.raw`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}`;
   assert.equal(lines.length, 2);
@@ -42,6 +48,6 @@ Deno.test("what a script said stays one line and steers no terminal; braces stay
 
 Deno.test("after the end nothing is written", () => {
   const lines = logged(undefined, () => {});
-  logNote(note("late"));
+  writeEventToLog(note("late"));
   assert.deepEqual(lines, []);
 });

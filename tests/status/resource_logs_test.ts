@@ -5,7 +5,7 @@ import { logFilesOf, ResourceLogs } from "../../src/status/resource_logs.ts";
 import { note, withDirectory } from "./fixtures.ts";
 
 const ID = "process:web";
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 
 function printed(text: string, resource = ID): Note {
   return { ...note(`${resource}: ${text}`), rule: "output", known: { resource } };
@@ -25,7 +25,7 @@ withDirectory("a log is bounded, and who follows gets each line once", async (di
   const seen: string[] = [];
   for (const [index, text] of all.entries()) {
     logs.handle(printed(text));
-    await logs.flush(PATIENCE);
+    await logs.flush(TIMEOUT_MS);
     if (index % 7 === 6) seen.push(...reader.read().map(({ text }) => text));
   }
   reader.close();
@@ -44,7 +44,7 @@ withDirectory("a flood is counted, and costs others no line", async (dir) => {
   const other = `heartbeat:X::/../${"é".repeat(200)}`;
   assert.ok(logs.handle(printed("quiet", other)));
   assert.ok(logs.handle({ ...printed("stopped"), rule: "resource-stop" }));
-  await logs.flush(PATIENCE);
+  await logs.flush(TIMEOUT_MS);
   assert.equal(shown.length, 100);
   assert.deepEqual(told, [
     `web: ${ID} prints too much for the agent's log. To see its output, run "bascule logs web"`,
@@ -60,7 +60,7 @@ withDirectory("a log that cannot be written is told once, and goes on later", as
   for (const text of ["one", "two", "three"]) {
     if (text === "three") Deno.removeSync(`${dir}/logs`);
     logs.handle(printed(text));
-    await logs.flush(PATIENCE);
+    await logs.flush(TIMEOUT_MS);
   }
   assert.equal(told.length, 1);
   assert.match(textsOf(dir).join(), /^three,\(2 lines were dropped/);

@@ -53,7 +53,7 @@ serverTest("who sends slowly, or nothing, is left after a while", async (port) =
   await connection.write(new TextEncoder().encode("GET / HTTP/1.1\r\nX: "));
   assert.equal(await readAll(connection).catch(() => ""), "");
   connection.close();
-}, { patience: 200 });
+}, { timeoutMs: 200 });
 
 serverTest("a request without end is refused at 8 KiB", async (port) => {
   const answer = await exchange(port, `GET / HTTP/1.1\r\nX: ${"x".repeat(8200)}`);

@@ -2,7 +2,7 @@
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
-import { groupsMeant, isInstance, writtenName } from "../../config/ties/instances.ts";
+import { groupsNamed, isInstance, writtenName } from "../../config/ties/instances.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { attachedVolumes } from "../../config/ties/shared.ts";
 
@@ -13,7 +13,7 @@ export async function askForInstances(
   ask: (command: OperatorCommand) => Promise<string | null>,
 ): Promise<string | null> {
   if (!("group" in command)) return ask(command);
-  const instances = groupsMeant(state.config.groups, command.group).filter(({ name }) =>
+  const instances = groupsNamed(state.config.groups, command.group).filter(({ name }) =>
     isInstance(name)
   );
   if (instances.length === 0) return ask(command);

@@ -10,7 +10,7 @@ import {
   primaryGroupName,
   usersOf,
 } from "../../config/ties/shared.ts";
-import { groupsMeant, writtenName } from "../../config/ties/instances.ts";
+import { groupsNamed, writtenName } from "../../config/ties/instances.ts";
 import { detachingChange } from "../../config/changes/attachment_changes.ts";
 import type { FileState } from "../config_file.ts";
 import { holderOf } from "../../cluster/groups/whereabouts.ts";
@@ -31,7 +31,7 @@ export async function withSharedVolumes(
     }. Run "bascule stop ${user}", which stops ${group} as well`;
   }
   let error = type === "stop" ? await proceed() : null;
-  for (const volume of new Set(groupsMeant(state.config.groups, group).flatMap(attachedVolumes))) {
+  for (const volume of new Set(groupsNamed(state.config.groups, group).flatMap(attachedVolumes))) {
     if (type === "stop" && activeUser(state, volume) !== undefined) continue;
     error ??= await ask({ type, group: primaryGroupName(volume) });
   }

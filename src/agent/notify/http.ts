@@ -4,7 +4,7 @@
  */
 import type { WebhookChannel } from "../../config/notify_types.ts";
 import { whyNoUrl } from "../../config/sections/notify.ts";
-import { harmless } from "../../status/logging.ts";
+import { sanitizeLogLine } from "../../status/logging.ts";
 import type { Post } from "../../status/notify/webhooks.ts";
 
 /** A larger file cannot be a secret or a bundle of certificates, in bytes. */
@@ -91,7 +91,7 @@ export async function post(
   const told = target.secrets.reduce((text, secret) => text.replaceAll(secret, "…"), reason);
   const route = target.url.origin + (target.proxy ? ` through the proxy ${target.proxy.url}` : "");
   const advice = TLS_ADVICE.filter(([error]) => error.test(reason)).map(([, text]) => text);
-  return [`${route}: ${harmless(told).slice(0, QUOTED).trim()}`, ...advice].join(". ");
+  return [`${route}: ${sanitizeLogLine(told).slice(0, QUOTED).trim()}`, ...advice].join(". ");
 }
 
 /** The runtime reads `no_proxy` when it creates a client, and applies it even to an explicit proxy. */

@@ -4,7 +4,7 @@
  * trying, and the lock of the destination prevents two copies at once.
  */
 import type { CopyKind } from "../../snapshot/names.ts";
-import { MOST_SENT } from "../../status/health/findings.ts";
+import { MAX_SENT } from "../../status/health/findings.ts";
 import type { NodeStatus } from "../../status/types.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 
@@ -32,5 +32,5 @@ export function dutyOf(
   const codes = [`${kind}-failed`, `${kind}-overdue`];
   const isFailing = findings.some(({ code, name }) => name === volume && codes.includes(code));
   // A full heartbeat may have had no room for the failure.
-  return isFailing || state === "offline" || findings.length >= MOST_SENT ? "second" : "none";
+  return isFailing || state === "offline" || findings.length >= MAX_SENT ? "second" : "none";
 }

@@ -6,7 +6,7 @@ import { EPOLL, Epoll } from "../../os/io/epoll.ts";
 import { ERRNO } from "../../os/errno.ts";
 import { closeQuietly, libc, negErrno, OsError } from "../../os/libc.ts";
 import { peerEndpoint, setNonblocking } from "../../os/net/sockets.ts";
-import { Strangers } from "../../status/strangers.ts";
+import { EventRateLimiter } from "../../status/strangers.ts";
 import { TlsCredentials } from "./tls_credentials.ts";
 import { RelayConnection, type RelayHost } from "./tls_relay_connection.ts";
 import type { TlsRelayInit, TlsRelayMessage, TlsRelayOrder } from "./tls_relay_messages.ts";
@@ -54,7 +54,7 @@ class Relay {
   /** The deadline of each lingering connection, oldest first. */
   readonly #leaving = new Map<RelayConnection, number>();
   #ended = false;
-  readonly #strangers = new Strangers();
+  readonly #strangers = new EventRateLimiter();
 
   /** Takes ownership of `orders`, the descriptor from which orders are read. */
   constructor(orders: number, post: (message: TlsRelayMessage) => void) {
@@ -166,7 +166,7 @@ class Relay {
   }
 
   #note(level: "warning" | "error", rule: Rule, text: string): void {
-    const note = this.#strangers.judge({ level, rule, text, known: {} }, monotonicMs());
+    const note = this.#strangers.limit({ level, rule, text, known: {} }, monotonicMs());
     if (note.level !== "debug") this.#post({ type: "note", level, rule, text: note.text });
   }
 }

@@ -18,7 +18,7 @@ import type { Config } from "../../config/types.ts";
 import { formatIp, ipBytes } from "../../base/ip.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { Health } from "../../resource/kind.ts";
-import { Strangers } from "../../status/strangers.ts";
+import { EventRateLimiter } from "../../status/strangers.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";
@@ -48,7 +48,7 @@ export class Volumes {
   readonly #sockets: ExportSockets;
   readonly #tls: TlsRelay;
   readonly #threads: SharedThreads | undefined;
-  readonly #strangers = new Strangers();
+  readonly #strangers = new EventRateLimiter();
   #closing = false;
 
   /** Starts a data plane for each volume that has a replica on this node. */
@@ -424,7 +424,7 @@ export class Volumes {
   }
 
   #tell(note: Note): void {
-    this.#events.note(this.#strangers.judge(note, boottimeMs()));
+    this.#events.note(this.#strangers.limit(note, boottimeMs()));
   }
 
   #note(managed: Managed, level: Note["level"], rule: Note["rule"], text: string): void {

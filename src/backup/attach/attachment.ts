@@ -18,7 +18,7 @@ import { exemptFromWriteback, spawnOrdinary } from "../../os/process/scheduling.
 import { mountTable } from "../../resource/mount/mount_table.ts";
 
 /** Milliseconds that the process has to close its repository. */
-const PATIENCE = 10_000;
+const CLOSE_TIMEOUT_MS = 10_000;
 
 /** The forms of an attached backup, in the order of preference. */
 export const FORMS = ["device", "file", "socket"] as const;
@@ -83,7 +83,7 @@ export class Attachment {
     const server: ProcessIdentity | null = await Deno.readTextFile(`${this.directory}/process`)
       .then(JSON.parse).catch(() => null);
     if (server !== null && killProcess(server, "SIGTERM")) {
-      const deadline = runningMs() + PATIENCE;
+      const deadline = runningMs() + CLOSE_TIMEOUT_MS;
       while (isRunning(server) && runningMs() < deadline) await pause(20);
       killProcess(server, "SIGKILL");
     }

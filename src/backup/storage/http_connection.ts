@@ -11,7 +11,7 @@ import { sleep } from "../../os/process/timers.ts";
 /** The most bytes that are written at once, so that progress shows on a slow line. */
 const STEP_BYTES = 128 << 10;
 /** Uploads wait this many times longer, as they appear silent while the socket's buffer drains. */
-const UPLOAD_PATIENCE = 6;
+const UPLOAD_TIMEOUT_FACTOR = 6;
 
 /** A complete response. */
 export interface HttpReply {
@@ -25,7 +25,7 @@ export interface HttpLimits {
   /** The most bytes per second that all requests together send. */
   readonly rate: number;
   /** Milliseconds without progress after which a request fails. */
-  readonly patience: number;
+  readonly timeoutMs: number;
 }
 
 /** The persistent connections to one server. Redirects are not followed. */
@@ -48,13 +48,13 @@ export class HttpConnection implements Disposable {
   /** Rejects unless the whole response arrives. */
   async send(method: string, url: URL, headers: Headers, body: Uint8Array): Promise<HttpReply> {
     const { promise, resolve, reject } = Promise.withResolvers<HttpReply>();
-    const patience = this.#limits.patience * (body.length > 0 ? UPLOAD_PATIENCE : 1);
+    const timeoutMs = this.#limits.timeoutMs * (body.length > 0 ? UPLOAD_TIMEOUT_FACTOR : 1);
     let [cancel, isSent, isOver] = [() => {}, false, false];
     const progressed = () => {
       cancel();
       if (isOver) return;
-      const giveUp = () => reject(new Error(`the server was silent for ${patience / 1000} s`));
-      cancel = afterRunning(patience, giveUp);
+      const giveUp = () => reject(new Error(`the server was silent for ${timeoutMs / 1000} s`));
+      cancel = afterRunning(timeoutMs, giveUp);
     };
     const request = this.#protocol.request(url, {
       method,

@@ -54,14 +54,14 @@ export class S3Client implements Disposable {
   /** `location` has the form `https://HOST/BUCKET/PREFIX`. The prefix is taken literally. */
   constructor(location: string, credentials: S3Credentials, limits: Partial<S3Limits> = {}) {
     const [scheme, host, bucket, ...prefix] = location.split("/").filter((part) => part !== "");
-    const { rate = Infinity, patience = 30_000, delay = 120 } = limits;
+    const { rate = Infinity, timeoutMs = 30_000, delay = 120 } = limits;
     const certificates = credentials.caBundle && Deno.readTextFileSync(credentials.caBundle);
     this.#bucket = `${scheme}//${host}/${bucket}`;
     this.#prefix = prefix.map((part) => `${part}/`).join("");
     this.#credentials = credentials;
     this.#region = credentials.region;
     this.#delay = delay;
-    this.#connection = new HttpConnection(new URL(this.#bucket), certificates, { rate, patience });
+    this.#connection = new HttpConnection(new URL(this.#bucket), certificates, { rate, timeoutMs });
   }
 
   [Symbol.dispose](): void {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { directoryDespiteMistakes } from "../../config/file.ts";
+import { directoryDespiteErrors } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { hasSocket } from "./agent_socket.ts";
 import { CommandError } from "./exit.ts";
@@ -20,14 +20,14 @@ export function runtimeDirectory(options: GlobalOptions): string {
     if (!(error instanceof CommandError)) throw error;
     // The agent keeps running with the configuration that it loaded earlier, so commands must be
     // able to reach it while the file is invalid.
-    const directory = directoryDespiteMistakes(options.config, "runtime");
+    const directory = directoryDespiteErrors(options.config, "runtime");
     if (directory === undefined || !hasSocket(directory)) throw error;
     return directory;
   }
 }
 
 /** Whether the configuration file is invalid, but there is an agent that can be queried instead. */
-export function isBrokenUnderAgent(options: GlobalOptions): boolean {
+export function hasAgentButInvalidConfig(options: GlobalOptions): boolean {
   return loadConfig(options.config, options.paths).config === undefined &&
     hasSocket(runtimeDirectory(options));
 }

@@ -2,7 +2,7 @@
 import { errorMessage } from "../../base/errors.ts";
 
 /** Returns undefined if the path does not exist or is inaccessible to this user. */
-export function statIfThere(path: string): Deno.FileInfo | undefined {
+export function statIfExists(path: string): Deno.FileInfo | undefined {
   try {
     return Deno.statSync(path);
   } catch {

@@ -15,8 +15,8 @@ export interface Sink {
 }
 
 /** A write fails if the reader accepts no data for this long. */
-const PATIENCE = 10_000;
-const PAUSE = 5;
+const WRITE_TIMEOUT_MS = 10_000;
+const RETRY_DELAY_MS = 5;
 
 /** Writes a line to standard output. */
 export function printLine(line: string): void {
@@ -57,12 +57,12 @@ export function writeText(sink: Sink, text: string): void {
     } catch (error) {
       // EIO means that the terminal was closed.
       if (error instanceof Deno.errors.BrokenPipe || hasErrorCode(error, "EIO")) return;
-      if (!(error instanceof Deno.errors.WouldBlock) || waited >= PATIENCE) {
+      if (!(error instanceof Deno.errors.WouldBlock) || waited >= WRITE_TIMEOUT_MS) {
         const why = errorMessage(error);
         throw new CommandError(`bascule: cannot write the output: ${why}`);
       }
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE);
-      waited += PAUSE;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_DELAY_MS);
+      waited += RETRY_DELAY_MS;
     }
   }
 }

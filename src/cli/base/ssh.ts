@@ -56,8 +56,8 @@ export function startOn(
 /**
  * Extracts the error from the output of ssh. It is the last line, after any banners and warnings.
  */
-export function lastWords(said: string): string {
-  return said.trim().split(/[\r\n]+/).at(-1)!.replace(/\.$/, "") || "the connection was closed";
+export function lastErrorLine(stderr: string): string {
+  return stderr.trim().split(/[\r\n]+/).at(-1)!.replace(/\.$/, "") || "the connection was closed";
 }
 
 /** A command that prints a file between two marks, because a shell may print at login and logout. */

@@ -13,7 +13,7 @@ import { checkKeyFile } from "../../config/secrets/key_file.ts";
 import { loadConfig } from "../../config/load.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
-import { distrusted } from "../../config/secrets/trust.ts";
+import { permissionProblems } from "../../config/secrets/trust.ts";
 import type { Config } from "../../config/types.ts";
 import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
 import { count } from "../../base/format.ts";
@@ -59,7 +59,7 @@ export async function runCheck(
     return EXIT.usage;
   }
   if (options.host || options.node !== undefined) localNode(config, options);
-  const trust = distrusted({
+  const trust = permissionProblems({
     "the configuration": options.config,
     ...(findLocalNode(config, options) &&
       { "the agent's state": config.paths.state, "the agent's sockets": config.paths.runtime }),

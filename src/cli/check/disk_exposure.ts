@@ -7,7 +7,7 @@ import { type Identifiers, parseFstab, refersTo } from "./fstab.ts";
 
 const FSTAB = "/etc/fstab";
 /** The timeout of blkid and lvm, in milliseconds. */
-const PATIENCE = 15_000;
+const TIMEOUT_MS = 15_000;
 const CONSEQUENCE = "Writes to a backing disk are not replicated.";
 
 /** The backing disk itself, or a partition that the kernel has found on it. */
@@ -116,7 +116,7 @@ function hasText(path: string, text: string): boolean {
 /** Returns null if the program is not installed, fails, or times out. */
 async function outputOf(program: string, ...args: string[]): Promise<string | null> {
   const patience = new AbortController();
-  const timer = setTimeout(() => patience.abort(), PATIENCE);
+  const timer = setTimeout(() => patience.abort(), TIMEOUT_MS);
   try {
     const command = new Deno.Command(program, { args, stderr: "null", signal: patience.signal });
     const { success, stdout } = await command.output();

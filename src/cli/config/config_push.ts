@@ -16,7 +16,7 @@ import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { restartSequence } from "../../status/health/config_problems.ts";
 import { askAgent, hasSocket, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
-import { type Changed, type CopyOptions, copyToNodes } from "../copy/copy.ts";
+import { type ChangedGroup, type CopyOptions, copyToNodes } from "../copy/copy.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { nodeName } from "../base/names.ts";
 import { checkNewMounts } from "./new_mounts.ts";
@@ -24,7 +24,7 @@ import { openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { sshOptions } from "../base/ssh.ts";
 
-const IN_VAIN =
+const CANNOT_RESTART =
   "the configuration was not applied, because a service would be stopped and could not start again";
 const COPIED =
   "The copied files remain on the nodes, and an agent that restarts will use them. Fix the error " +
@@ -98,9 +98,9 @@ export async function runConfigPush(
   }
   if (copy) {
     checkPushable(before, config);
-    const [lack] = await copyToNodes(config, options, changedAtOnce(before, status));
+    const [lack] = await copyToNodes(config, options, immediatelyChangedGroups(before, status));
     if (dryRun) return EXIT.done;
-    if (lack !== undefined) throw new CommandError(`${IN_VAIN}: ${lack}\n${COPIED}`);
+    if (lack !== undefined) throw new CommandError(`${CANNOT_RESTART}: ${lack}\n${COPIED}`);
   }
   if (dryRun) {
     if (before.refused.length > 0) {
@@ -143,7 +143,10 @@ function checkPushable({ file, running, refused }: ConfigStatus, config: Config)
 /**
  * Returns the running groups whose resources the push changes immediately, with their active nodes.
  */
-function changedAtOnce({ groups = [], restart }: ConfigStatus, status: StatusDocument): Changed[] {
+function immediatelyChangedGroups(
+  { groups = [], restart }: ConfigStatus,
+  status: StatusDocument,
+): ChangedGroup[] {
   const isChanged = (name: string) => groups.some(({ group }) => group === name);
   return status.groups.flatMap(({ name, owner, state }) =>
     restart.length === 0 && isChanged(name) && owner !== null && state === "running"

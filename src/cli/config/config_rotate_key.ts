@@ -18,7 +18,7 @@ import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
 import { onAll } from "../copy/copy.ts";
-import type { Parcel } from "../copy/orders.ts";
+import type { FileTransfer } from "../copy/orders.ts";
 import { RemoteNode } from "../copy/remote_node.ts";
 import { lockFolderOf, Replacement } from "../copy/replacement.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
@@ -29,8 +29,8 @@ import { printLine } from "../base/output.ts";
 import { type SshOptions, sshOptions } from "../base/ssh.ts";
 
 /** How long the agents may take to reload the key file. The time for their heartbeats is added. */
-const PATIENCE = 30_000;
-const LOOK_INTERVAL = 100;
+const RELOAD_TIMEOUT_MS = 30_000;
+const POLL_INTERVAL_MS = 100;
 const UNTOUCHED = "No key was changed";
 const AGAIN =
   'The cluster keeps running, and the old key is still accepted. Fix the problem, then run "bascule config rotate-key" again';
@@ -59,23 +59,23 @@ async function runRotateKey(options: GlobalOptions & SshOptions): Promise<number
     const others = config.nodes.filter(({ name }) => name !== before.node);
     await onAll(
       others,
-      async (node) => remotes.push(await RemoteNode.reach(node, options)),
+      async (node) => remotes.push(await RemoteNode.connect(node, options)),
       () => UNTOUCHED,
     );
-    const patience = PATIENCE + 2 * config.cluster.deadtime;
+    const timeoutMs = RELOAD_TIMEOUT_MS + 2 * config.cluster.deadtime;
     await putOnAll(remotes, path, beside, UNTOUCHED);
-    await untilAll(
+    await waitForKeys(
       status,
-      patience,
+      timeoutMs,
       (held) => held.includes(id),
       `has not loaded key ${id}. Check "bascule events" on that node, and restart its agent if ` +
         "bascule was upgraded",
     );
     printLine(`Key ${id} is in use on ${before.nodes.map(({ name }) => name).join(", ")}`);
     await putOnAll(remotes, path, alone, AGAIN);
-    await untilAll(
+    await waitForKeys(
       status,
-      patience,
+      timeoutMs,
       (held) => held.every((each) => each === id),
       'still accepts an old key. Run "bascule status" on that node to check that it can reach every node',
     );
@@ -125,13 +125,13 @@ async function putOnAll(
   otherwise: string,
 ): Promise<void> {
   const base64 = new TextEncoder().encode(text).toBase64();
-  const parcel: Parcel = { path, kind: "key", base64, mode: 0o600, folderMode: 0o755 };
+  const parcel: FileTransfer = { path, kind: "key", base64, mode: 0o600, folderMode: 0o755 };
   const here = new Replacement();
   try {
     here.stage(parcel);
     await onAll(remotes, (remote) => remote.ask({ type: "stageKey", parcel }), () => otherwise);
     here.replace();
-    here.keepOnlyNew();
+    here.commitWithoutBackup();
     await onAll(remotes, (remote) => remote.ask({ type: "replaceKey" }), () => AGAIN);
   } finally {
     here.undo();
@@ -142,13 +142,13 @@ async function putOnAll(
  * Waits until the key ids of every agent satisfy `passes`. After the timeout, it throws an error
  * with `complaint` for each agent that does not.
  */
-export async function untilAll(
+export async function waitForKeys(
   status: () => Promise<StatusDocument>,
-  patience: number,
+  timeoutMs: number,
   passes: (held: readonly number[]) => boolean,
   complaint: string,
 ): Promise<void> {
-  for (const end = performance.now() + patience;; await pause(LOOK_INTERVAL)) {
+  for (const end = performance.now() + timeoutMs;; await pause(POLL_INTERVAL_MS)) {
     const complaints = await status().then(
       ({ nodes, keys = {} }) =>
         nodes.filter(({ name }) => !Object.hasOwn(keys, name) || !passes(keys[name]!))

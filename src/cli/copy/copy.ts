@@ -10,16 +10,16 @@
  * @module
  */
 import { resolve } from "node:path";
-import { distrusted } from "../../config/secrets/trust.ts";
+import { permissionProblems } from "../../config/secrets/trust.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { checkKey, nodeHere } from "../init/this_machine.ts";
+import { checkKey, identifyLocalNode } from "../init/this_machine.ts";
 import { reasonOf } from "../base/file_errors.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import type { SshOptions } from "../base/ssh.ts";
-import { namedFiles, parcelOf } from "./named_files.ts";
-import type { Parcel } from "./orders.ts";
+import { namedFiles, readForTransfer } from "./named_files.ts";
+import type { FileTransfer } from "./orders.ts";
 import { RemoteNode } from "./remote_node.ts";
 import { lockFolderOf } from "./replacement.ts";
 
@@ -31,7 +31,7 @@ export interface CopyOptions extends GlobalOptions, SshOptions {
 }
 
 /** A running group whose resources the push changes. */
-export interface Changed {
+export interface ChangedGroup {
   readonly group: string;
   readonly owner: string;
 }
@@ -45,10 +45,10 @@ export interface Changed {
 export async function copyToNodes(
   config: Config,
   options: CopyOptions,
-  changed: readonly Changed[] = [],
+  changed: readonly ChangedGroup[] = [],
 ): Promise<string[]> {
   const nodes = receivers(config, options);
-  const parcelsFor = pack(config, options.except);
+  const transfersFor = pack(config, options.except);
   const lock = lockFolderOf(config.file);
   const remotes: RemoteNode[] = [];
   const untouched = () => "No files were changed on any node";
@@ -57,7 +57,7 @@ export async function copyToNodes(
       nodes,
       async (node) =>
         remotes.push(
-          await RemoteNode.reach(
+          await RemoteNode.connect(
             node,
             options,
             `. If ${node.name} is down, add --without ${node.name}`,
@@ -67,7 +67,7 @@ export async function copyToNodes(
     );
     remotes.sort((a, b) => a.name < b.name ? -1 : 1);
     const stage = (remote: RemoteNode) =>
-      remote.ask({ type: "stage", hash: config.hash, parcels: parcelsFor(remote.name) });
+      remote.ask({ type: "stage", hash: config.hash, parcels: transfersFor(remote.name) });
     const differing = await onAll(remotes, stage, untouched);
     if (!options.dryRun) await replaceOnAll(remotes);
     for (const [index, paths] of differing.entries()) {
@@ -78,8 +78,8 @@ export async function copyToNodes(
       printLine(`${name}: skipped. Run "bascule config push --copy" again when ${name} is back`);
     }
     if (options.dryRun) return [];
-    await Promise.all(remotes.map(reportLacks));
-    return await lacksOfOwners(remotes, changed);
+    await Promise.all(remotes.map(reportMissingPrerequisites));
+    return await missingOnActiveNodes(remotes, changed);
   } finally {
     await Promise.all(remotes.map((remote) => remote.close()));
     lock.close();
@@ -102,14 +102,14 @@ async function replaceOnAll(remotes: readonly RemoteNode[]): Promise<void> {
   );
 }
 
-async function reportLacks(remote: RemoteNode): Promise<void> {
+async function reportMissingPrerequisites(remote: RemoteNode): Promise<void> {
   const lacks = await remote.ask({ type: "inspect" }).catch((error) => [reasonOf(error)]);
   for (const text of lacks) printError(`warning: ${remote.name}: ${text}`);
 }
 
-async function lacksOfOwners(
+async function missingOnActiveNodes(
   remotes: readonly RemoteNode[],
-  changed: readonly Changed[],
+  changed: readonly ChangedGroup[],
 ): Promise<string[]> {
   const lacks: string[] = [];
   for (const { group, owner } of changed) {
@@ -139,14 +139,14 @@ export async function onAll<Node extends { readonly name: string }, T>(
 }
 
 function receivers(config: Config, options: CopyOptions): NodeConfig[] {
-  const here = nodeHere(config, options);
+  const here = identifyLocalNode(config, options);
   const others = config.nodes.filter((node) => node !== here);
   checkAmong("--without", options.without, others.map(({ name }) => name));
   return others.filter(({ name }) => !options.without.includes(name));
 }
 
 /** Reads each file only once, so that all nodes receive the same content. */
-function pack(config: Config, except: readonly string[]): (node: string) => Parcel[] {
+function pack(config: Config, except: readonly string[]): (node: string) => FileTransfer[] {
   checkKey(config.cluster.keyFile);
   const named = namedFiles(config);
   const excepted = except.map((path) => resolve(path));
@@ -156,9 +156,9 @@ function pack(config: Config, except: readonly string[]): (node: string) => Parc
     named.filter(({ kind }) => kind !== "configuration").map(({ path }) => path),
   );
   const packed = named.filter(({ path }) => !excepted.includes(path)).flatMap((file) => {
-    const [doubt] = distrusted({ "a file that is to be copied": file.path });
+    const [doubt] = permissionProblems({ "a file that is to be copied": file.path });
     if (doubt?.severity === "error") throw new CommandError(doubt.text, EXIT.usage);
-    const parcel = parcelOf(file);
+    const parcel = readForTransfer(file);
     if (typeof parcel !== "string") return [{ parcel, nodes: file.nodes }];
     const text = `${file.path} was not copied: ${parcel}`;
     if (file.kind === "configuration") {

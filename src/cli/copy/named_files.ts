@@ -9,8 +9,8 @@ import {
   type NamedFile,
 } from "../../resource/host/named_files.ts";
 import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfThere } from "../base/file_errors.ts";
-import type { Parcel } from "./orders.ts";
+import { reasonOf, statIfExists } from "../base/file_errors.ts";
+import type { FileTransfer } from "./orders.ts";
 
 /**
  * Lists the files to copy, without duplicates. The configuration comes last, so that an agent that
@@ -19,7 +19,7 @@ import type { Parcel } from "./orders.ts";
 export function namedFiles(config: Config): NamedFile[] {
   const nodes = config.nodes.map(({ name }) => name);
   return [
-    ...furtherFiles(config).filter(({ path }) => !isOfPackage(path, config)),
+    ...furtherFiles(config).filter(({ path }) => !belongsToPackage(path, config)),
     { path: resolve(config.cluster.keyFile), kind: "key", nodes },
     { path: resolve(config.file), kind: "configuration", nodes },
   ];
@@ -29,7 +29,7 @@ export function namedFiles(config: Config): NamedFile[] {
  * Reads a file for transfer, or returns the reason why it is skipped. Throws a {@link CommandError}
  * if the file cannot be read.
  */
-export function parcelOf({ path, kind }: NamedFile): Parcel | string {
+export function readForTransfer({ path, kind }: NamedFile): FileTransfer | string {
   try {
     const { isFile, size, mode } = Deno.statSync(path);
     if (!isFile) return "it is not a regular file";
@@ -37,7 +37,7 @@ export function parcelOf({ path, kind }: NamedFile): Parcel | string {
       return "it is a binary file, which may be specific to this architecture";
     }
     if (size > MAX_BYTES) return `it is larger than ${MAX_BYTES >> 20} MiB`;
-    const owner = kind === "script" ? answerOf("stat", "-Lc", "%U:%G", path) : undefined;
+    const owner = kind === "script" ? outputOf("stat", "-Lc", "%U:%G", path) : undefined;
     return {
       path,
       kind,
@@ -56,15 +56,15 @@ export function parcelOf({ path, kind }: NamedFile): Parcel | string {
   }
 }
 
-function isOfPackage(named: string, config: Config): boolean {
-  const path = statIfThere(named) === undefined ? named : Deno.realPathSync(named);
+function belongsToPackage(named: string, config: Config): boolean {
+  const path = statIfExists(named) === undefined ? named : Deno.realPathSync(named);
   return comesByItself(path, config) ||
-    (answerOf("dpkg-query", "-S", path.replace(/[*?[\\]/g, "\\$&")) ??
-        answerOf("rpm", "-qf", path)) !== undefined;
+    (outputOf("dpkg-query", "-S", path.replace(/[*?[\\]/g, "\\$&")) ??
+        outputOf("rpm", "-qf", path)) !== undefined;
 }
 
 /** Returns the output of a program, or undefined if it fails or is not installed. */
-function answerOf(program: string, ...args: string[]): string | undefined {
+function outputOf(program: string, ...args: string[]): string | undefined {
   try {
     const { success, stdout } = new Deno.Command(program, { args, stdin: "null" }).outputSync();
     return success ? new TextDecoder().decode(stdout).trim() : undefined;

@@ -9,7 +9,7 @@
 const MARK = "bascule-copy-1 ";
 
 /** A file that is sent to a node, with its content and permissions. */
-export interface Parcel {
+export interface FileTransfer {
   readonly path: string;
   readonly kind: "configuration" | "key" | "script" | "tls" | "secret";
   readonly base64: string;
@@ -26,10 +26,10 @@ export interface Parcel {
  * The requests, in the order in which they are sent. If the session ends before `keep`, the node
  * restores its previous files.
  */
-export type Order =
+export type CopyRequest =
   /** No secret is sent until the machine has confirmed that it is this node. */
   | { readonly type: "greet"; readonly node: string; readonly addresses: readonly string[] }
-  | { readonly type: "stage"; readonly hash: string; readonly parcels: readonly Parcel[] }
+  | { readonly type: "stage"; readonly hash: string; readonly parcels: readonly FileTransfer[] }
   | { readonly type: "replace" | "keep" | "inspect" }
   /** Asks which prerequisite the node is missing to start the group with the new configuration. */
   | { readonly type: "lack"; readonly group: string }
@@ -37,19 +37,19 @@ export type Order =
    * A key rotation sends only `stageKey` and `replaceKey` after the greeting, and may repeat them.
    * `replaceKey` cannot be undone.
    */
-  | { readonly type: "stageKey"; readonly parcel: Parcel }
+  | { readonly type: "stageKey"; readonly parcel: FileTransfer }
   | { readonly type: "replaceKey" };
 
 /** The output of a successful request, or the reason why it was refused. */
 export type Reply = { readonly lines: readonly string[] } | { readonly refused: string };
 
 /** Encodes a message as one line, without the trailing newline. */
-export function lineOf(message: Order | Reply): string {
+export function encodeMessage(message: CopyRequest | Reply): string {
   return MARK + JSON.stringify(message);
 }
 
 /** Yields each complete message in a stream. */
-export async function* messagesIn<Message extends Order | Reply>(
+export async function* messagesIn<Message extends CopyRequest | Reply>(
   stream: ReadableStream<Uint8Array>,
 ): AsyncGenerator<Message, undefined> {
   const decoder = new TextDecoder();
@@ -65,11 +65,11 @@ export async function* messagesIn<Message extends Order | Reply>(
 
 /** Returns the next message, or undefined if the stream ends or the timeout expires. */
 export async function nextWithin<Message>(
-  patience: number,
+  timeoutMs: number,
   messages: AsyncGenerator<Message, undefined>,
 ): Promise<Message | undefined> {
   const silence = Promise.withResolvers<undefined>();
-  const timer = setTimeout(() => silence.resolve(undefined), patience);
+  const timer = setTimeout(() => silence.resolve(undefined), timeoutMs);
   try {
     return (await Promise.race([messages.next(), silence.promise]))?.value;
   } finally {

@@ -15,10 +15,16 @@ import { refuseOtherKey } from "../check/backup_secrets.ts";
 import { hostFindings } from "../check/check_host.ts";
 import type { Command } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf, statIfThere } from "../base/file_errors.ts";
+import { reasonOf, statIfExists } from "../base/file_errors.ts";
 import { printLine } from "../base/output.ts";
 import { hasOneOf } from "../base/own_addresses.ts";
-import { lineOf, messagesIn, nextWithin, type Order, type Parcel } from "./orders.ts";
+import {
+  type CopyRequest,
+  encodeMessage,
+  type FileTransfer,
+  messagesIn,
+  nextWithin,
+} from "./orders.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
 import { providersOf } from "../../resource/preflight.ts";
@@ -27,7 +33,7 @@ import { providersOf } from "../../resource/preflight.ts";
  * A sender that is silent for this long is considered dead. This exceeds the time for which the
  * sender waits for its slowest node.
  */
-const PATIENCE = 300_000;
+const IDLE_TIMEOUT_MS = 300_000;
 
 export const configReceiveCommand: Command = command("receive", constant({ action: runReceive }), {
   hidden: true,
@@ -35,7 +41,7 @@ export const configReceiveCommand: Command = command("receive", constant({ actio
 
 /** Exit code 0 means that either all files or none were replaced. Errors are sent as replies. */
 async function runReceive(): Promise<number> {
-  const orders = messagesIn<Order>(Deno.stdin.readable);
+  const requests = messagesIn<CopyRequest>(Deno.stdin.readable);
   const receiver = new Receiver();
   for (const signal of ["SIGHUP", "SIGTERM"] as const) {
     Deno.addSignalListener(signal, () => {
@@ -44,11 +50,11 @@ async function runReceive(): Promise<number> {
     });
   }
   try {
-    for (let order; (order = await nextWithin(PATIENCE, orders)) !== undefined;) {
-      printLine(lineOf({ lines: await receiver.handle(order) }));
+    for (let request; (request = await nextWithin(IDLE_TIMEOUT_MS, requests)) !== undefined;) {
+      printLine(encodeMessage({ lines: await receiver.handle(request) }));
     }
   } catch (error) {
-    printLine(lineOf({ refused: errorMessage(error) }));
+    printLine(encodeMessage({ refused: errorMessage(error) }));
   } finally {
     receiver.close();
   }
@@ -61,26 +67,26 @@ class Receiver {
   #config: Config | undefined;
   #lock: Deno.FsFile | undefined;
 
-  async handle(order: Order): Promise<string[]> {
-    switch (order.type) {
+  async handle(request: CopyRequest): Promise<string[]> {
+    switch (request.type) {
       case "greet":
-        checkIdentity(order.node, order.addresses);
-        this.#node = order.node;
+        checkIdentity(request.node, request.addresses);
+        this.#node = request.node;
         return [];
       case "stage":
-        return this.#stage(order.parcels, order.hash);
+        return this.#stage(request.parcels, request.hash);
       case "replace":
         this.#files.replace();
         return [];
       case "keep":
-        this.#files.keep();
+        this.#files.commit();
         return [];
       case "stageKey":
-        this.#stageKey(order.parcel);
+        this.#stageKey(request.parcel);
         return [];
       case "replaceKey":
         this.#files.replace();
-        this.#files.keepOnlyNew();
+        this.#files.commitWithoutBackup();
         return [];
       case "inspect":
         return await hostFindings(
@@ -88,8 +94,8 @@ class Receiver {
           this.#config!.nodes.find(({ name }) => name === this.#node),
         );
       case "lack": {
-        const group = this.#config!.groups.find(({ name }) => name === order.group);
-        const providers = providersOf(this.#config!.groups, order.group, this.#node);
+        const group = this.#config!.groups.find(({ name }) => name === request.group);
+        const providers = providersOf(this.#config!.groups, request.group, this.#node);
         const lack = await lackOf(group?.resources ?? [], this.#node, { providers });
         return lack === null ? [] : [lack];
       }
@@ -101,7 +107,7 @@ class Receiver {
     this.#lock?.close();
   }
 
-  #stageKey(parcel: Parcel): void {
+  #stageKey(parcel: FileTransfer): void {
     if (checkKeyFile(parcel.path).state === "absent") {
       throw new CommandError(
         `${parcel.path} does not exist. Run "bascule config push --copy" to copy it`,
@@ -114,11 +120,11 @@ class Receiver {
   }
 
   /** Validates and stages the files. Returns the paths of those that differ on this node. */
-  #stage(parcels: readonly Parcel[], hash: string): string[] {
+  #stage(parcels: readonly FileTransfer[], hash: string): string[] {
     const sent = parcels.find(({ kind }) => kind === "configuration")!;
     this.#files.makeFolder(sent);
     this.#lock = lockFolderOf(sent.path);
-    const text = textForHere(sent);
+    const text = textWithLocalPaths(sent);
     this.#config = checkedConfig(text, sent.path, hash);
     const own = { ...sent, base64: new TextEncoder().encode(text).toBase64() };
     const staged = new Map<string, string>();
@@ -144,12 +150,12 @@ function checkIdentity(node: string, addresses: readonly string[]): void {
   );
 }
 
-function textIn({ base64 }: Parcel): string {
+function textIn({ base64 }: FileTransfer): string {
   return new TextDecoder().decode(Uint8Array.fromBase64(base64));
 }
 
-function textForHere(sent: Parcel): string {
-  if (!statIfThere(sent.path)?.isFile) return textIn(sent);
+function textWithLocalPaths(sent: FileTransfer): string {
+  if (!statIfExists(sent.path)?.isFile) return textIn(sent);
   let former: string;
   try {
     former = Deno.readTextFileSync(sent.path);
@@ -187,7 +193,7 @@ function checkedConfig(text: string, path: string, hash: string): Config {
  * Throws unless the old and new key files share a key and agree on every shared id. Agents need a
  * common key during the change, and refuse a different key under a known id.
  */
-function checkKeys(parcel: Parcel): void {
+function checkKeys(parcel: FileTransfer): void {
   const former = checkKeyFile(parcel.path);
   if (former.state !== "good") return;
   const { keys } = former.keys;

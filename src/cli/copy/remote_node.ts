@@ -2,17 +2,17 @@
 import type { NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { addressesOf } from "../base/own_addresses.ts";
-import { lastWords, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
-import { lineOf, messagesIn, nextWithin, type Order, type Reply } from "./orders.ts";
+import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
+import { type CopyRequest, encodeMessage, messagesIn, nextWithin, type Reply } from "./orders.ts";
 
 /** How long to wait for a reply, and for ssh to exit. */
-const PATIENCE = { reply: 60_000, end: 15_000 };
+const TIMEOUT_MS = { reply: 60_000, end: 15_000 };
 const NO_SUCH_COMMAND = 127;
 /** Where the manual installs the executable. The `secure_path` of sudo on RHEL omits it. */
 const INSTALLED = "/usr/local/bin/bascule";
 
 /** ssh itself has failed. */
-class Unreached extends CommandError {}
+class SshFailed extends CommandError {}
 
 /** The login has worked, but sudo has not run the program. */
 class SudoFailed extends CommandError {}
@@ -23,9 +23,9 @@ class SudoFailed extends CommandError {}
  */
 export class RemoteNode {
   readonly #child: Deno.ChildProcess;
-  readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
+  readonly #requests: WritableStreamDefaultWriter<Uint8Array>;
   readonly #replies: AsyncGenerator<Reply, undefined>;
-  readonly #said: Promise<string>;
+  readonly #stderr: Promise<string>;
 
   private constructor(
     readonly name: string,
@@ -34,13 +34,13 @@ export class RemoteNode {
     options: SshOptions,
   ) {
     this.#child = startOn(host, [program, "config", "receive"], options);
-    this.#orders = this.#child.stdin.getWriter();
+    this.#requests = this.#child.stdin.getWriter();
     this.#replies = messagesIn<Reply>(this.#child.stdout);
-    this.#said = new Response(this.#child.stderr).text();
+    this.#stderr = new Response(this.#child.stderr).text();
   }
 
   /** Logs in to the node, trying first its name and then each of its addresses. */
-  static async reach(node: NodeConfig, options: SshOptions, otherFix = ""): Promise<RemoteNode> {
+  static async connect(node: NodeConfig, options: SshOptions, otherFix = ""): Promise<RemoteNode> {
     const addresses = addressesOf(node);
     const reasons: string[] = [];
     const greet = async (host: string, program: string) => {
@@ -60,7 +60,7 @@ export class RemoteNode {
           return greet(host, INSTALLED);
         });
       } catch (error) {
-        if (!(error instanceof Unreached)) throw error;
+        if (!(error instanceof SshFailed)) throw error;
         reasons.push(`\n  ${host}: ${error.message}`);
       }
     }
@@ -73,10 +73,10 @@ export class RemoteNode {
   }
 
   /** Sends a request, and returns the lines of the reply. */
-  async ask(order: Order): Promise<readonly string[]> {
+  async ask(request: CopyRequest): Promise<readonly string[]> {
     // If the write fails or hangs, the missing reply reports it.
-    this.#orders.write(new TextEncoder().encode(`${lineOf(order)}\n`)).catch(() => {});
-    const reply = await nextWithin(PATIENCE.reply, this.#replies);
+    this.#requests.write(new TextEncoder().encode(`${encodeMessage(request)}\n`)).catch(() => {});
+    const reply = await nextWithin(TIMEOUT_MS.reply, this.#replies);
     if (reply === undefined) throw await this.#whySilent();
     if ("refused" in reply) throw new CommandError(reply.refused);
     if (reply.lines === undefined) {
@@ -90,8 +90,8 @@ export class RemoteNode {
    * certain that the node has done so.
    */
   async close(): Promise<boolean> {
-    this.#orders.close().catch(() => {});
-    const timer = setTimeout(() => this.#child.kill("SIGKILL"), PATIENCE.end);
+    this.#requests.close().catch(() => {});
+    const timer = setTimeout(() => this.#child.kill("SIGKILL"), TIMEOUT_MS.end);
     const { success } = await this.#child.status;
     clearTimeout(timer);
     // This is not awaited, because a process that the login left behind may keep the stream open.
@@ -115,8 +115,8 @@ export class RemoteNode {
         'the installed bascule is too old to receive files. Upgrade it, or copy the files with "scp -p"',
       );
     }
-    const said = await this.#said;
-    if (code === SSH_FAILED) return new Unreached(lastWords(said));
-    return new (said.includes("sudo: ") ? SudoFailed : CommandError)(lastWords(said));
+    const stderr = await this.#stderr;
+    if (code === SSH_FAILED) return new SshFailed(lastErrorLine(stderr));
+    return new (stderr.includes("sudo: ") ? SudoFailed : CommandError)(lastErrorLine(stderr));
   }
 }

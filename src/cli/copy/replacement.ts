@@ -3,12 +3,12 @@ import { Buffer } from "node:buffer";
 import { basename, dirname, join } from "node:path";
 import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfThere } from "../base/file_errors.ts";
-import type { Parcel } from "./orders.ts";
+import { reasonOf, statIfExists } from "../base/file_errors.ts";
+import type { FileTransfer } from "./orders.ts";
 
 interface Entry {
   /** The path with symbolic links resolved, so that the links themselves are not replaced. */
-  readonly place: string;
+  readonly realPath: string;
   readonly existed: boolean;
   isReplaced: boolean;
 }
@@ -33,11 +33,11 @@ export class Replacement {
   readonly #newFolders: string[] = [];
 
   /** Creates the directory of a file, including any missing parents. */
-  makeFolder({ path, folderMode }: Pick<Parcel, "path" | "folderMode">): void {
+  makeFolder({ path, folderMode }: Pick<FileTransfer, "path" | "folderMode">): void {
     const folder = dirname(path);
-    if (statIfThere(folder) !== undefined) return;
+    if (statIfExists(folder) !== undefined) return;
     this.makeFolder({ path: folder, folderMode: 0o755 });
-    changing(folder, () => Deno.mkdirSync(folder, { mode: folderMode }));
+    withWriteErrors(folder, () => Deno.mkdirSync(folder, { mode: folderMode }));
     this.#newFolders.unshift(folder);
     Deno.chmodSync(folder, folderMode);
   }
@@ -46,12 +46,12 @@ export class Replacement {
    * Writes a temporary file next to the destination, and returns its path. Returns undefined if the
    * destination is already identical.
    */
-  stage(parcel: Parcel): string | undefined {
+  stage(parcel: FileTransfer): string | undefined {
     const { path, kind, owner } = parcel;
     this.makeFolder(parcel);
-    return changing(path, () => {
+    return withWriteErrors(path, () => {
       const bytes = Buffer.from(parcel.base64, "base64");
-      const former = statIfThere(path);
+      const former = statIfExists(path);
       if (former?.isFile === false) {
         throw new CommandError(`${path} is not a regular file. Move it away`);
       }
@@ -60,23 +60,23 @@ export class Replacement {
       if (former && (former.mode! & 0o777) === mode && bytes.equals(Deno.readFileSync(path))) {
         return undefined;
       }
-      const place = former
+      const realPath = former
         ? Deno.realPathSync(path)
         : join(Deno.realPathSync(dirname(path)), basename(path));
-      const staged = beside(place, "new");
-      if (this.#entries.some((entry) => entry.place === place)) {
+      const staged = siblingPath(realPath, "new");
+      if (this.#entries.some((entry) => entry.realPath === realPath)) {
         if (bytes.equals(Deno.readFileSync(staged))) return staged;
         throw new CommandError(
-          `${path} and another copied file both resolve to ${place}. Remove the symbolic link`,
+          `${path} and another copied file both resolve to ${realPath}. Remove the symbolic link`,
         );
       }
-      removeDrafts(place);
-      this.#entries.push({ place, existed: former !== undefined, isReplaced: false });
+      removeDrafts(realPath);
+      this.#entries.push({ realPath, existed: former !== undefined, isReplaced: false });
       writeNewFile(staged, bytes, 0o600);
-      if (Deno.uid() === 0 && owner !== undefined) giveTo(owner, staged, path);
+      if (Deno.uid() === 0 && owner !== undefined) changeOwner(owner, staged, path);
       else if (Deno.uid() === 0 && former) Deno.chownSync(staged, former.uid, former.gid);
       Deno.chmodSync(staged, mode);
-      if (former) Deno.linkSync(place, beside(place, "undo"));
+      if (former) Deno.linkSync(realPath, siblingPath(realPath, "undo"));
       return staged;
     });
   }
@@ -86,20 +86,20 @@ export class Replacement {
    */
   replace(): void {
     for (const entry of this.#entries) {
-      changing(entry.place, () => {
-        Deno.renameSync(beside(entry.place, "new"), entry.place);
+      withWriteErrors(entry.realPath, () => {
+        Deno.renameSync(siblingPath(entry.realPath, "new"), entry.realPath);
         entry.isReplaced = true;
-        syncFolderOf(entry.place);
+        syncFolderOf(entry.realPath);
       });
     }
     for (const folder of this.#newFolders) syncFolderOf(folder);
   }
 
   /** Commits the replacement. The previous files are kept as hidden backups. */
-  keep(): void {
+  commit(): void {
     this.#newFolders.length = 0;
-    for (const { place, existed } of this.#entries.splice(0)) {
-      if (existed) Deno.renameSync(beside(place, "undo"), beside(place, "old"));
+    for (const { realPath, existed } of this.#entries.splice(0)) {
+      if (existed) Deno.renameSync(siblingPath(realPath, "undo"), siblingPath(realPath, "old"));
     }
   }
 
@@ -107,21 +107,21 @@ export class Replacement {
    * Commits the replacement, and deletes the backups of the files, including those of earlier
    * copies.
    */
-  keepOnlyNew(): void {
+  commitWithoutBackup(): void {
     const replaced = this.#entries.filter(({ existed }) => existed);
-    this.keep();
-    for (const { place } of replaced) Deno.removeSync(beside(place, "old"));
+    this.commit();
+    for (const { realPath } of replaced) Deno.removeSync(siblingPath(realPath, "old"));
   }
 
   /** Restores the previous state, unless the replacement has been committed. */
   undo(): void {
-    for (const { place, existed, isReplaced } of this.#entries.splice(0).reverse()) {
+    for (const { realPath, existed, isReplaced } of this.#entries.splice(0).reverse()) {
       if (isReplaced) {
-        if (existed) Deno.renameSync(beside(place, "undo"), place);
-        else Deno.removeSync(place);
-        syncFolderOf(place);
+        if (existed) Deno.renameSync(siblingPath(realPath, "undo"), realPath);
+        else Deno.removeSync(realPath);
+        syncFolderOf(realPath);
       }
-      removeDrafts(place);
+      removeDrafts(realPath);
     }
     for (const folder of this.#newFolders.splice(0)) Deno.removeSync(folder);
   }
@@ -131,24 +131,24 @@ export class Replacement {
  * Returns the path of a temporary or backup file. It is hidden, so that it is not mistaken for
  * another init script or resource agent.
  */
-function beside(place: string, what: "new" | "undo" | "old"): string {
-  return join(dirname(place), `.${basename(place)}.bascule-${what}`);
+function siblingPath(realPath: string, what: "new" | "undo" | "old"): string {
+  return join(dirname(realPath), `.${basename(realPath)}.bascule-${what}`);
 }
 
-function removeDrafts(place: string): void {
-  for (const path of [beside(place, "new"), beside(place, "undo")]) {
-    if (statIfThere(path) !== undefined) Deno.removeSync(path);
+function removeDrafts(realPath: string): void {
+  for (const path of [siblingPath(realPath, "new"), siblingPath(realPath, "undo")]) {
+    if (statIfExists(path) !== undefined) Deno.removeSync(path);
   }
 }
 
-function giveTo(owner: string, staged: string, path: string): void {
+function changeOwner(owner: string, staged: string, path: string): void {
   if (new Deno.Command("chown", { args: ["--", owner, staged] }).outputSync().success) return;
   throw new CommandError(
     `${path} cannot be given the owner ${owner}. Create that user and group, or make root the owner of the original`,
   );
 }
 
-function changing<T>(path: string, change: () => T): T {
+function withWriteErrors<T>(path: string, change: () => T): T {
   try {
     return change();
   } catch (error) {

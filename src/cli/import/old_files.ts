@@ -2,7 +2,7 @@
 import { basename, dirname, resolve } from "node:path";
 import { parseIp } from "../../config/values/address.ts";
 import { includesOf } from "../../import/import.ts";
-import type { Surroundings } from "../../import/result/draft.ts";
+import type { HostFacts } from "../../import/result/draft.ts";
 import type { SourceFile } from "../../import/tree/item.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { reasonOf } from "../base/file_errors.ts";
@@ -67,9 +67,9 @@ function expand(folder: string, pattern: string): string[] {
 }
 
 /** The facts that this machine has if it is a node of the old cluster. */
-export const THIS_MACHINE: Surroundings = {
+export const THIS_MACHINE: HostFacts = {
   addressesOf(host) {
-    const lines = lookAt("/etc/hosts")?.split("\n") ?? [];
+    const lines = tryRead("/etc/hosts")?.split("\n") ?? [];
     return lines.flatMap((line) => {
       const [address = "", ...names] = line.replace(/#.*/, "").trim().split(/\s+/);
       const ip = names.includes(host) ? parseIp(address) : undefined;
@@ -78,7 +78,7 @@ export const THIS_MACHINE: Surroundings = {
     });
   },
   sizeOf(device) {
-    const sectors = Number(lookAt(`/sys/class/block/${basename(device)}/size`));
+    const sectors = Number(tryRead(`/sys/class/block/${basename(device)}/size`));
     return sectors > 0 ? sectors * SECTOR : undefined;
   },
   scriptAt(path) {
@@ -93,7 +93,7 @@ export const THIS_MACHINE: Surroundings = {
   },
 };
 
-function lookAt(path: string): string | undefined {
+function tryRead(path: string): string | undefined {
   try {
     return Deno.readTextFileSync(path);
   } catch {

@@ -35,7 +35,7 @@ export interface Answers {
 }
 
 /** A configuration line or an error message, with the command-line option that caused it. */
-export type OfOption = readonly [text: string, option?: string];
+export type TextWithOption = readonly [text: string, option?: string];
 
 /** The default name of the cluster and of its group. */
 export const DEFAULT_NAME = "main";
@@ -48,24 +48,26 @@ export function configurationOf(answers: Answers): string {
 }
 
 /** Returns the errors in the answers given so far. */
-export function mistakesIn(answers: Answers): OfOption[] {
-  const unread = [...machineMistakes(answers), ...fenceMistakes(answers)];
+export function answerErrors(answers: Answers): TextWithOption[] {
+  const unread = [...machineErrors(answers), ...fenceErrors(answers)];
   if (unread.length > 0) return unread;
   const lines = linesOf(answers);
   const { problems } = parseConfig(configurationOf(answers), answers.file);
-  // Errors about the number of nodes are skipped, because `gapsIn` reports them at the end.
+  // Errors about the number of nodes are skipped, because `combinationErrors` reports them at the end.
   const errors = problems.filter(({ severity, key }) => severity === "error" && key !== "nodes");
   // Remove line numbers, because the file has not been written yet.
-  const said = (message: string) => message.replace(/ \(line \d+\)/, "");
+  const withoutLineNumber = (message: string) => message.replace(/ \(line \d+\)/, "");
   return [
-    ...new Map(errors.map(({ message, line }) => [said(message), lines[line - 1]?.[1] ?? ""])),
+    ...new Map(
+      errors.map(({ message, line }) => [withoutLineNumber(message), lines[line - 1]?.[1] ?? ""]),
+    ),
   ];
 }
 
 /**
  * Returns the errors that show only in the complete set of answers: missing or conflicting options.
  */
-export function gapsIn(answers: Answers): string[] {
+export function combinationErrors(answers: Answers): string[] {
   const { servers, witnessNode, fence, survivor, disks, size, mount } = answers;
   const isPair = servers.length === 2 && witnessNode === undefined;
   const hasAgents = (answers.fenceAgents ?? []).length > 0;
@@ -108,8 +110,8 @@ function machinesOf({ servers, witnessNode }: Answers) {
   ];
 }
 
-function machineMistakes(answers: Answers): OfOption[] {
-  return machinesOf(answers).flatMap(({ name, hosts, option }, index, all): OfOption[] => {
+function machineErrors(answers: Answers): TextWithOption[] {
+  return machinesOf(answers).flatMap(({ name, hosts, option }, index, all): TextWithOption[] => {
     if (hosts.length === 0 || parseIp(name) !== undefined) {
       return [[
         "a node needs a name and at least one address. Use the form NAME=ADDRESS,ADDRESS",
@@ -130,7 +132,7 @@ function machineMistakes(answers: Answers): OfOption[] {
   });
 }
 
-function fenceMistakes({ servers, fenceAgents = [] }: Answers): OfOption[] {
+function fenceErrors({ servers, fenceAgents = [] }: Answers): TextWithOption[] {
   const names = servers.map((text) => machineOf(text).name);
   const agents = fenceAgents.map(fenceAgentOf);
   const isMalformed = agents.some((each) => each === undefined || !names.includes(each.node));
@@ -155,12 +157,12 @@ function fenceLines(name: string, fenceAgents: readonly string[]): string[] {
   );
 }
 
-function linesOf(answers: Answers): OfOption[] {
+function linesOf(answers: Answers): TextWithOption[] {
   const { cluster = DEFAULT_NAME, port = DEFAULT_PORT, fence, fenceAgents = [], survivor } =
     answers;
   const fences = fence !== undefined || fenceAgents.length > 0;
   const paths = Object.entries(answers.paths)
-    .map(([key, path]): OfOption => [`${key} = ${tomlString(path)}`, `--${key}-dir`]);
+    .map(([key, path]): TextWithOption => [`${key} = ${tomlString(path)}`, `--${key}-dir`]);
   const nodes = machinesOf(answers).flatMap(({ name, hosts, option }) => [
     ...from(option, "", ...nodeTable(name, hosts, port)),
     ...(option === "--server" ? [] : from(option, "witness = true")),
@@ -190,7 +192,7 @@ function linesOf(answers: Answers): OfOption[] {
  */
 function volumeLines(
   { servers, disks, size = "1GiB", port = DEFAULT_PORT }: Answers,
-): OfOption[] {
+): TextWithOption[] {
   if (disks.length === 0) return [];
   const pair = servers.slice(0, 2).map(machineOf);
   // Replicate over the last network that both servers have, because clients usually use the first.
@@ -205,7 +207,7 @@ function volumeLines(
   ];
 }
 
-function groupLines(answers: Answers): OfOption[] {
+function groupLines(answers: Answers): TextWithOption[] {
   const { cluster = DEFAULT_NAME, servers, disks, mount, services, addresses, ping = [] } = answers;
   const entry = (resource: string) => `  ${tomlString(resource)},`;
   const resources = [
@@ -232,7 +234,7 @@ function groupLines(answers: Answers): OfOption[] {
   ];
 }
 
-function from(option: string, ...lines: string[]): OfOption[] {
+function from(option: string, ...lines: string[]): TextWithOption[] {
   return lines.map((line) => [line, option]);
 }
 

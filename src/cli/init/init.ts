@@ -19,18 +19,23 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { type SshOptions, sshOptions } from "../base/ssh.ts";
 import {
+  answerErrors,
   type Answers,
+  combinationErrors,
   configurationOf,
   DEFAULT_NAME,
   DEFAULT_PORT,
-  gapsIn,
-  mistakesIn,
 } from "./answers.ts";
 import { fenceAgentOption } from "./fence_option.ts";
 import { interview } from "./interview.ts";
 import { nextSteps } from "./next_steps.ts";
 import { sizeThatFits } from "./own_disk.ts";
-import { checkRoom, nodeHere, reportLacks, writeFiles } from "./this_machine.ts";
+import {
+  checkCanCreate,
+  identifyLocalNode,
+  reportMissingPrerequisites,
+  writeFiles,
+} from "./this_machine.ts";
 import { becomeWitness } from "./witness.ts";
 import { gatewayOf } from "./gateway.ts";
 
@@ -162,22 +167,22 @@ async function runInit(options: InitOptions): Promise<number> {
   if (options.from || options.sshConfig || options.sudo) {
     refuse(["--from, --ssh-config and --sudo require --witness"]);
   }
-  checkRoom(file);
+  checkCanCreate(file);
   const unasked = { ...given, file, paths };
   const asks = Deno.stdin.isTerminal() && !hasAnswers;
   const answers = asks
     ? interview(unasked)
     : { ...unasked, size: given.size ?? sizeThatFits(unasked) };
-  refuse(gapsIn(answers));
-  refuse(mistakesIn(answers).map(([why, option]) => option ? `${option}: ${why}` : why));
+  refuse(combinationErrors(answers));
+  refuse(answerErrors(answers).map(([why, option]) => option ? `${option}: ${why}` : why));
   const written = configurationOf(answers);
   const { config, problems } = parseConfig(written, file);
   const remarks = problems.map((problem) => formatProblem(file, problem));
   if (config === undefined) throw new CommandError(remarks.join("\n"), EXIT.usage);
-  const here = nodeHere(config, options);
+  const here = identifyLocalNode(config, options);
   writeFiles(config, written);
   for (const remark of remarks) printError(remark);
-  await reportLacks(config, here);
+  await reportMissingPrerequisites(config, here);
   const gateway = asks || given.ping?.length ? undefined : gatewayOf(answers.addresses);
   if (gateway !== undefined) {
     printLine(

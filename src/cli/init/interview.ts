@@ -2,7 +2,7 @@
 import { CommandError } from "../base/exit.ts";
 import { printError, writeText } from "../base/output.ts";
 import { ownAddresses } from "../base/own_addresses.ts";
-import { type Answers, DEFAULT_NAME, mistakesIn } from "./answers.ts";
+import { answerErrors, type Answers, DEFAULT_NAME } from "./answers.ts";
 import { sizeThatFits } from "./own_disk.ts";
 import { gatewayOf } from "./gateway.ts";
 
@@ -12,12 +12,12 @@ const LINE_BYTES = 4096;
 interface Question {
   readonly text: string;
   /** Whether the question still applies after the earlier answers. By default, it does. */
-  readonly isOpen?: (answers: Answers) => boolean;
+  readonly applies?: (answers: Answers) => boolean;
   /** The default answer, which is used if the user only presses Enter. */
   readonly proposal?: (answers: Answers) => string | undefined;
   /** "none" skips the question, and so does Enter if there is no proposal. */
   readonly optional?: true;
-  readonly meaning: (typed: string, answers: Answers) => Partial<Answers>;
+  readonly parse: (typed: string, answers: Answers) => Partial<Answers>;
 }
 
 const wordsOf = (typed: string) => typed.split(/[\s,]+/).filter((word) => word !== "");
@@ -29,7 +29,7 @@ const hasVolume = ({ disks }: Answers) => disks.length > 0;
 const QUESTIONS: readonly Question[] = [{
   text: "Name of the cluster",
   proposal: () => DEFAULT_NAME,
-  meaning: (cluster) => ({ cluster }),
+  parse: (cluster) => ({ cluster }),
 }, {
   text:
     "\nEnter each node as its host name and its address on each network. Two networks are recommended.\n" +
@@ -38,20 +38,20 @@ const QUESTIONS: readonly Question[] = [{
     const own = ownAddresses().slice(0, 2);
     return own.length === 0 ? undefined : `${Deno.hostname()}=${own.join(",")}`;
   },
-  meaning: oneMoreServer,
+  parse: oneMoreServer,
 }, {
   text: "The other server",
-  meaning: oneMoreServer,
+  parse: oneMoreServer,
 }, {
   text: "The witness, a small machine that votes and holds no data",
-  isOpen: isPair,
+  applies: isPair,
   optional: true,
-  meaning: (witnessNode) => ({ witnessNode }),
+  parse: (witnessNode) => ({ witnessNode }),
 }, {
   text: "A third server",
-  isOpen: isPair,
+  applies: isPair,
   optional: true,
-  meaning: oneMoreServer,
+  parse: oneMoreServer,
 }, {
   text:
     "\nA two-node cluster cannot distinguish a failed node from a network partition. Enter a fence agent\n" +
@@ -59,8 +59,8 @@ const QUESTIONS: readonly Question[] = [{
     'Or enter the path of a program that powers off the node named in its argument. Or enter "survivor"\n' +
     "to accept split brain: in a partition, both nodes run the services, and the writes of one are lost.\n" +
     "Fence agents, path of the fencing program, or survivor",
-  isOpen: isPair,
-  meaning: (typed) =>
+  applies: isPair,
+  parse: (typed) =>
     typed === "survivor"
       ? { survivor: true }
       : /^[^/]+=/.test(typed)
@@ -69,45 +69,45 @@ const QUESTIONS: readonly Question[] = [{
 }, {
   text: "\nDevice or file for a replicated volume (nothing is written to it yet)",
   optional: true,
-  meaning: (disk) => ({ disks: [disk] }),
+  parse: (disk) => ({ disks: [disk] }),
 }, {
   text: "Device or file on the other server",
-  isOpen: hasVolume,
+  applies: hasVolume,
   proposal: ({ disks }) => disks[0],
-  meaning: (disk, { disks }) => ({ disks: [...disks, disk] }),
+  parse: (disk, { disks }) => ({ disks: [...disks, disk] }),
 }, {
   text: "Size of the volume, for example 20GiB",
-  isOpen: hasVolume,
+  applies: hasVolume,
   proposal: sizeThatFits,
-  meaning: (size) => ({ size }),
+  parse: (size) => ({ size }),
 }, {
   text: "Mount point of the volume",
-  isOpen: hasVolume,
+  applies: hasVolume,
   optional: true,
-  meaning: (mount) => ({ mount }),
+  parse: (mount) => ({ mount }),
 }, {
   text: "\nServices in start order, for example nginx or lsb:apache2",
   optional: true,
   // Split only at whitespace, because the arguments of Heartbeat scripts may contain commas.
-  meaning: (typed) => ({ services: typed.split(/,?\s+/) }),
+  parse: (typed) => ({ services: typed.split(/,?\s+/) }),
 }, {
   text: "Virtual IP address for clients, for example 192.0.2.3/24",
   optional: true,
-  meaning: (typed) => ({ addresses: wordsOf(typed) }),
+  parse: (typed) => ({ addresses: wordsOf(typed) }),
 }, {
   text: "\nThe services can move to the server that still reaches the gateway.\n" +
     'Address to ping, or "none"',
-  isOpen: ({ addresses }) => gatewayOf(addresses) !== undefined,
+  applies: ({ addresses }) => gatewayOf(addresses) !== undefined,
   proposal: ({ addresses }) => gatewayOf(addresses),
   optional: true,
-  meaning: (typed) => ({ ping: wordsOf(typed) }),
+  parse: (typed) => ({ ping: wordsOf(typed) }),
 }];
 
 /** Asks on the terminal for all answers except `file` and `paths`. */
 export function interview(given: Answers): Answers {
   let answers = given;
   for (const question of QUESTIONS) {
-    if (question.isOpen?.(answers) ?? true) answers = ask(question, answers);
+    if (question.applies?.(answers) ?? true) answers = ask(question, answers);
   }
   printError("");
   return answers;
@@ -120,8 +120,8 @@ function ask(question: Question, answers: Answers): Answers {
     const typed = readAnswer(`${text}${hint}: `) || proposal;
     if (question.optional && (typed ?? "none") === "none") return answers;
     if (typed === undefined) continue;
-    const next = { ...answers, ...question.meaning(typed, answers) };
-    const mistakes = mistakesIn(next);
+    const next = { ...answers, ...question.parse(typed, answers) };
+    const mistakes = answerErrors(next);
     if (mistakes.length === 0) return next;
     for (const [why] of mistakes) printError(`  ${why}`);
   }

@@ -1,11 +1,11 @@
 /** The commands to run on each node after `init`. The indented lines can be pasted into a shell. */
 import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import type { Config, NodeConfig, VolumeConfig } from "../../config/types.ts";
-import { statIfThere } from "../base/file_errors.ts";
+import { statIfExists } from "../base/file_errors.ts";
 import { nodeOfHost } from "../base/options.ts";
 import { addressesOf } from "../base/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
-import { lookAtDisk } from "./own_disk.ts";
+import { inspectLocalDisk } from "./own_disk.ts";
 
 const UNIT_FOLDERS = ["/etc/systemd/system", "/lib/systemd/system"];
 
@@ -33,7 +33,7 @@ export function nextSteps(config: Config, here: NodeConfig | undefined): string[
 
 /** Lists the steps for the machine on which `init --witness` was run. */
 export function witnessSteps(config: Config, here: NodeConfig): string[] {
-  return section("To start the witness", [...naming(config, here), start(config)]);
+  return section("To start the witness", [...hostnameSteps(config, here), start(config)]);
 }
 
 function section(title: string, commands: readonly string[]): string[] {
@@ -58,7 +58,7 @@ function serverSteps(config: Config, node: NodeConfig, here: NodeConfig | undefi
   const resources = config.groups.filter(({ candidates }) => candidates.includes(node.name))
     .flatMap((group) => group.resources);
   return [
-    ...(node === here ? naming(config, node) : []),
+    ...(node === here ? hostnameSteps(config, node) : []),
     ...resources.flatMap((each) => {
       if (each.kind === "mount") return [shellLine("mkdir", "-p", each.path)];
       return each.kind === "systemd" ? [shellLine("systemctl", "disable", "--now", each.unit)] : [];
@@ -96,10 +96,10 @@ function formatSteps(config: Config, here: NodeConfig | undefined): string[] {
 
 function contentHere({ replicas }: VolumeConfig, here: NodeConfig | undefined) {
   const own = replicas.find(({ node }) => node === here?.name);
-  return own && lookAtDisk(own.disk)?.content;
+  return own && inspectLocalDisk(own.disk)?.content;
 }
 
-function naming({ nodes }: Config, here: NodeConfig): string[] {
+function hostnameSteps({ nodes }: Config, here: NodeConfig): string[] {
   if (nodeOfHost(nodes, Deno.hostname()) === here) return [];
   return [
     `hostnamectl set-hostname ${here.name}  # or add --node ${here.name} to every bascule command and to the unit`,
@@ -108,6 +108,6 @@ function naming({ nodes }: Config, here: NodeConfig): string[] {
 
 function start(config: Config): string {
   const hasUnit = config.file === DEFAULT_CONFIG_FILE &&
-    UNIT_FOLDERS.some((folder) => statIfThere(`${folder}/bascule.service`));
+    UNIT_FOLDERS.some((folder) => statIfExists(`${folder}/bascule.service`));
   return hasUnit ? "systemctl enable --now bascule" : bascule(config, "run");
 }

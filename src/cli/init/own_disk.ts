@@ -3,14 +3,14 @@ import { contentOf } from "../../disk/disk_content.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { metadataSize } from "../../volume/disk/layout.ts";
-import { statIfThere } from "../base/file_errors.ts";
+import { statIfExists } from "../base/file_errors.ts";
 import { hasOneOf } from "../base/own_addresses.ts";
 import { type Answers, machineOf } from "./answers.ts";
 
 const MIB = 1 << 20;
 
 /** A file or a block device. */
-export interface SeenDisk {
+export interface InspectedDisk {
   readonly path: string;
   readonly size: number;
   readonly block: boolean;
@@ -19,8 +19,8 @@ export interface SeenDisk {
 }
 
 /** Returns undefined if the path is missing, unreadable, or neither a file nor a block device. */
-export function lookAtDisk(path: string): SeenDisk | undefined {
-  const info = statIfThere(path);
+export function inspectLocalDisk(path: string): InspectedDisk | undefined {
+  const info = statIfExists(path);
   if (!info?.isFile && !info?.isBlockDevice) return undefined;
   let file: Deno.FsFile | undefined;
   try {
@@ -43,7 +43,7 @@ export function sizeThatFits({ servers, disks }: Answers): string | undefined {
     .findIndex((text) =>
       hasOneOf(machineOf(text).hosts.flatMap((host) => parseIp(host)?.text ?? []))
     );
-  const disk = own < 0 ? undefined : lookAtDisk(disks[own] ?? disks[0] ?? "");
+  const disk = own < 0 ? undefined : inspectLocalDisk(disks[own] ?? disks[0] ?? "");
   if (!disk?.block || disk.content !== null || disk.size < MIB) return undefined;
   const whole = (bytes: number) => Math.floor(bytes / MIB) * MIB;
   const size = whole(disk.size - metadataSize(whole(disk.size), "auto"));

@@ -7,16 +7,16 @@ import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
 import { createFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { hostFindings } from "../check/check_host.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { reasonOf, statIfThere } from "../base/file_errors.ts";
+import { reasonOf, statIfExists } from "../base/file_errors.ts";
 import { findLocalNode, type GlobalOptions, localNode } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { addressesOf, hasOneOf } from "../base/own_addresses.ts";
-import { lookAtDisk } from "./own_disk.ts";
+import { inspectLocalDisk } from "./own_disk.ts";
 
 /**
  * Identifies the local node by `--node`, otherwise by the host name, and finally by an IP address.
  */
-export function nodeHere(config: Config, options: GlobalOptions): NodeConfig | undefined {
+export function identifyLocalNode(config: Config, options: GlobalOptions): NodeConfig | undefined {
   if (options.node !== undefined) return localNode(config, options);
   return findLocalNode(config, options) ?? config.nodes.find((node) => hasOneOf(addressesOf(node)));
 }
@@ -25,14 +25,14 @@ export function nodeHere(config: Config, options: GlobalOptions): NodeConfig | u
  * Throws a {@link CommandError} if the configuration file exists or cannot be created. Callers
  * check this before they ask any question.
  */
-export function checkRoom(file: string): void {
-  if (statIfThere(file) !== undefined) {
+export function checkCanCreate(file: string): void {
+  if (statIfExists(file) !== undefined) {
     throw new CommandError(
       `${file}: already exists and was not changed. Edit it, move it away, or specify a different file with --config`,
     );
   }
   let dir = dirname(file);
-  while (statIfThere(dir) === undefined) dir = dirname(dir);
+  while (statIfExists(dir) === undefined) dir = dirname(dir);
   try {
     Deno.removeSync(Deno.makeTempFileSync({ dir }));
   } catch (error) {
@@ -58,7 +58,7 @@ export function writeFiles(
   text: string,
   key?: string,
 ): void {
-  const hasKey = statIfThere(keyFile) !== undefined;
+  const hasKey = statIfExists(keyFile) !== undefined;
   if (hasKey) checkKey(keyFile);
   const encoder = new TextEncoder();
   let isKeyNew = false;
@@ -87,17 +87,20 @@ export function writeFiles(
  * Warns about the prerequisites that this machine is missing: addresses, free ports, disks and
  * programs.
  */
-export async function reportLacks(config: Config, here: NodeConfig | undefined): Promise<void> {
-  const lacks = [...await hostFindings(config, here), ...unfitDisks(config, here)];
+export async function reportMissingPrerequisites(
+  config: Config,
+  here: NodeConfig | undefined,
+): Promise<void> {
+  const lacks = [...await hostFindings(config, here), ...unusableDisks(config, here)];
   for (const text of lacks) printError(`warning: ${text}`);
   if (lacks.length === 0) printLine(`This machine meets all prerequisites for ${here?.name}`);
 }
 
-function unfitDisks({ volumes }: Config, here: NodeConfig | undefined): string[] {
+function unusableDisks({ volumes }: Config, here: NodeConfig | undefined): string[] {
   return volumes.flatMap(({ name, size, alExtents, replicas }) => {
     const own = replicas.find(({ node }) => node === here?.name);
-    if (own === undefined || statIfThere(own.disk) === undefined) return [];
-    const disk = lookAtDisk(own.disk);
+    if (own === undefined || statIfExists(own.disk) === undefined) return [];
+    const disk = inspectLocalDisk(own.disk);
     if (disk === undefined) {
       return [
         `${own.disk} is not a device or file that this user can read. Correct the path, or run this command as root`,

@@ -4,13 +4,13 @@ import { parseConfig } from "../../config/parse.ts";
 import { formatProblem, type Problem } from "../../config/syntax/problem.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { statIfThere } from "../base/file_errors.ts";
+import { statIfExists } from "../base/file_errors.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { askLine, printLine } from "../base/output.ts";
 import { ownAddresses } from "../base/own_addresses.ts";
 import { shellLine } from "../../base/quote.ts";
 import {
-  lastWords,
+  lastErrorLine,
   markedPart,
   printMarked,
   SSH_FAILED,
@@ -19,7 +19,13 @@ import {
 } from "../base/ssh.ts";
 import { DEFAULT_PORT, nodeTable } from "./answers.ts";
 import { witnessSteps } from "./next_steps.ts";
-import { checkKey, checkRoom, nodeHere, reportLacks, writeFiles } from "./this_machine.ts";
+import {
+  checkCanCreate,
+  checkKey,
+  identifyLocalNode,
+  reportMissingPrerequisites,
+  writeFiles,
+} from "./this_machine.ts";
 
 type Options = GlobalOptions & SshOptions & { readonly from: string | undefined };
 
@@ -28,13 +34,13 @@ type Options = GlobalOptions & SshOptions & { readonly from: string | undefined 
  * CommandError}.
  */
 export async function becomeWitness(options: Options): Promise<number> {
-  if (options.from !== undefined || statIfThere(options.config) === undefined) {
+  if (options.from !== undefined || statIfExists(options.config) === undefined) {
     await fetchFiles(options);
   }
   const config = openConfig(options);
   const here = witnessHere(config, options);
   const { keyFile, name } = config.cluster;
-  if (statIfThere(keyFile) === undefined) {
+  if (statIfExists(keyFile) === undefined) {
     throw new CommandError(
       `${keyFile}: the key file does not exist. Copy it from a server with "scp -p"`,
       EXIT.usage,
@@ -42,14 +48,14 @@ export async function becomeWitness(options: Options): Promise<number> {
   }
   checkKey(keyFile);
   printLine(`This machine is ${here.name}, the witness of cluster ${name}`);
-  await reportLacks(config, here);
+  await reportMissingPrerequisites(config, here);
   for (const line of witnessSteps(config, here)) printLine(line);
   return EXIT.done;
 }
 
 async function fetchFiles(options: Options): Promise<void> {
   const file = options.config;
-  checkRoom(file);
+  checkCanCreate(file);
   const host = options.from ??
     (Deno.stdin.isTerminal()
       ? askLine("Server from which to fetch the configuration file and the key file over ssh: ")
@@ -74,7 +80,7 @@ async function fetchFiles(options: Options): Promise<void> {
   const key = await readOn(host, keyFile, options);
   const read = parseKeys(key);
   if (read.keys === undefined) throw bad(keyFile, read.problems);
-  if (statIfThere(keyFile) !== undefined) {
+  if (statIfExists(keyFile) !== undefined) {
     checkKey(keyFile);
     if (Deno.readTextFileSync(keyFile) !== key) {
       throw new CommandError(
@@ -94,11 +100,11 @@ async function readOn(host: string, path: string, options: SshOptions): Promise<
   const fix = code === SSH_FAILED
     ? `Check that ${host} is up. To install your ssh key, run "${shellLine("ssh-copy-id", host)}"`
     : `Run "bascule init" on ${host} first, and log in as root or add --sudo`;
-  throw new CommandError(`${host}: ${lastWords(new TextDecoder().decode(stderr))}. ${fix}`);
+  throw new CommandError(`${host}: ${lastErrorLine(new TextDecoder().decode(stderr))}. ${fix}`);
 }
 
 function witnessHere(config: Config, options: GlobalOptions): NodeConfig {
-  const here = nodeHere(config, options);
+  const here = identifyLocalNode(config, options);
   if (here?.witness) return here;
   const lines = here === undefined ? howToJoin(config) : [
     `this machine is ${here.name}, which is not a witness. Run this command on the witness`,

@@ -2,7 +2,7 @@
 import { AgentRefused, AgentUnreachable } from "../../api/client.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { type JournalEntry, readJournal } from "../../status/journal_entries.ts";
-import { formatTime, harmless } from "../../status/logging.ts";
+import { formatTime, sanitizeLogLine } from "../../status/logging.ts";
 import { caveatsOf, loggerOf, mergeLogs, sourceOf } from "../../status/timeline/merge.ts";
 import { asLogged, NodeLog } from "../../status/timeline/node_log.ts";
 import { readCopies } from "../../status/timeline/stored_copies.ts";
@@ -42,7 +42,7 @@ export async function readAllEvents(
 
 /** The lines that report missing events and wrong clocks. `from` is the oldest time of interest. */
 export function caveatLines(log: MergedLog, from: string | undefined): string[] {
-  return caveatsOf(log, from, formatTime).map((caveat) => `Note: ${harmless(caveat)}`);
+  return caveatsOf(log, from, formatTime).map((caveat) => `Note: ${sanitizeLogLine(caveat)}`);
 }
 
 /** Passes new events to `show` until the process is interrupted. The agent may restart meanwhile. */

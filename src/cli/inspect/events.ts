@@ -31,7 +31,7 @@ import { writtenName } from "../../config/ties/instances.ts";
 /** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 500;
 /** An id larger than that of any event. */
-const BEYOND = 10 ** 14;
+const MAX_EVENT_ID = 10 ** 14;
 const LEVELS = ["info", "warning", "error"] as const;
 
 export const eventsCommand = defineCommand(
@@ -104,7 +104,7 @@ export async function runEvents(options: Events): Promise<number> {
   print(entries);
   if (options.follow !== true) {
     if (entries.length > 0 || options.last === 0) return EXIT.done;
-    throw new CommandError(`the event log has no entries ${aboutWhat(options)}`);
+    throw new CommandError(`the event log has no entries ${describeFilter(options)}`);
   }
   for (let seen = last;;) {
     await sleep(FOLLOW_INTERVAL);
@@ -137,10 +137,10 @@ async function showAll(
     await followAllEvents(options, log, FOLLOW_INTERVAL, (events) => show(events.filter(matches)));
   }
   if (found.length > 0 || options.last === 0) return EXIT.done;
-  throw new CommandError(`the event logs have no entries ${aboutWhat(options)}`);
+  throw new CommandError(`the event logs have no entries ${describeFilter(options)}`);
 }
 
-function aboutWhat({ group, level }: Events): string {
+function describeFilter({ group, level }: Events): string {
   const about = group === undefined ? "" : ` for group ${group}`;
   return `of level ${level} or above${about}`;
 }
@@ -244,7 +244,7 @@ export async function newestEntries(
   matches: (entry: JournalEntry) => boolean,
   pages = Infinity,
 ): Promise<Found> {
-  const { last } = await ask(directory, BEYOND);
+  const { last } = await ask(directory, MAX_EVENT_ID);
   let found: JournalEntry[] = [];
   for (let end = last, page = 0; end > 0 && found.length < wanted && page < pages; page++) {
     const after = Math.max(0, end - PAGE);
@@ -269,10 +269,10 @@ async function ask(
 
 /** Formats an event as a log line, followed by the facts that were recorded with it. */
 export function formatEntry({ time, level, rule, group, node, text, known }: JournalEntry): string {
-  const said = eventText({ group, text });
+  const summary = eventText({ group, text });
   const facts = formatFacts(known);
   return formatLine(
     { time: new Date(time), level, node, rule },
-    facts ? `${said} [${facts}]` : said,
+    facts ? `${summary} [${facts}]` : summary,
   );
 }

@@ -20,11 +20,11 @@ import { runExplainRule } from "./explain_rule.ts";
 import { groupName, ruleName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
-import { groupsMeant } from "../../config/ties/instances.ts";
+import { groupsNamed } from "../../config/ties/instances.ts";
 import { whyDisconnected } from "../../status/health/survey.ts";
 
 /** The number of recent events that are searched, which is also the maximum for `--last`. */
-const LOOKED_THROUGH = PAGE;
+const MAX_EVENTS = PAGE;
 
 export const explainCommand = defineCommand(
   "explain",
@@ -39,7 +39,7 @@ export const explainCommand = defineCommand(
       description: message`The group to explain. Default: all groups.`,
     })),
     last: withDefault(
-      option("--last", integer({ metavar: "N", min: 0, max: LOOKED_THROUGH }), {
+      option("--last", integer({ metavar: "N", min: 0, max: MAX_EVENTS }), {
         description: message`The number of recent events to show for each group.`,
       }),
       10,
@@ -66,7 +66,7 @@ export async function runExplain(
   const document = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   const groups = options.group === undefined
     ? document.groups
-    : groupsMeant(document.groups, options.group);
+    : groupsNamed(document.groups, options.group);
   if (options.group !== undefined && groups.length === 0) {
     const names = document.groups.map(({ name }) => name).join(", ");
     throw new CommandError(
@@ -75,7 +75,7 @@ export async function runExplain(
     );
   }
   const about = ({ group }: JournalEntry) => group !== undefined;
-  const { entries } = await newestEntries(directory, LOOKED_THROUGH, about, 1);
+  const { entries } = await newestEntries(directory, MAX_EVENTS, about, 1);
   const decisions = (name: string) =>
     options.last === 0 ? [] : entries.filter(({ group }) => group === name).slice(-options.last);
   if (options.json === true) {

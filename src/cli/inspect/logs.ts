@@ -10,21 +10,21 @@ import { message } from "@optique/core/message";
 import { optional, withDefault } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer, string } from "@optique/core/valueparser";
-import { directoryDespiteMistakes } from "../../config/file.ts";
+import { directoryDespiteErrors } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
 import type { ResourceConfig } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { idOf } from "../../resource/process/output/file_name.ts";
 import { type LogLine, LogReader } from "../../status/log_reader.ts";
-import { formatTime, harmless, isOutputRead } from "../../status/logging.ts";
+import { formatTime, isOutputRead, sanitizeLogLine } from "../../status/logging.ts";
 import { logFilesOf } from "../../status/resource_logs.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
-import { reasonOf, statIfThere } from "../base/file_errors.ts";
+import { reasonOf, statIfExists } from "../base/file_errors.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { groupMeantOn, groupsMeant } from "../../config/ties/instances.ts";
+import { groupNamedOn, groupsNamed } from "../../config/ties/instances.ts";
 
 /** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 200;
@@ -66,13 +66,13 @@ interface LogsOptions extends GlobalOptions {
 async function runLogs(options: LogsOptions): Promise<number> {
   const { last, follow, json } = options;
   const { group, state, written } = sourceOf(options);
-  const resources = written.filter(({ id }) => isMeant(id, options));
+  const resources = written.filter(({ id }) => isSelected(id, options));
   const readers = new Map<string, LogReader>();
   // A push can add and remove resources, so the log files are listed again on every poll.
-  const look = () =>
+  const poll = () =>
     readable(state, () => {
       for (const id of [...resources.map(({ id }) => id), ...idsWithLog(state, group)]) {
-        if (!isMeant(id, options) || readers.has(id)) continue;
+        if (!isSelected(id, options) || readers.has(id)) continue;
         readers.set(id, new LogReader(state, group, id));
       }
       return newLines([...readers.values()]);
@@ -81,13 +81,13 @@ async function runLogs(options: LogsOptions): Promise<number> {
     for (const line of lines) printLine(json ? JSON.stringify(line) : formatLogLine(line));
   };
   try {
-    const lines = look();
+    const lines = poll();
     if (readers.size === 0) {
       const known = [...new Set([...written.map(({ id }) => id), ...idsWithLog(state, group)])];
       throw unknown(options.config, `${group} has no resource ${options.resource}`, known);
     }
     print(lines.slice(Math.max(0, lines.length - last)));
-    for (const hint of resources.flatMap(keptElsewhere)) printError(hint);
+    for (const hint of resources.flatMap(externalLogHints)) printError(hint);
     if (lines.length === 0) {
       const who = options.resource ?? group;
       printError(
@@ -96,7 +96,7 @@ async function runLogs(options: LogsOptions): Promise<number> {
     }
     while (follow && isOutputRead()) {
       await pause(FOLLOW_INTERVAL);
-      print(look());
+      print(poll());
     }
     return EXIT.done;
   } finally {
@@ -113,16 +113,16 @@ function sourceOf(
 ): { group: string; state: string; written: readonly ResourceConfig[] } {
   const { config: file, group } = options;
   if (loadConfig(file, options.paths).config === undefined) {
-    const state = options.paths.state ?? directoryDespiteMistakes(file, "state");
+    const state = options.paths.state ?? directoryDespiteErrors(file, "state");
     if (state !== undefined && readable(state, () => idsWithLog(state, group)).length > 0) {
       return { group, state, written: [] };
     }
   }
   const config = openConfig(options);
   const { paths, groups } = config;
-  const meant = groupsMeant(groups, group);
+  const meant = groupsNamed(groups, group);
   const found = meant.length > 1
-    ? groupMeantOn(meant, group, localNode(config, options).name)
+    ? groupNamedOn(meant, group, localNode(config, options).name)
     : meant[0];
   if (found) return { group: found.name, state: paths.state, written: found.resources };
   throw unknown(file, `there is no group ${group}`, groups.map(({ name }) => name));
@@ -133,13 +133,13 @@ function unknown(file: string, what: string, known: readonly string[]): CommandE
   return new CommandError(`${file}: ${what}. ${choices}`, EXIT.usage);
 }
 
-function isMeant(id: string, { resource = id }: LogsOptions): boolean {
+function isSelected(id: string, { resource = id }: LogsOptions): boolean {
   return resource === id || resource === id.slice(id.indexOf(":") + 1);
 }
 
 function idsWithLog(state: string, group: string): string[] {
   const folder = dirname(logFilesOf(state, group, "").now);
-  if (statIfThere(folder) === undefined) return [];
+  if (statIfExists(folder) === undefined) return [];
   return [...Deno.readDirSync(folder)].filter(({ name }) => name.endsWith(".log"))
     .flatMap(({ name }) => idOf(basename(name, ".log")) ?? []);
 }
@@ -167,10 +167,12 @@ function readable<T>(state: string, read: () => T): T {
 }
 
 function formatLogLine({ time, resource, text }: LogLine): string {
-  return `${formatTime(new Date(time))} ${resource} ${text.split("\t").map(harmless).join("\t")}`;
+  return `${formatTime(new Date(time))} ${resource} ${
+    text.split("\t").map(sanitizeLogLine).join("\t")
+  }`;
 }
 
-function keptElsewhere(resource: ResourceConfig): string[] {
+function externalLogHints(resource: ResourceConfig): string[] {
   const what = `The output of ${resource.id} is stored by`;
   if (resource.kind === "systemd") return [`${what} systemd. Run "journalctl -u ${resource.unit}"`];
   if (resource.kind === "vm") {

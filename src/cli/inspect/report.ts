@@ -19,7 +19,7 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 
 /** The bascule commands whose output the report includes. */
-const OWN = [
+const BASCULE_COMMANDS = [
   ["version"],
   ["check"],
   ["status"],
@@ -28,7 +28,7 @@ const OWN = [
   ["events", "--last", "1000"],
 ];
 /** The system commands whose output the report includes. */
-const SYSTEM = [
+const SYSTEM_COMMANDS = [
   ["uname", "-a"],
   ["cat", "/etc/os-release"],
   ["uptime"],
@@ -41,9 +41,9 @@ const SYSTEM = [
   ["dmesg", "--level=emerg,alert,crit,err,warn"],
 ];
 /** Each command has its own timeout, so that a hung disk cannot block the rest of the report. */
-const PATIENCE = 20_000;
+const COMMAND_TIMEOUT_MS = 20_000;
 /** Longer output is truncated to this many final lines. */
-const MOST_LINES = 1000;
+const MAX_LINES = 1000;
 
 export const reportCommand = defineCommand(
   "report",
@@ -62,12 +62,16 @@ export async function runReport(options: GlobalOptions): Promise<number> {
   ];
   const { config } = loadConfig(options.config, options.paths);
   const secrets = new ScriptArguments().learn(config ?? { groups: [] });
-  for (const words of OWN) {
-    await answer(`bascule ${words.join(" ")}`, [...selfCommand(), ...words, ...globals], secrets);
+  for (const words of BASCULE_COMMANDS) {
+    await printOutput(
+      `bascule ${words.join(" ")}`,
+      [...selfCommand(), ...words, ...globals],
+      secrets,
+    );
   }
   heading(`${options.config}, as parsed`);
   printLine(configuration(secrets.hide(config)));
-  for (const command of SYSTEM) await answer(command.join(" "), command, secrets);
+  for (const command of SYSTEM_COMMANDS) await printOutput(command.join(" "), command, secrets);
   return EXIT.done;
 }
 
@@ -76,7 +80,7 @@ function heading(text: string): void {
 }
 
 /** Prints the output of a command under a heading, whether or not the command succeeds. */
-async function answer(
+async function printOutput(
   title: string,
   command: readonly string[],
   secrets: ScriptArguments,
@@ -89,9 +93,9 @@ async function answer(
       environment: { LC_ALL: "C.UTF-8", NO_COLOR: "1" },
       onLine: (line) => {
         lines.push(line);
-        if (lines.length > MOST_LINES) lines.shift();
+        if (lines.length > MAX_LINES) lines.shift();
       },
-    }, AbortSignal.timeout(PATIENCE));
+    }, AbortSignal.timeout(COMMAND_TIMEOUT_MS));
     if (code !== 0) lines.push(`(exit code ${code})`);
   } catch (error) {
     lines.push(`(${errorMessage(error)})`);
@@ -104,9 +108,9 @@ async function answer(
  * shows the arguments of processes.
  */
 function withoutValues(line: string): string {
-  const told = line.replace(/ was .*, becomes .*/, " changes")
+  const redacted = line.replace(/ was .*, becomes .*/, " changes")
     .replace(/([├└]─ *\d+ \S+) .*/, "$1 …");
-  return /:\d+:\d+: \S/.test(told) ? told.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : told;
+  return /:\d+:\d+: \S/.test(redacted) ? redacted.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : redacted;
 }
 
 /** Returns the parsed configuration as JSON, with possible secrets redacted. */

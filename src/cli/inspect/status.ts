@@ -52,13 +52,13 @@ export async function runStatus(
   // Only the first request must succeed, so that `--watch` survives a restart of the agent.
   await askStatus(runtimeDir);
   for (;;) {
-    printLine(await picture(runtimeDir, options.json === true));
+    printLine(await renderScreen(runtimeDir, options.json === true));
     await sleep(WATCH_INTERVAL);
   }
 }
 
 /** Returns the output for one refresh of `--watch`. */
-async function picture(runtimeDir: string, json: boolean): Promise<string> {
+async function renderScreen(runtimeDir: string, json: boolean): Promise<string> {
   const clear = !json && Deno.stdout.isTerminal() ? CLEAR : "";
   try {
     const document = await askStatus(runtimeDir);

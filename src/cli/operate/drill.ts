@@ -18,24 +18,30 @@ import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm, yesOption } from "./by_hand.ts";
 import { defineCommand } from "../base/command.ts";
 import { awaitMove, isStillRunning } from "./long_move.ts";
-import { objections, restartedUsers, type Route, routeOf, unsettled } from "./drill_checks.ts";
+import {
+  drillBlockers,
+  pendingAfterMove,
+  restartedUsers,
+  type Route,
+  routeOf,
+} from "./drill_checks.ts";
 import { AgentWatch, ClientWatch, endpointProbe, type Probe, probeOf } from "./drill_watch.ts";
 import { newestEntries } from "../inspect/events.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
-import { groupsMeant } from "../../config/ties/instances.ts";
+import { groupsNamed } from "../../config/ties/instances.ts";
 import { isPrimaryGroup } from "../../config/ties/shared.ts";
 import { primaryGroups } from "../../status/health/survey.ts";
 
 /** How long the group may take to become healthy after the move command has returned. */
-const PATIENCE = 120_000;
+const SETTLE_TIMEOUT_MS = 120_000;
 /** How long to wait for an unreachable agent, which may be restarted automatically. */
-const RESTART = 15_000;
-const PAUSE = 100;
+const AGENT_RESTART_TIMEOUT_MS = 15_000;
+const POLL_INTERVAL_MS = 100;
 /** No real switchover causes less downtime than this. */
-const NO_GAP = 50;
+const MIN_DOWNTIME_MS = 50;
 
 export const drillCommand = defineCommand(
   "drill",
@@ -106,8 +112,8 @@ interface Move {
   readonly from: string;
   readonly to: string;
   /** The downtime as the agent reports it. */
-  readonly stood: number;
-  readonly unanswered: number | null;
+  readonly groupDowntimeMs: number;
+  readonly clientDowntimeMs: number | null;
   readonly slowest: string;
 }
 
@@ -121,11 +127,11 @@ class Drill {
    * The target of the drill's last move. Any other target in the cluster state was set by another
    * administrator.
    */
-  #asked: string | null = null;
+  #lastTarget: string | null = null;
   /**
    * Set if the probe never failed during a move, which means that it reaches a different service.
    */
-  #asksOthers = false;
+  #probesWrongService = false;
 
   constructor(directory: string, name: string, probe: Probe | undefined) {
     this.#directory = directory;
@@ -137,7 +143,7 @@ class Drill {
   async group(): Promise<GroupStatus> {
     const document = await this.#status();
     const { groups } = document;
-    const [group] = groupsMeant(groups, this.#name);
+    const [group] = groupsNamed(groups, this.#name);
     if (group?.instanceOf !== undefined) {
       const text = `group ${group.instanceOf} has everywhere = true, so a drill cannot move it`;
       const [primary] = primaryGroups(document, group);
@@ -157,7 +163,7 @@ class Drill {
   /** Returns the route of the drill. Throws if the cluster is not healthy enough for it. */
   async prepare(): Promise<Route> {
     const group = await this.group();
-    const found = objections(await this.#status(), group);
+    const found = drillBlockers(await this.#status(), group);
     if (this.#probe !== undefined && !await this.#probe()) {
       found.push(
         "the probe gets no response. Check that it uses the group's address, and that this machine can reach it",
@@ -186,17 +192,17 @@ class Drill {
       }
       this.#report();
       if (problem !== null) printError(problem);
-      if (this.#asksOthers) {
+      if (this.#probesWrongService) {
         printError(
           `The probe never failed while ${this.#name} was moving, so it is reaching a different ` +
             "service. Use an address that belongs to the group",
         );
       }
-      const isHome = await this.#tidy(home, movedBefore);
-      const isWhole = this.#moves.length === stops.length && problem === null && isHome &&
-        !this.#asksOthers;
-      if (isWhole) printLine(`The drill succeeded. ${this.#name} is running on ${home} again`);
-      return isWhole ? EXIT.done : EXIT.failed;
+      const isHome = await this.#cleanUp(home, movedBefore);
+      const succeeded = this.#moves.length === stops.length && problem === null && isHome &&
+        !this.#probesWrongService;
+      if (succeeded) printLine(`The drill succeeded. ${this.#name} is running on ${home} again`);
+      return succeeded ? EXIT.done : EXIT.failed;
     } finally {
       for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
     }
@@ -210,7 +216,7 @@ class Drill {
     const agents = new AgentWatch(this.#name, { from, to }, () => this.#status());
     const client = this.#probe && new ClientWatch(this.#probe);
     let problem: string | null = null;
-    this.#asked = to;
+    this.#lastTarget = to;
     try {
       await awaitMove(this.#directory, { type: "move", group: this.#name, to });
     } catch (error) {
@@ -218,10 +224,10 @@ class Drill {
       if (!isStillRunning(error as Error)) problem = `the move to ${to} failed: ${textOf(error)}`;
     }
     problem ??= await this.#settle(to);
-    const stood = await agents.stop();
-    const unanswered = await client?.stop() ?? null;
+    const groupDowntimeMs = await agents.stop();
+    const clientDowntimeMs = await client?.stop() ?? null;
     const slowest = await this.#slowest(last).catch(() => "-");
-    this.#moves.push({ from, to, stood, unanswered, slowest });
+    this.#moves.push({ from, to, groupDowntimeMs, clientDowntimeMs, slowest });
     // The clients of a shared volume may not notice the move at all.
     if (problem === null && isPrimaryGroup(this.#name)) {
       const [user] = restartedUsers(before, await this.#status(), this.#name);
@@ -230,8 +236,11 @@ class Drill {
     // Neither may the clients of a virtual machine that is migrated live.
     const { resources = [] } = before.groups.find(({ name }) => name === this.#name) ?? {};
     if (resources.some(({ kind }) => kind === "vm")) return problem;
-    if (problem === null && unanswered !== null && unanswered < NO_GAP && client?.missed === 0) {
-      this.#asksOthers = true;
+    if (
+      problem === null && clientDowntimeMs !== null && clientDowntimeMs < MIN_DOWNTIME_MS &&
+      client?.missed === 0
+    ) {
+      this.#probesWrongService = true;
     }
     return problem;
   }
@@ -239,8 +248,8 @@ class Drill {
   /**
    * Waits until the group is running or has failed, or until the timeout, and returns its status.
    */
-  async #atRest(): Promise<GroupStatus> {
-    const deadline = performance.now() + PATIENCE;
+  async #waitUntilStable(): Promise<GroupStatus> {
+    const deadline = performance.now() + SETTLE_TIMEOUT_MS;
     let heard = performance.now();
     for (;;) {
       try {
@@ -249,21 +258,21 @@ class Drill {
         const isOver = group.state === "running" || group.state === "failed";
         if (isOver || heard > deadline) return group;
       } catch (error) {
-        if (performance.now() - heard > RESTART || this.#interrupted) throw error;
+        if (performance.now() - heard > AGENT_RESTART_TIMEOUT_MS || this.#interrupted) throw error;
       }
-      await sleep(PAUSE);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
   /** Waits until all resources of the group run on the node, and its replicas are up to date. */
   async #settle(node: string): Promise<string | null> {
-    const deadline = performance.now() + PATIENCE;
+    const deadline = performance.now() + SETTLE_TIMEOUT_MS;
     let isMarked = false;
     for (;;) {
       let left: string[];
       try {
         const document = await this.#status();
-        left = unsettled(document, this.#name, node);
+        left = pendingAfterMove(document, this.#name, node);
         const { owner = null, movedTo } = document.groups.find(({ name }) => name === this.#name) ??
           {};
         if (isMarked && movedTo !== node && owner !== null && owner !== node) {
@@ -279,10 +288,10 @@ class Drill {
       // After an interrupt, stop waiting. The cleanup reports where the group is.
       if (left.length === 0 || this.#interrupted) return null;
       if (performance.now() > deadline) {
-        const waited = `${PATIENCE / 1000} s after the move`;
+        const waited = `${SETTLE_TIMEOUT_MS / 1000} s after the move`;
         return `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`;
       }
-      await sleep(PAUSE);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
@@ -309,11 +318,11 @@ class Drill {
       "CLIENT DOWNTIME",
       "SLOWEST LOCAL RESOURCE",
     ];
-    const rows = this.#moves.map(({ from, to, stood, unanswered, slowest }) => [
+    const rows = this.#moves.map(({ from, to, groupDowntimeMs, clientDowntimeMs, slowest }) => [
       from,
       to,
-      formatSeconds(stood, 2),
-      unanswered === null ? "-" : formatSeconds(unanswered, 2),
+      formatSeconds(groupDowntimeMs, 2),
+      clientDowntimeMs === null ? "-" : formatSeconds(clientDowntimeMs, 2),
       slowest,
     ]);
     for (const line of formatTable(header, rows)) printLine(line);
@@ -323,20 +332,22 @@ class Drill {
    * Clears the move target that the drill has set, and reports where the group is. Returns whether
    * it runs on its original node.
    */
-  async #tidy(home: string, movedBefore: string | null): Promise<boolean> {
+  async #cleanUp(home: string, movedBefore: string | null): Promise<boolean> {
     const back = `bascule move ${this.#name} ${home}`;
     const unmove = `bascule unmove ${this.#name}`;
     try {
-      const { owner, state, movedTo = null, failures = {} } = await this.#atRest();
+      const { owner, state, movedTo = null, failures = {} } = await this.#waitUntilStable();
       const isHome = owner === home && state === "running";
-      if (movedTo !== null && movedTo !== this.#asked) {
+      if (movedTo !== null && movedTo !== this.#lastTarget) {
         printError(
           `Another administrator moved ${this.#name} to ${movedTo} during the drill. That move stays in effect`,
         );
         return false;
       }
       // Keep the move target if an administrator had set the same one before the drill.
-      if (!isHome || movedBefore !== home) await this.#tell({ type: "unmove", group: this.#name });
+      if (!isHome || movedBefore !== home) {
+        await this.#sendCommand({ type: "unmove", group: this.#name });
+      }
       if (!isHome) {
         printError(
           `${this.#name} is ${state}${
@@ -374,7 +385,7 @@ class Drill {
     return await askAgent(this.#directory, "GET", "/v1/status") as StatusDocument;
   }
 
-  async #tell(command: OperatorCommand): Promise<void> {
+  async #sendCommand(command: OperatorCommand): Promise<void> {
     await askAgent(this.#directory, "POST", "/v1/command", command);
   }
 }

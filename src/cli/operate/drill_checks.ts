@@ -27,7 +27,7 @@ export function routeOf({ owner, candidates = [] }: GroupStatus): Route {
 }
 
 /** The reasons not to start a drill now, each with its fix. */
-export function objections(document: StatusDocument, group: GroupStatus): string[] {
+export function drillBlockers(document: StatusDocument, group: GroupStatus): string[] {
   const { quorum, nodes, config, maintenance } = document;
   const found: string[] = [];
   if (maintenance === true) {
@@ -53,13 +53,13 @@ export function objections(document: StatusDocument, group: GroupStatus): string
     );
   }
   for (const each of [group, ...companionsOf(document, group)]) {
-    found.push(...groupObjections(each));
+    found.push(...groupBlockers(each));
     for (const { name } of nodes) {
       const why = whyDisconnected(nodes, name, each.name);
       if (why !== null) found.push(`${name} ${why}, which ${each.name} needs. Repair that network`);
     }
     for (const volume of volumesOf(document, each)) {
-      found.push(...volumeObjections(volume, document.node));
+      found.push(...volumeBlockers(volume, document.node));
     }
   }
   return found;
@@ -72,7 +72,7 @@ export function companionsOf({ groups }: StatusDocument, group: GroupStatus): Gr
   );
 }
 
-function groupObjections(
+function groupBlockers(
   { name, owner, state, candidates = [], failures = {} }: GroupStatus,
 ): string[] {
   if (owner === null || state !== "running") {
@@ -106,7 +106,7 @@ function volumesOf({ volumes }: StatusDocument, { resources }: GroupStatus): Vol
   );
 }
 
-function volumeObjections(
+function volumeBlockers(
   { name, role, disk, connection, peers, upToDate, shared }: VolumeStatus,
   node: string,
 ): string[] {
@@ -128,7 +128,7 @@ function volumeObjections(
 }
 
 /** Lists the reasons why a move to `node` is not complete yet. The list is empty once it is. */
-export function unsettled(document: StatusDocument, name: string, node: string): string[] {
+export function pendingAfterMove(document: StatusDocument, name: string, node: string): string[] {
   const group = document.groups.find((each) => each.name === name);
   if (group === undefined) return [`group ${name} is no longer in the configuration`];
   if (group.owner !== node || group.state !== "running") {
@@ -142,7 +142,7 @@ export function unsettled(document: StatusDocument, name: string, node: string):
     ...companions.filter(({ state }) => state !== "running")
       .map(({ name, state }) => `${name} is ${state}`),
     ...[group, ...companions].flatMap((each) => volumesOf(document, each))
-      .flatMap((volume) => volumeObjections(volume, document.node)),
+      .flatMap((volume) => volumeBlockers(volume, document.node)),
   ];
 }
 

@@ -13,9 +13,9 @@ import type { EndpointConfig } from "../../config/endpoint_types.ts";
 /** The interval between two probes or status requests, in milliseconds. */
 const PERIOD = 10;
 /** The timeout of an HTTP request of `--probe`, in milliseconds. */
-const LIMIT = 500;
+const HTTP_TIMEOUT_MS = 500;
 /** The most requests in progress. It covers the longer connection timeout of an endpoint. */
-const MOST_PENDING = 100;
+const MAX_PENDING = 100;
 
 /** Sends one request, and resolves to whether the service responded. It never rejects. */
 export type Probe = () => Promise<boolean>;
@@ -54,7 +54,7 @@ async function askHttp(url: URL): Promise<boolean> {
   // Use a new client for each request, because the move would break a persistent connection.
   using client = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
   try {
-    const response = await fetch(url, { client, signal: AbortSignal.timeout(LIMIT) });
+    const response = await fetch(url, { client, signal: AbortSignal.timeout(HTTP_TIMEOUT_MS) });
     await response.body?.cancel();
     return response.status < 500;
   } catch {
@@ -65,7 +65,7 @@ async function askHttp(url: URL): Promise<boolean> {
 /** Measures client downtime by probing the service repeatedly until `stop` is called. */
 export class ClientWatch {
   readonly #probe: Probe;
-  readonly #asked = new Set<Promise<void>>();
+  readonly #pending = new Set<Promise<void>>();
   readonly #timer: ReturnType<typeof setInterval>;
   #lastAnswer = performance.now();
   #longest = 0;
@@ -73,7 +73,7 @@ export class ClientWatch {
 
   constructor(probe: Probe) {
     this.#probe = probe;
-    this.#timer = setInterval(() => this.#ask(), PERIOD);
+    this.#timer = setInterval(() => this.#sendProbe(), PERIOD);
   }
 
   /** The number of failed probes. It is final once `stop` has resolved. */
@@ -84,9 +84,9 @@ export class ClientWatch {
   /** Stops probing, and returns the longest time without a response, in milliseconds. */
   async stop(): Promise<number> {
     clearInterval(this.#timer);
-    this.#heard();
+    this.#recordResponse();
     const longest = this.#longest;
-    await Promise.all(this.#asked);
+    await Promise.all(this.#pending);
     return longest;
   }
 
@@ -94,20 +94,20 @@ export class ClientWatch {
    * Records the time of the response, not of the request, because a request can be delayed while
    * the virtual IP address moves.
    */
-  #heard(): void {
+  #recordResponse(): void {
     const now = performance.now();
     this.#longest = Math.max(this.#longest, now - this.#lastAnswer);
     this.#lastAnswer = now;
   }
 
-  #ask(): void {
-    if (this.#asked.size >= MOST_PENDING) return;
+  #sendProbe(): void {
+    if (this.#pending.size >= MAX_PENDING) return;
     const question = this.#probe().then((answered) => {
-      if (answered) this.#heard();
+      if (answered) this.#recordResponse();
       else this.#missed++;
-      this.#asked.delete(question);
+      this.#pending.delete(question);
     });
-    this.#asked.add(question);
+    this.#pending.add(question);
   }
 }
 

@@ -9,7 +9,7 @@ import { optional } from "@optique/core/modifiers";
 import { argument } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { type Channel, channelsOf } from "../../agent/notify/channels.ts";
-import { harmless } from "../../status/logging.ts";
+import { sanitizeLogLine } from "../../status/logging.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
@@ -105,7 +105,9 @@ async function test(channel: Channel, node: string, send: Send): Promise<boolean
   }
   const reason = await send(name);
   const success = kind === "mail" ? `accepted by ${channel.sendmail} on` : "sent from";
-  const result = reason === null ? `${success} ${node}` : `FAILED on ${node}: ${harmless(reason)}`;
+  const result = reason === null
+    ? `${success} ${node}`
+    : `FAILED on ${node}: ${sanitizeLogLine(reason)}`;
   printLine(`${name} (${kind}): ${result}`);
   return reason === null;
 }

@@ -10,14 +10,14 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
-import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, hasAgentButInvalidConfig, runtimeDirectory } from "../base/ask_agent.ts";
 import { awaitMove } from "./long_move.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { groupsMeant, isInstance } from "../../config/ties/instances.ts";
+import { groupsNamed, isInstance } from "../../config/ties/instances.ts";
 import { primaryGroupName } from "../../config/ties/shared.ts";
 
 const nodeArgument = optional(argument(nodeName, {
@@ -145,7 +145,7 @@ export async function runMove(
 export async function runUnmove(
   options: GlobalOptions & { readonly group: string },
 ): Promise<number> {
-  await tell(options, { type: "unmove", group: options.group });
+  await sendCommand(options, { type: "unmove", group: options.group });
   printLine(`${options.group} now follows its prefer and failback settings again`);
   return EXIT.done;
 }
@@ -161,19 +161,19 @@ export async function runCleanup(
     if (options.agent) return EXIT.done;
     throw new CommandError("specify a GROUP or --agent", EXIT.usage);
   }
-  await tell(options, { type: "cleanup", group: options.group });
+  await sendCommand(options, { type: "cleanup", group: options.group });
   printLine(`The failures of ${options.group} have been cleared`);
   return EXIT.done;
 }
 
 async function runStop(options: GlobalOptions & { readonly group: string }): Promise<number> {
   const { group } = options;
-  await tell(options, { type: "stop", group });
+  await sendCommand(options, { type: "stop", group });
   printLine(`${group} is stopped. To start it again, run "bascule start ${group}"`);
   const all = await groups(options);
   for (
     const { id }
-      of groupsMeant(all, group)[0]?.resources.filter(({ kind }) => kind === "attachment") ?? []
+      of groupsNamed(all, group)[0]?.resources.filter(({ kind }) => kind === "attachment") ?? []
   ) {
     const volume = id.slice(id.indexOf(":") + 1);
     const { owner, why } = all.find(({ name }) => name === primaryGroupName(volume)) ?? {};
@@ -193,8 +193,8 @@ async function runStop(options: GlobalOptions & { readonly group: string }): Pro
 
 async function runStart(options: GlobalOptions & { readonly group: string }): Promise<number> {
   const { group } = options;
-  await tell(options, { type: "start", group });
-  const owner = groupsMeant(await groups(options), group).filter(({ state }) => state !== "unknown")
+  await sendCommand(options, { type: "start", group });
+  const owner = groupsNamed(await groups(options), group).filter(({ state }) => state !== "unknown")
     .flatMap(({ owner }) => owner ?? []).join(", ");
   printLine(owner ? `${group} is running on ${owner}` : `${group} is running`);
   return EXIT.done;
@@ -202,7 +202,7 @@ async function runStart(options: GlobalOptions & { readonly group: string }): Pr
 
 /** Returns the name of the local node. If the configuration file is invalid, the agent is asked. */
 async function ownName(options: GlobalOptions): Promise<string> {
-  if (!isBrokenUnderAgent(options)) return localNode(openConfig(options), options).name;
+  if (!hasAgentButInvalidConfig(options)) return localNode(openConfig(options), options).name;
   const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
   const { node = status.node } = options;
   return nodeNamed(status.nodes, node)?.name ?? node;
@@ -213,6 +213,6 @@ async function groups(options: GlobalOptions): Promise<readonly GroupStatus[]> {
   return status.groups;
 }
 
-async function tell(options: GlobalOptions, command: OperatorCommand): Promise<void> {
+async function sendCommand(options: GlobalOptions, command: OperatorCommand): Promise<void> {
   await askAgent(runtimeDirectory(options), "POST", "/v1/command", command);
 }

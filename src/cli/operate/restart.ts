@@ -9,7 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { groupMeantOn, groupsMeant } from "../../config/ties/instances.ts";
+import { groupNamedOn, groupsNamed } from "../../config/ties/instances.ts";
 import { AgentRefused, request } from "../../api/client.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
@@ -23,8 +23,8 @@ import { printLine } from "../base/output.ts";
 import { describeAdopted, restartOutcomes } from "./restart_events.ts";
 
 /** How long to wait for the restarted agent and its groups. */
-const PATIENCE = 60_000;
-const LOOK = 100;
+const RESTART_TIMEOUT_MS = 60_000;
+const POLL_INTERVAL_MS = 100;
 
 export const restartCommand = defineCommand(
   "restart",
@@ -66,14 +66,14 @@ export async function runRestart(
   const before = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   await askAgent(directory, "POST", "/v1/command", { type: "restart", group, resource, disconnect })
     .catch(
-      explainAge,
+      explainOldAgent,
     );
   if (group !== undefined) {
     reportGroup(before, group, resource);
     return EXIT.done;
   }
   const began = performance.now();
-  const { outcomes, after } = await untilBack(directory, before, last);
+  const { outcomes, after } = await waitForRestart(directory, before, last);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   printLine(`The agent on ${before.node} was restarted in ${seconds} s`);
   const lost: string[] = [];
@@ -88,9 +88,9 @@ export async function runRestart(
 }
 
 function reportGroup({ node, groups }: StatusDocument, group: string, resource?: string): void {
-  const name = groupMeantOn(groups, group, node)?.name ?? group;
+  const name = groupNamedOn(groups, group, node)?.name ?? group;
   printLine(`${resource ?? name} was restarted on ${node}`);
-  const others = groupsMeant(groups, group).filter((each) =>
+  const others = groupsNamed(groups, group).filter((each) =>
     each.name !== name && each.state === "running"
   ).map(({ owner }) => owner);
   if (others.length === 0) return;
@@ -101,7 +101,7 @@ function reportGroup({ node, groups }: StatusDocument, group: string, resource?:
   );
 }
 
-function explainAge(error: Error): never {
+function explainOldAgent(error: Error): never {
   const { cause } = error;
   if (!(cause instanceof AgentRefused && cause.message.startsWith("command.type"))) throw error;
   throw new CommandError(
@@ -125,7 +125,7 @@ async function allEventsAfter(directory: string, id: number): Promise<JournalEnt
  * Waits until the restarted agent has quorum again and its groups run on some node. Returns the
  * outcome for each group.
  */
-async function untilBack(
+async function waitForRestart(
   directory: string,
   before: StatusDocument,
   lastEvent: number,
@@ -134,7 +134,11 @@ async function untilBack(
     .filter(({ owner, state }) => owner === before.node && state === "running")
     .map(({ name }) => name);
   const events: JournalEntry[] = [];
-  for (const end = performance.now() + PATIENCE; performance.now() < end; await pause(LOOK)) {
+  for (
+    const end = performance.now() + RESTART_TIMEOUT_MS;
+    performance.now() < end;
+    await pause(POLL_INTERVAL_MS)
+  ) {
     const now = await request(directory, "GET", "/v1/status").catch(() => null) as
       | StatusDocument
       | null;
@@ -149,7 +153,9 @@ async function untilBack(
     if (outcomes.keys().every(runs)) return { outcomes, after: now };
   }
   throw new CommandError(
-    `the agent on ${before.node} and its groups have not recovered after ${PATIENCE / 1000} s. ` +
+    `the agent on ${before.node} and its groups have not recovered after ${
+      RESTART_TIMEOUT_MS / 1000
+    } s. ` +
       `Check the agent's log on ${before.node}, and run "bascule status" on another node`,
   );
 }

@@ -23,7 +23,7 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { type Batch, reportBatch, runBatch } from "./simulate_batch.ts";
 import { readWorld, runWorld } from "./simulate_world.ts";
-import { happeningOptions, type Happenings, isWhatIf, runWhatIf } from "./what_if.ts";
+import { isWhatIf, runWhatIf, type WhatIfArguments, whatIfOptions } from "./what_if.ts";
 
 export interface SimulateOptions {
   readonly seed?: number | undefined;
@@ -48,7 +48,7 @@ export interface SimulateOptions {
    * JSON.
    */
   readonly stride?: number | undefined;
-  readonly happenings: Happenings;
+  readonly happenings: WhatIfArguments;
 }
 
 const SEEDS = 200;
@@ -109,7 +109,7 @@ export const simulateCommand = defineCommand(
       description: message`Save a single world and its faults to a file.`,
     })),
     stride: optional(option("--stride", integer({ min: 1 }), { hidden: true })),
-    happenings: happeningOptions,
+    happenings: whatIfOptions,
   }),
   runSimulate,
 );
@@ -119,7 +119,7 @@ export async function runSimulate(options: SimulateOptions & GlobalOptions): Pro
   const { seed, faults, stride, theme, trace, shrink, save, happenings } = options;
   const { seeds = SEEDS, jobs = navigator.hardwareConcurrency } = options;
   const duration = (options.minutes ?? MINUTES) * MINUTE;
-  refuseUseless(options);
+  rejectIneffectiveOptions(options);
   if (isWhatIf(happenings)) return runWhatIf(happenings, { ...options, seed: seed ?? 1 });
   const one = { trace, shrink, save };
   if (faults !== undefined) return runWorld(readWorld(faults), one);
@@ -132,7 +132,7 @@ export async function runSimulate(options: SimulateOptions & GlobalOptions): Pro
 }
 
 /** The modes of the command in which each option has an effect. */
-const USES = {
+const MODES_BY_OPTION = {
   seed: ["--seed N", "what if"],
   trace: ["--seed N", "--faults FILE", "what if"],
   shrink: ["--seed N", "--faults FILE"],
@@ -146,7 +146,7 @@ const USES = {
 } as const;
 
 /** Rejects options that would have no effect, because the user evidently expects something else. */
-function refuseUseless(options: SimulateOptions & GlobalOptions): void {
+function rejectIneffectiveOptions(options: SimulateOptions & GlobalOptions): void {
   const { seed, faults, config, happenings } = options;
   const refuse = (text: string) => {
     throw new CommandError(text, EXIT.usage);
@@ -173,8 +173,8 @@ function refuseUseless(options: SimulateOptions & GlobalOptions): void {
     : faults !== undefined
     ? "--faults FILE"
     : "many";
-  for (const [name, uses] of Object.entries(USES)) {
-    const given = options[name as keyof typeof USES];
+  for (const [name, uses] of Object.entries(MODES_BY_OPTION)) {
+    const given = options[name as keyof typeof MODES_BY_OPTION];
     if (given === undefined || given === false || Array.isArray(given) && !given.length) continue;
     if ((uses as readonly string[]).includes(mode)) continue;
     refuse(

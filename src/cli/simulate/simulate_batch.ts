@@ -30,13 +30,13 @@ export interface Batch {
  * A world is assumed to be in an endless loop after this much real time, plus the following
  * fraction of its simulated duration.
  */
-const PATIENCE = 60_000;
-const PATIENCE_SHARE = 0.2;
+const BASE_TIMEOUT_MS = 60_000;
+const TIMEOUT_FRACTION = 0.2;
 /**
  * If this many consecutive seeds lack the requested faults, the combination is considered
  * impossible.
  */
-const RARE = 100_000;
+const MAX_SKIPPED_SEEDS = 100_000;
 
 /**
  * Runs the worlds; `count` is called with each outcome, without its list of faults. A world that hangs or
@@ -58,7 +58,7 @@ function seedsOf({ seeds, from, duration, theme, with: faults = [] }: Batch): nu
   for (let seed = from; found.length < seeds; seed++) {
     const { weights } = drawWorld(seed, duration, theme);
     if (faults.every((name) => weights[name] > 0)) found.push(seed);
-    else if (seed - (found.at(-1) ?? from) > RARE) {
+    else if (seed - (found.at(-1) ?? from) > MAX_SKIPPED_SEEDS) {
       throw new CommandError(
         `no world has ${faults.join(" and ")} together. Remove one of them`,
         EXIT.usage,
@@ -106,7 +106,7 @@ async function runProcess(
   first: number,
   count: (outcome: Outcome) => void,
 ): Promise<number> {
-  const patience = limit ?? PATIENCE + PATIENCE_SHARE * duration;
+  const timeoutMs = limit ?? BASE_TIMEOUT_MS + TIMEOUT_FRACTION * duration;
   const [program, ...before] = self;
   const end = new AbortController();
   const child = new Deno.Command(program!, {
@@ -125,13 +125,13 @@ async function runProcess(
   }).spawn();
   let next = first;
   let rest = "";
-  let timer = setTimeout(() => end.abort(), patience);
+  let timer = setTimeout(() => end.abort(), timeoutMs);
   for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
     const lines = (rest + text).split("\n");
     rest = lines.pop()!;
     for (const line of lines) {
       clearTimeout(timer);
-      timer = setTimeout(() => end.abort(), patience);
+      timer = setTimeout(() => end.abort(), timeoutMs);
       next += jobs;
       count(JSON.parse(line) as Outcome);
     }
@@ -141,7 +141,7 @@ async function runProcess(
   if (next >= worlds.length) return next;
   const seed = worlds[next]!;
   const violation = end.signal.aborted
-    ? `the simulation did not finish within ${patience / 1000} s of real time`
+    ? `the simulation did not finish within ${timeoutMs / 1000} s of real time`
     : `exception: ${program} ended with ${signal ?? `code ${code}`}; see the error above`;
   count(unfinished(seed, violation));
   return next + jobs;

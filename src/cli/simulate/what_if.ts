@@ -21,7 +21,7 @@ import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 
 /** The values of the what-if options, by the kind of event. */
-export type Happenings = Readonly<Record<Happening, readonly string[]>> & {
+export type WhatIfArguments = Readonly<Record<Happening, readonly string[]>> & {
   readonly until?: string | undefined;
 };
 
@@ -44,30 +44,30 @@ const BRIEF: Readonly<Record<Happening, string>> = {
   cleanup: "Clear the failures of a group.",
 };
 
-function happening(kind: Happening) {
+function whatIfOption(kind: Happening) {
   return multiple(option(`--${kind}`, string({ metavar: HAPPENINGS[kind] }), {
     description: message`${text(BRIEF[kind])}`,
   }));
 }
 
 /** The parser of the what-if options. */
-export const happeningOptions = object(
+export const whatIfOptions = object(
   "What-if options for your own configuration (TIME is a duration such as 5s)",
   {
-    crash: happening("crash"),
-    power: happening("power"),
-    stop: happening("stop"),
-    restart: happening("restart"),
-    cut: happening("cut"),
-    heal: happening("heal"),
-    unplug: happening("unplug"),
-    pause: happening("pause"),
-    freeze: happening("freeze"),
-    "fail-disk": happening("fail-disk"),
-    standby: happening("standby"),
-    unstandby: happening("unstandby"),
-    move: happening("move"),
-    cleanup: happening("cleanup"),
+    crash: whatIfOption("crash"),
+    power: whatIfOption("power"),
+    stop: whatIfOption("stop"),
+    restart: whatIfOption("restart"),
+    cut: whatIfOption("cut"),
+    heal: whatIfOption("heal"),
+    unplug: whatIfOption("unplug"),
+    pause: whatIfOption("pause"),
+    freeze: whatIfOption("freeze"),
+    "fail-disk": whatIfOption("fail-disk"),
+    standby: whatIfOption("standby"),
+    unstandby: whatIfOption("unstandby"),
+    move: whatIfOption("move"),
+    cleanup: whatIfOption("cleanup"),
     until: optional(option("--until", string({ metavar: "TIME" }), {
       description:
         message`End the simulation at this time. Default: 30 times deadtime after the last event.`,
@@ -76,7 +76,7 @@ export const happeningOptions = object(
 );
 
 /** Whether any what-if option was given. */
-export function isWhatIf(happenings: Happenings): boolean {
+export function isWhatIf(happenings: WhatIfArguments): boolean {
   return Object.values(happenings).some((each) => typeof each === "string" || each?.length);
 }
 
@@ -85,7 +85,7 @@ export function isWhatIf(happenings: Happenings): boolean {
  * violated.
  */
 export function runWhatIf(
-  happenings: Happenings,
+  happenings: WhatIfArguments,
   options: GlobalOptions & { readonly seed: number; readonly trace: boolean },
 ): number {
   const config = openConfig(options);
@@ -132,7 +132,7 @@ export function runWhatIf(
   return EXIT.failed;
 }
 
-function faultsOf(happenings: Happenings, options: GlobalOptions) {
+function faultsOf(happenings: WhatIfArguments, options: GlobalOptions) {
   const config = openConfig(options);
   try {
     return (Object.keys(HAPPENINGS) as Happening[]).flatMap((kind) =>

@@ -9,7 +9,7 @@ import { askAgent } from "../base/ask_agent.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { findVolume } from "../volume/volume.ts";
-import { type Place, placeOf } from "../volume/volume_device.ts";
+import { locateVolume, type VolumeLocation } from "../volume/volume_device.ts";
 
 /** A volume that has a snapshot store on the local node. */
 export interface Subject {
@@ -134,8 +134,8 @@ export function consistency({ frozen }: SnapshotLabel): string {
 /** Throws a {@linkcode CommandError} if another node serves the volume. */
 export async function servedHere(
   { config, node, volume: { name: volume } }: Subject,
-): Promise<Place> {
-  const place = await placeOf(config, volume);
+): Promise<VolumeLocation> {
+  const place = await locateVolume(config, volume);
   const { group } = place;
   if (group.owner !== null && group.owner !== node) {
     throw new CommandError(

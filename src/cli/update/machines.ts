@@ -4,7 +4,7 @@ import { forEachLine } from "../../resource/process/output/lines.ts";
 import { CommandError } from "../base/exit.ts";
 import { printLine } from "../base/output.ts";
 import {
-  lastWords,
+  lastErrorLine,
   markedPart,
   printMarked,
   SSH_FAILED,
@@ -37,7 +37,7 @@ export class Machines {
     if (configured === undefined) {
       throw new CommandError(`${node} is not in the configuration file`);
     }
-    const remote = await RemoteNode.reach(configured, this.#ssh).catch((error) => {
+    const remote = await RemoteNode.connect(configured, this.#ssh).catch((error) => {
       throw error instanceof CommandError ? new CommandError(`${node}: ${error.message}`) : error;
     });
     await remote.close();
@@ -67,7 +67,7 @@ export class Machines {
   async reboot(node: string): Promise<void> {
     const { code, stderr } = await (await this.#start(node, ["systemctl", "reboot"])).output();
     if (code === 0 || code === SSH_FAILED) return;
-    const reason = lastWords(new TextDecoder().decode(stderr));
+    const reason = lastErrorLine(new TextDecoder().decode(stderr));
     throw new CommandError(`"systemctl reboot" failed on ${node}: ${reason}`);
   }
 

@@ -19,7 +19,7 @@ export interface Remaining {
 }
 
 /** Problems that end without an administrator, however long that takes. */
-const PASSING = ["resync-running", "group-in-transition"];
+const TRANSIENT_PROBLEMS = ["resync-running", "group-in-transition"];
 
 /** The nodes that are not `done`, in the order in which they are to be updated. */
 export function remainingNodes(status: StatusDocument, done: readonly string[]): Remaining[] {
@@ -64,6 +64,6 @@ export function strandedGroup(status: StatusDocument, node: string): GroupStatus
 }
 
 /** Whether it is worth waiting for all of these problems without a time limit. */
-export function arePassing(problems: readonly Problem[]): boolean {
-  return problems.every(({ code }) => PASSING.includes(code));
+export function areTransient(problems: readonly Problem[]): boolean {
+  return problems.every(({ code }) => TRANSIENT_PROBLEMS.includes(code));
 }

@@ -1,7 +1,7 @@
 /** Stores how far a rolling update has come, so that it can continue after a failure or a reboot. */
 import { writeFileAtomically } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../base/exit.ts";
-import { reasonOf, statIfThere } from "../base/file_errors.ts";
+import { reasonOf, statIfExists } from "../base/file_errors.ts";
 
 /** The steps for one node, in order. */
 export const STEPS = ["standby", "run", "reboot", "rejoin"] as const;
@@ -50,7 +50,7 @@ export class ProgressFile implements Disposable {
 
   /** Returns the progress of an unfinished update, or null. */
   read(): Progress | null {
-    if (statIfThere(this.#path) === undefined) return null;
+    if (statIfExists(this.#path) === undefined) return null;
     try {
       const { began, done, current } = JSON.parse(Deno.readTextFileSync(this.#path)) as Progress;
       if (Array.isArray(done) && (current === null || STEPS.includes(current.step))) {
@@ -69,7 +69,7 @@ export class ProgressFile implements Disposable {
 
   /** The update is complete. */
   remove(): void {
-    if (statIfThere(this.#path) !== undefined) Deno.removeSync(this.#path);
+    if (statIfExists(this.#path) !== undefined) Deno.removeSync(this.#path);
   }
 
   [Symbol.dispose](): void {

@@ -7,7 +7,7 @@
 import type { Problem } from "../../status/health_types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";
-import { arePassing, obstacles, remainingNodes, strandedGroup } from "./plan.ts";
+import { areTransient, obstacles, remainingNodes, strandedGroup } from "./plan.ts";
 import type { Current, Progress } from "./progress_file.ts";
 
 /** Milliseconds between two reports of a wait that differ only in a countdown or a percentage. */
@@ -188,7 +188,7 @@ export class Rollout {
         [said, saidAt] = [text, ports.now()];
         ports.say(`Waiting: ${text}`);
       }
-      if (problems !== null && arePassing(problems)) since = ports.now();
+      if (problems !== null && areTransient(problems)) since = ports.now();
       if (ports.now() - since < this.#settings.timeout) continue;
       throw new CommandError(
         `the cluster has not become healthy in time: ${text.replace(/\.$/, "")}`,

@@ -22,7 +22,7 @@ import { printLine } from "../base/output.ts";
 import { type SshOptions, sshOptions } from "../base/ssh.ts";
 import { confirm, yesOption } from "../operate/by_hand.ts";
 import { Machines } from "./machines.ts";
-import { arePassing, obstacles, remainingNodes } from "./plan.ts";
+import { areTransient, obstacles, remainingNodes } from "./plan.ts";
 import { type Progress, ProgressFile } from "./progress_file.ts";
 import { NodeNeeded, Rollout, type RolloutPorts } from "./rollout.ts";
 
@@ -112,7 +112,7 @@ function durationOf(option: string, text: string): number {
 async function prepare(runtime: string, machines: Machines): Promise<void> {
   const status = await askAgent(runtime, "GET", "/v1/status") as StatusDocument;
   const problems = obstacles(status, null);
-  const lines = arePassing(problems) ? [] : problems.map(({ summary }) => summary);
+  const lines = areTransient(problems) ? [] : problems.map(({ summary }) => summary);
   // A healthy cluster may still be configured so that a group has no other node.
   for (const { group, stoppedBy } of problems.length > 0 ? [] : reportedHealth(status).failover) {
     const { node } = stoppedBy.find(({ kind }) => kind === "node") ?? {};

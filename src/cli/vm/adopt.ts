@@ -30,7 +30,7 @@ import { type Adoption, nextSteps, planLines } from "./adoption_text.ts";
 import { inspectDomain, undefine } from "./persistent_domain.ts";
 
 /** How long libvirt may take for each phase, in milliseconds. */
-const PATIENCE = 120_000;
+const TIMEOUT_MS = 120_000;
 
 export const vmAdoptCommand = defineCommand(
   "adopt",
@@ -89,7 +89,7 @@ async function planOf(options: AdoptOptions): Promise<Adoption> {
   if (xml.startsWith("/etc/libvirt/")) {
     throw new Error(`${xml} is in a directory of libvirt. Specify another file with --xml`);
   }
-  const original = await withTimeout(PATIENCE, (signal) => inspectDomain(name, signal));
+  const original = await withTimeout(TIMEOUT_MS, (signal) => inspectDomain(name, signal));
   const lasting = await withLastingTpm(original.text);
   const host = options.node ?? Deno.hostname();
   const contents = original.files.map(({ bytes }) => bytes);
@@ -112,5 +112,5 @@ async function carryOut(plan: Adoption): Promise<void> {
   for (const { path, bytes } of original.files) await putFile(`${backup}/${basename(path)}`, bytes);
   await Deno.mkdir(resolve(xml, ".."), { recursive: true });
   await putFile(xml, encoder.encode(text));
-  await withTimeout(PATIENCE, (signal) => undefine(name, original, signal));
+  await withTimeout(TIMEOUT_MS, (signal) => undefine(name, original, signal));
 }

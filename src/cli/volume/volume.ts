@@ -17,7 +17,7 @@ import { AgentUnreachable, request } from "../../api/client.ts";
 import { reportedHealth } from "../../status/health/health.ts";
 import { progressLines } from "../../status/progress.ts";
 import type { StatusDocument, VolumeStatus } from "../../status/types.ts";
-import { askAgent, isBrokenUnderAgent, runtimeDirectory } from "../base/ask_agent.ts";
+import { askAgent, hasAgentButInvalidConfig, runtimeDirectory } from "../base/ask_agent.ts";
 import { confirm } from "../operate/by_hand.ts";
 import { defineCommand } from "../base/command.ts";
 import { exposureOf } from "../check/disk_exposure.ts";
@@ -158,7 +158,7 @@ export async function runVolumeStatus(
     readonly json: boolean | undefined;
   },
 ): Promise<number> {
-  if (isBrokenUnderAgent(options)) {
+  if (hasAgentButInvalidConfig(options)) {
     const status = await askAgent(runtimeDirectory(options), "GET", "/v1/status") as StatusDocument;
     const known = status.volumes.filter(({ name }) => name === (options.volume ?? name));
     if (known.length > 0) {

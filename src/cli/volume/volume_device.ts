@@ -22,17 +22,17 @@ import { upToDateNames } from "../../status/health/survey.ts";
 
 /** The polling interval, the delay before a wait is reported, and the timeout, in milliseconds. */
 const INTERVAL = 250;
-const QUIET = 3_000;
-const PATIENCE = 300_000;
+const REPORT_DELAY_MS = 3_000;
+const TIMEOUT_MS = 300_000;
 /**
  * On other nodes, a start that is about to fail looks like a running group for at most this long.
  */
 const FAILS_WITHIN = 15_000;
 /** If the group still fails after this many cleanups, the cause is not its mount. */
-const CLEANUPS = 2;
+const MAX_CLEANUPS = 2;
 
 /** Where a volume is currently served, as the local agent sees it. */
-export interface Place {
+export interface VolumeLocation {
   readonly node: string;
   readonly group: GroupStatus;
   /** The volume's block device on the local node, if it has one. */
@@ -45,7 +45,7 @@ export interface Place {
 export type Work = (device: string, stillOurs: () => Promise<void>) => Promise<void>;
 
 /** Asks the agent where a volume is. */
-export async function placeOf(config: Config, name: string): Promise<Place> {
+export async function locateVolume(config: Config, name: string): Promise<VolumeLocation> {
   const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
   const of = config.groups.find(({ resources }) =>
     resources.some((each) => each.kind === "volume" && each.volume === name)
@@ -78,7 +78,7 @@ export async function withUnmountedDevice(
   name: string,
   work: Work,
 ): Promise<void> {
-  await checkAskable(config, name);
+  await checkDeviceAccess(config, name);
   const { shared } = findVolume(config, name);
   // The start of a shared volume's user must run to its end, so this lock excludes only other commands.
   using hold = holdMount(config.paths.runtime, shared ? primaryGroupName(name) : name);
@@ -100,7 +100,7 @@ async function workOnDevice(
     throw new CommandError(`nothing was done to volume ${name}: ${error.message}`);
   });
   await work(device, async () => {
-    const now = await placeOf(config, name);
+    const now = await locateVolume(config, name);
     if (now.device === device && now.group.epoch === group.epoch) return;
     throw new CommandError(
       `nothing was done, because group ${group.name} was stopped in the ` +
@@ -111,7 +111,7 @@ async function workOnDevice(
   if (Object.keys(group.failed ?? {}).length > 0) await cleanUp(config, group);
 }
 
-async function checkAskable(config: Config, name: string): Promise<void> {
+async function checkDeviceAccess(config: Config, name: string): Promise<void> {
   const { device, replicas } = findVolume(config, name);
   if (device === undefined) {
     throw new CommandError(
@@ -131,7 +131,7 @@ async function checkAskable(config: Config, name: string): Promise<void> {
         'through it. Run "systemctl start bascule" on every node, then run the command again',
     );
   }
-  const { node } = await placeOf(config, name);
+  const { node } = await locateVolume(config, name);
   const nodes = replicas.map((replica) => replica.node);
   if (nodes.includes(node)) return;
   throw new CommandError(
@@ -146,24 +146,24 @@ async function awaitDevice(
 ): Promise<{ device: string; group: GroupStatus }> {
   const configured = mountOf(config.groups, name);
   const began = performance.now();
-  for (let cleanups = 0, told = "", idle = began;; await pause(INTERVAL)) {
-    const { node, group, device, upToDate } = await placeOf(config, name);
+  for (let cleanups = 0, lastReported = "", idle = began;; await pause(INTERVAL)) {
+    const { node, group, device, upToDate } = await locateVolume(config, name);
     // Other nodes can attach a shared volume until the group of its Primary has stopped.
     const runs = group.state === "running" && !findVolume(config, name).shared;
     // The configuration file may already name a mount that has not been pushed.
     const mount = group.resources.some(({ id }) => id === configured?.id) ? configured : undefined;
     if (isStoppedByOperator(group) && group.owner !== null) {
-      if (group.owner !== node) throw new CommandError(whyTaken(name, { node, group }, mount));
+      if (group.owner !== node) throw new CommandError(whyVolumeBusy(name, { node, group }, mount));
       if (device !== undefined) return { device, group };
     }
     if (device !== undefined && (mount ? hold.isHeeded() : runs)) return { device, group };
     if (!runs || group.failed?.[group.owner ?? ""] !== undefined) idle = performance.now();
     else if (group.owner === node || performance.now() - idle > FAILS_WITHIN) {
-      throw new CommandError(whyTaken(name, { node, group }, mount));
+      throw new CommandError(whyVolumeBusy(name, { node, group }, mount));
     }
     const failure = group.failed?.[node];
     if (failure !== undefined) {
-      if (++cleanups > CLEANUPS) throw new CommandError(whyFailed(group, failure));
+      if (++cleanups > MAX_CLEANUPS) throw new CommandError(whyFailed(group, failure));
       await cleanUp(config, group);
     }
     const reason = upToDate.length > 0 && !upToDate.includes(node)
@@ -171,14 +171,14 @@ async function awaitDevice(
         `${upToDate.join(" or ")}`
       : group.reason ?? group.state;
     const waited = performance.now() - began;
-    if (waited > PATIENCE) {
+    if (waited > TIMEOUT_MS) {
       throw new CommandError(
         `volume ${name} did not become available on ` +
-          `${node} within ${PATIENCE / 1000} s: ${reason}`,
+          `${node} within ${TIMEOUT_MS / 1000} s: ${reason}`,
       );
     }
-    if (waited > QUIET && reason !== told) {
-      printError(`waiting for volume ${name}: ${told = reason}`);
+    if (waited > REPORT_DELAY_MS && reason !== lastReported) {
+      printError(`waiting for volume ${name}: ${lastReported = reason}`);
     }
   }
 }
@@ -197,9 +197,9 @@ function whyFailed({ name }: GroupStatus, failure: string): string {
  * Explains why the volume of a running group is unavailable. Only the active node knows whether it
  * is mounted.
  */
-export function whyTaken(
+export function whyVolumeBusy(
   volume: string,
-  { node, group }: Pick<Place, "node" | "group">,
+  { node, group }: Pick<VolumeLocation, "node" | "group">,
   mount: MountResource | undefined,
 ): string {
   const { name, owner, resources } = group;

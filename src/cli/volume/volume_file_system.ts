@@ -32,15 +32,15 @@ import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { findVolume } from "./volume.ts";
-import { placeOf, withUnmountedDevice } from "./volume_device.ts";
+import { locateVolume, withUnmountedDevice } from "./volume_device.ts";
 
 /** How long to wait for the kernel's device to report the volume's new size. */
-const GROWTH_PATIENCE = 60_000;
+const GROWTH_TIMEOUT_MS = 60_000;
 /**
  * The number of initial bytes that are checked for data. Every file system stores more than its
  * superblock in them.
  */
-const BEGINNING = 32 << 20;
+const BLANK_CHECK_BYTES = 32 << 20;
 /** OCFS2 gets journals for this many more nodes than its group has. */
 const SPARE_SLOTS = 2;
 
@@ -130,7 +130,7 @@ async function refuseContent(name: string, device: string): Promise<void> {
         "data on all replicas, add --force",
     );
   }
-  const beginning = readAt(device, 0, BEGINNING);
+  const beginning = readAt(device, 0, BLANK_CHECK_BYTES);
   if (Buffer.alloc(beginning.length).equals(beginning)) return;
   throw new CommandError(
     `volume ${name} holds unrecognized data, so it was not formatted. If it had a file ` +
@@ -173,7 +173,7 @@ async function runVolumeFsck(
  * resized either
  */
 export async function planGrowth(config: Config, name: string): Promise<() => Promise<void>> {
-  const { device, group, node } = await placeOf(config, name);
+  const { device, group, node } = await locateVolume(config, name);
   const mount = (await mountTable()).find(({ source }) => source === device);
   const tools = toolsOf(mount?.type);
   if (device === undefined || mount === undefined || tools === undefined) {
@@ -187,10 +187,14 @@ export async function planGrowth(config: Config, name: string): Promise<() => Pr
   }
   return async () => {
     const { size } = findVolume(config, name);
-    for (const end = performance.now() + GROWTH_PATIENCE; sizeOf(device) < size; await pause(100)) {
+    for (
+      const end = performance.now() + GROWTH_TIMEOUT_MS;
+      sizeOf(device) < size;
+      await pause(100)
+    ) {
       if (performance.now() < end) continue;
       throw new CommandError(
-        `${device} did not grow within ${GROWTH_PATIENCE / 1000} s. Check ` +
+        `${device} did not grow within ${GROWTH_TIMEOUT_MS / 1000} s. Check ` +
           '"bascule events", then run the command again',
       );
     }
@@ -208,7 +212,7 @@ async function clusterLocks(
 ): Promise<AsyncDisposable | null> {
   const settings = mountOf(config.groups, name)?.ocfs2;
   if (settings === undefined) return null;
-  const { node } = await placeOf(config, name);
+  const { node } = await locateVolume(config, name);
   if (!settings.nodes.some((each) => each.name === node)) {
     throw new CommandError(
       `${node} needs a number to run the OCFS2 tools. Add it to nodes in [ocfs2]`,
@@ -233,9 +237,13 @@ async function typeOn(device: string): Promise<string> {
   return new TextDecoder().decode(stdout).trim();
 }
 
-async function runTool(command: readonly string[], from: string, sound = 0): Promise<void> {
+async function runTool(
+  command: readonly string[],
+  from: string,
+  maxSuccessCode = 0,
+): Promise<void> {
   const { code } = await spawn(command, from, "inherit").status;
-  if (code > sound) {
+  if (code > maxSuccessCode) {
     throw new CommandError(`${command[0]} exited with code ${code}. See its output above`);
   }
 }

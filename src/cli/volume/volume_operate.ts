@@ -29,7 +29,7 @@ export const volumeConnectCommand = defineCommand(
   message`Reconnect the replica on this node to the other replica immediately.`,
   object({ volume }),
   async (options) => {
-    await tell(options, "connect");
+    await sendOperation(options, "connect");
     printLine(`volume ${options.volume}: reconnecting. "bascule volume status" shows the result`);
     return EXIT.done;
   },
@@ -40,7 +40,7 @@ export const volumeDisconnectCommand = defineCommand(
   message`Stop replication on this node until you run "bascule volume connect" or restart the agent.`,
   object({ volume }),
   async (options) => {
-    await tell(options, "disconnect");
+    await sendOperation(options, "disconnect");
     printLine(
       `volume ${options.volume}: disconnected. Writes are not replicated until you run ` +
         `"bascule volume connect ${options.volume}" on this node`,
@@ -102,7 +102,7 @@ export async function runDiscard(
       `with the data of ${peer}?`;
     confirm(question, options.yes === true);
   }
-  await tell(options, "discard");
+  await sendOperation(options, "discard");
   printLine(
     `volume ${name}: the changes on ${node} are discarded. The resync from ${peer} ` +
       "starts within seconds",
@@ -124,7 +124,7 @@ export async function runAccept(
     );
     confirm(`Accept the disk of ${node} as it is?`, options.yes === true);
   }
-  await tell(options, "accept");
+  await sendOperation(options, "accept");
   printLine(`volume ${name}: the disk of ${node} is accepted; "bascule status" shows the result`);
   return EXIT.done;
 }
@@ -142,18 +142,18 @@ export async function runVerify(
   }
   const name = options.volume;
   if (options.cancel === true) {
-    await tell(options, "verify-cancel");
+    await sendOperation(options, "verify-cancel");
     printLine(`volume ${name}: verification cancelled`);
     return EXIT.done;
   }
-  await tell(options, options.repair === true ? "verify-repair" : "verify");
+  await sendOperation(options, options.repair === true ? "verify-repair" : "verify");
   printLine(
     `volume ${name}: verification started. "bascule volume status ${name}" shows its progress`,
   );
   return EXIT.done;
 }
 
-async function tell(
+async function sendOperation(
   options: GlobalOptions & { readonly volume: string },
   what: VolumeOperation,
 ): Promise<void> {

@@ -23,12 +23,12 @@ import { planGrowth } from "./volume_file_system.ts";
 
 /** The polling interval and the timeout, in milliseconds. */
 const INTERVAL = 100;
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 /**
  * An obstacle is reported only after this long, because other nodes may still be applying the
  * configuration.
  */
-const PERSISTS = 3000;
+const PROBLEM_GRACE_MS = 3000;
 
 export const volumeResizeCommand = defineCommand(
   "resize",
@@ -63,7 +63,7 @@ export async function runVolumeResize(
   }
   const command = { type: "volume", volume: name, what: "resize" };
   await askAgent(directory, "POST", "/v1/command", command);
-  for (let waited = 0, against = 0; waited < PATIENCE; waited += INTERVAL) {
+  for (let waited = 0, blockedMs = 0; waited < TIMEOUT_MS; waited += INTERVAL) {
     const { volumes } = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
     const found = volumes.find((volume) => volume.name === name);
     // The status of a replica that is not open shows the configured size.
@@ -81,12 +81,12 @@ export async function runVolumeResize(
       : found?.growth === undefined
       ? 'the agent on this node has not applied the new configuration yet. Check "bascule status"'
       : found.growth.problem;
-    against = problem === null ? 0 : against + INTERVAL;
-    if (against > PERSISTS) throw new CommandError(`volume ${name}: ${problem}`);
+    blockedMs = problem === null ? 0 : blockedMs + INTERVAL;
+    if (blockedMs > PROBLEM_GRACE_MS) throw new CommandError(`volume ${name}: ${problem}`);
     await sleep(INTERVAL);
   }
   throw new CommandError(
-    `volume ${name}: the resize has not finished after ${PATIENCE / 1000} s and continues in ` +
+    `volume ${name}: the resize has not finished after ${TIMEOUT_MS / 1000} s and continues in ` +
       `the background. Run "bascule volume status ${name}" on the active node to see its ` +
       "progress and the reason for any delay",
   );

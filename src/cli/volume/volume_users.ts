@@ -11,7 +11,7 @@ import { printError } from "../base/output.ts";
 
 /** The polling interval and the timeout, in milliseconds. */
 const INTERVAL = 500;
-const PATIENCE = 300_000;
+const TIMEOUT_MS = 300_000;
 /** On other nodes, a start that is about to fail looks like a running group for at most this long. */
 const FAILS_WITHIN = 15_000;
 
@@ -27,7 +27,7 @@ export async function withUsersStopped(
   work: () => Promise<void>,
 ): Promise<void> {
   const { users, status } = await whenNotRunning(config, volume);
-  const tell = (type: string, group: string) =>
+  const sendCommand = (type: string, group: string) =>
     askAgent(config.paths.runtime, "POST", "/v1/command", { type, group });
   const group = writtenName(users[0]?.name ?? primaryGroupName(volume));
   const wanted = users.filter((each) => !isStoppedByOperator(each));
@@ -38,13 +38,13 @@ export async function withUsersStopped(
   }
   let hasStarted = true;
   try {
-    await tell("stop", group);
+    await sendCommand("stop", group);
     await work();
-    if (users.some(hasFailed)) await tell("cleanup", group);
+    if (users.some(hasFailed)) await sendCommand("cleanup", group);
   } finally {
     await Promise.all(
       wanted.map((each) =>
-        tell("start", each.name).catch((error) => {
+        sendCommand("start", each.name).catch((error) => {
           printError(error.message);
           hasStarted &&= isAbsent(status, each);
         })
@@ -76,7 +76,7 @@ async function whenNotRunning(
 ): Promise<{ users: GroupStatus[]; status: StatusDocument }> {
   const names = usersOf(groups, volume).map(({ name }) => name);
   const began = performance.now();
-  for (let idle = began, told = "";; await pause(INTERVAL)) {
+  for (let idle = began, lastReported = "";; await pause(INTERVAL)) {
     const status = await askAgent(paths.runtime, "GET", "/v1/status") as StatusDocument;
     const users = status.groups.filter(({ name }) => names.includes(name));
     const running = users.find(({ state, owner, failed }) =>
@@ -100,11 +100,13 @@ async function whenNotRunning(
     const reason = `${pending.name} is ${pending.state}${
       pending.reason ? ` (${pending.reason})` : ""
     }`;
-    if (performance.now() - began > PATIENCE) {
+    if (performance.now() - began > TIMEOUT_MS) {
       throw new CommandError(
-        `volume ${volume} did not become available within ${PATIENCE / 1000} s: ${reason}`,
+        `volume ${volume} did not become available within ${TIMEOUT_MS / 1000} s: ${reason}`,
       );
     }
-    if (reason !== told) printError(`waiting for volume ${volume}: ${told = reason}`);
+    if (reason !== lastReported) {
+      printError(`waiting for volume ${volume}: ${lastReported = reason}`);
+    }
   }
 }

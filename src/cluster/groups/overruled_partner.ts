@@ -5,7 +5,7 @@
  * of higher priority, that partner would stay down. It therefore starts regardless, provided that the
  * other group can follow. The owner learns of the start from the other voters and releases its group.
  */
-import { type Claim, place } from "../../config/ties/placement.ts";
+import { place, type PlacementRequest } from "../../config/ties/placement.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import { answers } from "../state/peer_state.ts";
 import { gatherFacts, gatherStanding } from "./facts.ts";
@@ -15,8 +15,9 @@ import { ableNodes } from "./whereabouts.ts";
 const PATIENCE = 5;
 
 /** The groups on unresponsive nodes that lose their place. The claims are in order of priority. */
-export function overruledAmong(state: ClusterState, claims: readonly Claim[]): string[] {
-  const isStranded = ({ at }: Claim) => at !== undefined && silenceOf(state, at) !== null;
+export function overruledAmong(state: ClusterState, claims: readonly PlacementRequest[]): string[] {
+  const isStranded = ({ at }: PlacementRequest) =>
+    at !== undefined && silenceOf(state, at) !== null;
   return claims.filter((claim, rank) =>
     isStranded(claim) && claims.slice(0, rank).some((superior) => {
       if (!claim.partners.includes(superior.name)) return false;
@@ -27,13 +28,13 @@ export function overruledAmong(state: ClusterState, claims: readonly Claim[]): s
 }
 
 /** The claim that a group would have if it were not running. */
-export function unplaced(state: ClusterState, claim: Claim): Claim {
+export function unplaced(state: ClusterState, claim: PlacementRequest): PlacementRequest {
   const nodes = ableNodes(gatherFacts(state, state.groups.get(claim.name)!));
   return { ...claim, nodes, at: undefined };
 }
 
 /** Whether `node` has had its time to start the group, and has the same constraints as this node. */
-function isOverdue(state: ClusterState, { name }: Claim, node: string): boolean {
+function isOverdue(state: ClusterState, { name }: PlacementRequest, node: string): boolean {
   const { hash } = state.config;
   const { freeFor } = gatherStanding(state, state.groups.get(name)!);
   return (state.membership.peers.get(node)!.heartbeat?.configHash ?? hash) === hash &&
@@ -43,8 +44,8 @@ function isOverdue(state: ClusterState, { name }: Claim, node: string): boolean 
 /** Whether a responsive node has room for a group and for all of its partners that run on `node`. */
 function canLead(
   state: ClusterState,
-  claims: readonly Claim[],
-  leader: Claim,
+  claims: readonly PlacementRequest[],
+  leader: PlacementRequest,
   node: string,
 ): boolean {
   const followers = claims.slice(claims.indexOf(leader))

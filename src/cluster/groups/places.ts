@@ -4,7 +4,7 @@
  */
 import { factsOf, lostNetworks, nodeObjection } from "../ownership/candidates.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
-import { type Claim, place, type Places } from "../../config/ties/placement.ts";
+import { place, type PlacementRequest, type Places } from "../../config/ties/placement.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
@@ -24,7 +24,11 @@ export function occupiedBy(state: ClusterState, group: Group): string | undefine
 }
 
 /** Where the group and those tied to it belong; `supposed`: if this were so of the group. */
-export function placesAround(state: ClusterState, group: Group, supposed?: Partial<Claim>): Places {
+export function placesAround(
+  state: ClusterState,
+  group: Group,
+  supposed?: Partial<PlacementRequest>,
+): Places {
   const claims = claimsAround(state, group).map((each) => ({
     ...each,
     ...(each.name === group.config.name && supposed),
@@ -36,7 +40,7 @@ export function placesAround(state: ClusterState, group: Group, supposed?: Parti
 }
 
 /** `isFixed`: the constraints cannot move the group. `isOverruled`: see `overruled_partner.ts`. */
-type GroupClaim = Claim & { readonly isFixed: boolean; readonly isOverruled?: boolean };
+type GroupClaim = PlacementRequest & { readonly isFixed: boolean; readonly isOverruled?: boolean };
 
 /** The claims of a group and of those that are placed with it, in order of priority. */
 export function claimsAround(state: ClusterState, { ties }: Group): GroupClaim[] {

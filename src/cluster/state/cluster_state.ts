@@ -1,6 +1,6 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
 import { attachedVolumes } from "../../config/ties/shared.ts";
-import { relatedGroups, tiesOf } from "../../config/ties/ties.ts";
+import { constraintsOf, relatedGroups } from "../../config/ties/ties.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import type { ClusterEffect } from "../../protocol/events.ts";
 import type {
@@ -259,7 +259,7 @@ export function configureGroups(
   for (const config of all.groups) {
     const register = groupRegister(config.name);
     const volumes = volumesOf(config, all.volumes);
-    const ties = tiesOf(all.groups, config.name);
+    const ties = constraintsOf(all.groups, config.name);
     const group = groups.get(config.name);
     if (group !== undefined) Object.assign(group, { config, volumes, ties });
     else {

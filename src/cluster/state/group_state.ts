@@ -1,6 +1,6 @@
 /** This node's state for one group. */
 import type { Places } from "../../config/ties/placement.ts";
-import type { Ties } from "../../config/ties/ties.ts";
+import type { Constraints } from "../../config/ties/ties.ts";
 import type { Decision } from "../../protocol/decision.ts";
 import type { GroupRecord, NodeIncarnation, RegisterName } from "../../protocol/messages.ts";
 import type { Arrival, Departure } from "./migration_state.ts";
@@ -41,7 +41,7 @@ export interface Search {
 export interface Group {
   config: GroupConfig;
   volumes: readonly VolumeConfig[];
-  ties: Ties;
+  ties: Constraints;
   /** The groups that are reviewed for an event of this group, including itself. */
   related: readonly string[];
   /** Its own volumes, and the shared volumes that it attaches. */
@@ -146,7 +146,7 @@ export function createGroup(
   config: GroupConfig,
   volumes: readonly VolumeConfig[],
   register: RegisterName,
-  ties: Ties,
+  ties: Constraints,
 ): Group {
   return {
     config,

@@ -3,12 +3,12 @@ import type { Problems } from "../syntax/problem.ts";
 import type { Field, TableReader } from "../syntax/schema.ts";
 import { instanceName } from "../ties/instances.ts";
 import type { GroupConfig, ResourceConfig } from "../types.ts";
-import type { WrittenTie } from "./group_ties.ts";
+import type { WrittenConstraint } from "./group_ties.ts";
 import { isBind } from "./bind_mounts.ts";
 import { attachedVolumes } from "../ties/shared.ts";
 
 /** The name of an instance is part of file names, which have at most 255 bytes. */
-const LONGEST_NAME = 128;
+const MAX_NAME_LENGTH = 128;
 const NEVER_MOVES = "a group with everywhere = true never moves";
 
 /** Reports the keys and resources that a group cannot have if it runs on several nodes at once. */
@@ -40,11 +40,11 @@ export function checkEverywhere(
         'with kind = "mount" and type = "ocfs2" instead',
     );
   }
-  const long = candidates.find((node) => instanceName(name, node).length > LONGEST_NAME);
+  const long = candidates.find((node) => instanceName(name, node).length > MAX_NAME_LENGTH);
   if (long === undefined) return;
   reader.refused(
     "everywhere",
-    `the name ${instanceName(name, long)} has more than ${LONGEST_NAME} characters; shorten it`,
+    `the name ${instanceName(name, long)} has more than ${MAX_NAME_LENGTH} characters; shorten it`,
   );
 }
 
@@ -63,8 +63,8 @@ function mountsByAgent(resource: ResourceConfig, shared: readonly string[]): boo
 }
 
 /** Whether a constraint is allowed. Reports a colocation that involves one of these groups. */
-export function checkTie(
-  { group, key, value, at }: WrittenTie,
+export function checkConstraint(
+  { group, key, value, at }: WrittenConstraint,
   everywhere: ReadonlySet<string>,
   problems: Problems,
 ): boolean {

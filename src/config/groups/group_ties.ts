@@ -2,8 +2,8 @@
  * Reads the ordering and colocation constraints of groups (`after`, `together_with` and
  * `never_with`), and rejects constraints that can never be satisfied.
  */
-import { MOST_PLACED, place } from "../ties/placement.ts";
-import { tiesOf } from "../ties/ties.ts";
+import { MAX_LINKED_GROUPS, place } from "../ties/placement.ts";
+import { constraintsOf } from "../ties/ties.ts";
 import type { Problems } from "../syntax/problem.ts";
 import { array, type Field, placed, type TableReader, text } from "../syntax/schema.ts";
 import type { GroupConfig } from "../types.ts";
@@ -15,13 +15,13 @@ const KEYS = [
 ] as const;
 
 /** One entry in a group's `after`, `together_with` or `never_with` list. */
-export interface WrittenTie extends Field<string> {
+export interface WrittenConstraint extends Field<string> {
   readonly group: string;
   readonly key: typeof KEYS[number][0];
 }
 
 /** Reads the constraints from the table of a group. */
-export function readTies(group: string, reader: TableReader): WrittenTie[] {
+export function readConstraints(group: string, reader: TableReader): WrittenConstraint[] {
   return KEYS.flatMap(([key, written]) => {
     const names = reader.optional(written, array(placed(text), 0, "group names"))?.value ?? [];
     return names.map((field) => ({ ...field, group, key }));
@@ -35,14 +35,14 @@ export function readTies(group: string, reader: TableReader): WrittenTie[] {
  *
  * @param declared the names of all groups, including those with errors
  */
-export function tieGroups(
+export function applyConstraints(
   groups: GroupConfig[],
   declared: readonly string[],
-  ties: readonly WrittenTie[],
+  constraints: readonly WrittenConstraint[],
   problems: Problems,
 ): GroupConfig[] {
-  for (const tie of ties) {
-    const { group, key, value, at } = tie;
+  for (const constraint of constraints) {
+    const { group, key, value, at } = constraint;
     if (!declared.includes(value)) {
       problems.error(
         at,
@@ -55,16 +55,16 @@ export function tieGroups(
     const next = groups.map((each) =>
       each.name === group ? { ...each, [key]: [...each[key] ?? [], value] } : each
     );
-    const against = objection(next, tie);
-    if (against === null) groups = next;
-    else problems.error(at, against);
+    const error = constraintError(next, constraint);
+    if (error === null) groups = next;
+    else problems.error(at, error);
   }
   return groups;
 }
 
-function objection(
+function constraintError(
   groups: readonly GroupConfig[],
-  { group, key, value }: WrittenTie,
+  { group, key, value }: WrittenConstraint,
 ): string | null {
   if (value === group) return `${group} cannot refer to itself; specify a different group`;
   const list = groups.find(({ name }) => name === group)![key]!;
@@ -76,10 +76,10 @@ function objection(
     return `${live.name} migrates live, so a colocated group would be down until the migration has ` +
       "succeeded; give both groups the same prefer list instead, or remove migrate";
   }
-  return key === "after" ? circle(groups, group) : contradiction(groups, group);
+  return key === "after" ? cycleError(groups, group) : contradiction(groups, group);
 }
 
-function circle(groups: readonly GroupConfig[], group: string): string | null {
+function cycleError(groups: readonly GroupConfig[], group: string): string | null {
   const ways = new Map([[group, [group]]]);
   for (const [name, way] of ways) {
     for (const next of groups.find((each) => each.name === name)!.after ?? []) {
@@ -94,13 +94,13 @@ function circle(groups: readonly GroupConfig[], group: string): string | null {
 }
 
 function contradiction(groups: readonly GroupConfig[], group: string): string | null {
-  const names = tiesOf(groups, group).placed;
-  if (names.length > MOST_PLACED) {
+  const names = constraintsOf(groups, group).placed;
+  if (names.length > MAX_LINKED_GROUPS) {
     return `together_with and never_with link ${names.length} groups, but the maximum is ` +
-      `${MOST_PLACED}; merge groups that always run together`;
+      `${MAX_LINKED_GROUPS}; merge groups that always run together`;
   }
   const claims = groups.filter(({ name }) => names.includes(name))
-    .map(({ name, candidates }) => ({ name, nodes: candidates, ...tiesOf(groups, name) }));
+    .map(({ name, candidates }) => ({ name, nodes: candidates, ...constraintsOf(groups, name) }));
   for (const { name, partners, rivals } of claims) {
     const both = rivals.find((rival) => partners.includes(rival));
     if (both === undefined) continue;

@@ -5,7 +5,7 @@
  */
 
 import type { Claims } from "../values/claims.ts";
-import { readTies, tieGroups, type WrittenTie } from "./group_ties.ts";
+import { applyConstraints, readConstraints, type WrittenConstraint } from "./group_ties.ts";
 import { checkInterfaces } from "./interfaces.ts";
 import { checkPlainName } from "../values/names.ts";
 import type { NodeSet } from "../sections/nodes.ts";
@@ -26,7 +26,7 @@ import {
 import type { TomlEntry, TomlTable } from "../syntax/toml.ts";
 import type { GroupConfig, QuorumMode, ResourceConfig } from "../types.ts";
 import { checkDataNode, type VolumeSet } from "../sections/volumes.ts";
-import { checkEverywhere, checkTie, withInstances } from "./everywhere.ts";
+import { checkConstraint, checkEverywhere, withInstances } from "./everywhere.ts";
 import { type CheckSet, readGroupChecks } from "./checks.ts";
 import { DEFAULT_FAILURE_TIMEOUT, failback, failureTimeout } from "../values/failback.ts";
 import { withPrimaryGroups } from "./primary_groups.ts";
@@ -53,10 +53,10 @@ export interface GroupContext {
 /** Reads all groups and checks them against nodes, volumes and each other. */
 export function readGroups(groups: TomlTable | undefined, context: GroupContext): GroupConfig[] {
   const good: GroupConfig[] = [];
-  const ties: WrittenTie[] = [];
+  const constraints: WrittenConstraint[] = [];
   const everywhere = new Set<string>();
   for (const [name, entry] of groups?.entries ?? []) {
-    const group = readGroup(name, entry, context, ties, everywhere);
+    const group = readGroup(name, entry, context, constraints, everywhere);
     if (group === undefined) continue;
     good.push(group);
     checkPingTargets(group, entry, context);
@@ -69,10 +69,17 @@ export function readGroups(groups: TomlTable | undefined, context: GroupContext)
       );
     }
   }
-  const allowed = ties.filter((tie) => checkTie(tie, everywhere, context.problems));
-  const tied = tieGroups(good, [...groups?.entries.keys() ?? []], allowed, context.problems);
+  const allowed = constraints.filter((constraint) =>
+    checkConstraint(constraint, everywhere, context.problems)
+  );
+  const constrained = applyConstraints(
+    good,
+    [...groups?.entries.keys() ?? []],
+    allowed,
+    context.problems,
+  );
   return withPrimaryGroups(
-    withInstances(withZonedIds(tied), everywhere),
+    withInstances(withZonedIds(constrained), everywhere),
     (volume) => context.volumes.declared.get(volume)!.shared!,
   );
 }
@@ -92,7 +99,7 @@ function readGroup(
   name: string,
   entry: TomlEntry,
   context: GroupContext,
-  ties: WrittenTie[],
+  constraints: WrittenConstraint[],
   everywhere: Set<string>,
 ): GroupConfig | undefined {
   const { problems } = context;
@@ -104,7 +111,7 @@ function readGroup(
     const back = reader.optional("failback", failback);
     const forget = reader.optional("failure_timeout", failureTimeout);
     const ping = reader.optional("ping", pingTargets);
-    ties.push(...readTies(name, reader));
+    constraints.push(...readConstraints(name, reader));
     const reactions = readReactions(reader, context);
     const one = resource({
       volumes: context.volumes.declared,

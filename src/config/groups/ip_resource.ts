@@ -16,9 +16,9 @@ import type { ResourceContext, Times } from "./resource_context.ts";
 import { claimAddress } from "./link_local.ts";
 
 /** The kernel's limit for a whole label. */
-export const LONGEST_LABEL = 15;
+export const MAX_LABEL_LENGTH = 15;
 /** The limit of `announce_count`. */
-export const MOST_ANNOUNCEMENTS = 100;
+export const MAX_ANNOUNCEMENTS = 100;
 
 /** Returns the label that the kernel shows for an address on this interface. */
 export function wholeLabel(label: string, device: string): string {
@@ -35,7 +35,7 @@ export function readIp(
   const device = reader.optional("interface", interfaces(context.nodes));
   const label = reader.optional("label", text);
   const mac = reader.optional("mac", macAddress);
-  const count = reader.optional("announce_count", integer(1, MOST_ANNOUNCEMENTS));
+  const count = reader.optional("announce_count", integer(1, MAX_ANNOUNCEMENTS));
   const interval = reader.optional("announce_interval", duration(1000));
   const base = times();
   const plain = address &&
@@ -89,8 +89,8 @@ function whyNoLabel(
     return `${JSON.stringify(label)} is not a valid label; write for example "web" or "eth0:web"`;
   }
   const long = (typeof named === "string" ? [named] : Object.values(named))
-    .map((device) => wholeLabel(label, device)).find(({ length }) => length > LONGEST_LABEL);
-  return long && `the label ${long} has more than ${LONGEST_LABEL} characters; shorten it`;
+    .map((device) => wholeLabel(label, device)).find(({ length }) => length > MAX_LABEL_LENGTH);
+  return long && `the label ${long} has more than ${MAX_LABEL_LENGTH} characters; shorten it`;
 }
 
 const macAddress: Reader<string> = (value, problems) => {

@@ -19,7 +19,7 @@ import {
 import type { OcfResource } from "../types.ts";
 import { warnOfContainerAgent } from "./unguarded_containers.ts";
 
-const MOST_THOROUGH = 20;
+const MAX_CHECK_LEVEL = 20;
 const ACTIONS = ["start", "stop", "monitor"] as const;
 
 /**
@@ -45,7 +45,7 @@ export function readOcf(
   const agent = reader.required("agent", text, `"heartbeat:Dummy"`);
   const name = reader.optional("name", text);
   const given = reader.optional("parameters", parameters);
-  const level = reader.optional("check_level", integer(0, MOST_THOROUGH));
+  const level = reader.optional("check_level", integer(0, MAX_CHECK_LEVEL));
   const unpromoted = reader.optional("unpromoted", boolean)?.value;
   const base = times();
   const options = {

@@ -27,7 +27,7 @@ import type { Claims } from "../values/claims.ts";
 /** The defaults of o2cb. */
 const PORT = 7777;
 const DEAD_AFTER = 60_000;
-const LONGEST = 3_600_000;
+const MAX_TIMEOUT_MS = 3_600_000;
 /** The time for a failover after a timeout has expired, in milliseconds. */
 const MARGIN = 10_000;
 
@@ -152,8 +152,11 @@ function readSettings(
             formatDuration(least)
           }", which is 10 s more than twice the volume's attach_timeout or timeout`,
       );
-    } else if (deadAfter !== undefined && deadAfter.value > LONGEST) {
-      problems.error(deadAfter.at, `this is too long; the maximum is ${formatDuration(LONGEST)}`);
+    } else if (deadAfter !== undefined && deadAfter.value > MAX_TIMEOUT_MS) {
+      problems.error(
+        deadAfter.at,
+        `this is too long; the maximum is ${formatDuration(MAX_TIMEOUT_MS)}`,
+      );
     }
     const nodes = numbers === undefined ? [] : readMembers(numbers, addresses, users, context);
     for (const { address } of nodes) {

@@ -73,7 +73,7 @@ function fromLine(
   const { problems } = context;
   const colon = line.indexOf(":");
   const word = colon < 0 ? line : line.slice(0, colon);
-  const kind = checkKind(word, value.at, problems, haresource(line));
+  const kind = checkKind(word, value.at, problems, haresourcesHint(line));
   const rest = line.slice(colon + 1);
   if (kind !== undefined && isServiceKind(kind)) {
     return SERVICES[kind].line(colon < 0 ? "" : rest, value.at, serviceTimes(kind), context);
@@ -147,7 +147,7 @@ const READERS: Readonly<
 /**
  * Suggests the correct syntax for an entry that appears to be copied from Heartbeat's haresources.
  */
-function haresource(line: string): string {
+function haresourcesHint(line: string): string {
   if (/^[\d.]+\/\d+$/.test(line)) return `; write "ip:${line}"`;
   if (line.includes("::")) return `; write "heartbeat:${line}"`;
   return /^[\w.@-]+$/.test(line) ? `; write "systemd:${line}" for a service` : "";
@@ -198,7 +198,7 @@ function volumeResource(
 function readProcess(reader: TableReader, context: ResourceContext): ProcessResource | undefined {
   const id = readId("process", reader, context);
   const command = reader.required("command", argv, `["/usr/bin/web"]`);
-  const surroundings = readSurroundings(reader);
+  const execSettings = readExecSettings(reader);
   const health = reader.optional("health", argv);
   const signal = reader.optional("stop_signal", stopSignal);
   const base = readTimes(reader, health !== undefined, context, "health");
@@ -210,7 +210,7 @@ function readProcess(reader: TableReader, context: ResourceContext): ProcessReso
     ...base,
     command: command.value,
     environment: {},
-    ...surroundings,
+    ...execSettings,
     ...(health && { health: health.value }),
     ...(signal && { stopSignal: signal.value }),
   };
@@ -221,7 +221,7 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
   const start = reader.required("start", argv, `["/usr/bin/web", "start"]`);
   const stop = reader.required("stop", argv, `["/usr/bin/web", "stop"]`);
   const status = reader.optional("status", argv);
-  const surroundings = readSurroundings(reader);
+  const execSettings = readExecSettings(reader);
   const signal = reader.optional("stop_signal", stopSignal);
   const base = readTimes(reader, status !== undefined, context, "status");
   if (!id || !start || !stop) return undefined;
@@ -233,7 +233,7 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
     start: start.value,
     stop: stop.value,
     ...(status && { status: status.value }),
-    ...surroundings,
+    ...execSettings,
     ...(signal && { stopSignal: signal.value }),
   };
 }
@@ -242,7 +242,7 @@ function readCommand(reader: TableReader, context: ResourceContext): CommandReso
  * Reads `environment`, `directory` and `user`. Omitted keys stay absent, so that older versions
  * compute the same configuration hash.
  */
-function readSurroundings(reader: TableReader) {
+function readExecSettings(reader: TableReader) {
   const environment = reader.optional("environment", variables);
   const directory = reader.optional("directory", absolutePath);
   const user = reader.optional("user", userName);

@@ -13,7 +13,7 @@ import { interfaces } from "./interfaces.ts";
 import type { ResourceContext, Times } from "./resource_context.ts";
 
 const MAIN_TABLE = 254;
-const LARGEST = 2 ** 32 - 1;
+const MAX_UINT32 = 2 ** 32 - 1;
 
 type Options = Pick<RouteResource, "gateway" | "interface" | "source" | "metric" | "table">;
 
@@ -42,8 +42,8 @@ export function readRoute(
   const gateway = reader.optional("gateway", ipAddress);
   const device = reader.optional("interface", interfaces(context.nodes));
   const source = reader.optional("source", ipAddress);
-  const metric = reader.optional("metric", integer(0, LARGEST));
-  const table = reader.optional("table", integer(1, LARGEST));
+  const metric = reader.optional("metric", integer(0, MAX_UINT32));
+  const table = reader.optional("table", integer(1, MAX_UINT32));
   const base = times();
   if (!gateway && reader.has("gateway") || !device && reader.has("interface")) return undefined;
   const options = {

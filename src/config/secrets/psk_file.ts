@@ -9,11 +9,11 @@
 import { type Problem, Problems, WHOLE_FILE } from "../syntax/problem.ts";
 
 /** A key shorter than 128 bits could be brute-forced from one recorded handshake. */
-const LEAST_BYTES = 16;
+const MIN_BYTES = 16;
 /** The longest key that every TLS implementation must support (RFC 4279, section 5.3). */
-const MOST_BYTES = 64;
+const MAX_BYTES = 64;
 /** The longest key name that every TLS implementation must support (RFC 4279, section 5.3). */
-const MOST_NAME_BYTES = 128;
+const MAX_NAME_BYTES = 128;
 
 /** Parses the file into keys by client name. Errors never contain key material. */
 export function parsePreSharedKeys(
@@ -39,16 +39,16 @@ export function parsePreSharedKeys(
     }
     const [, name = "", hex = ""] = match;
     const key = Uint8Array.fromHex(hex);
-    if (key.length < LEAST_BYTES || key.length > MOST_BYTES) {
+    if (key.length < MIN_BYTES || key.length > MAX_BYTES) {
       problems.error(
         at,
-        `the key of ${name} has ${key.length} bytes, but ${LEAST_BYTES} to ${MOST_BYTES} are ` +
+        `the key of ${name} has ${key.length} bytes, but ${MIN_BYTES} to ${MAX_BYTES} are ` +
           "required; generate a key with psktool",
       );
-    } else if (new TextEncoder().encode(name).length > MOST_NAME_BYTES) {
+    } else if (new TextEncoder().encode(name).length > MAX_NAME_BYTES) {
       problems.error(
         at,
-        `the client name has more than ${MOST_NAME_BYTES} bytes; choose a shorter name`,
+        `the client name has more than ${MAX_NAME_BYTES} bytes; choose a shorter name`,
       );
     } else if (keys.has(name)) {
       problems.error(at, `${name} already has a key; keep only one key for each client`);

@@ -18,7 +18,7 @@ export interface TlsFinding {
 }
 
 /** A certificate that expires within this time causes a warning. */
-const SOON = 14 * 24 * 3600 * 1000;
+const EXPIRY_WARNING_MS = 14 * 24 * 3600 * 1000;
 
 /**
  * Returns all problems with the files, including files that could not be checked. `now` is the
@@ -26,58 +26,60 @@ const SOON = 14 * 24 * 3600 * 1000;
  */
 export function checkTlsFiles(tls: TlsConfig, now: Date): TlsFinding[] {
   const findings: TlsFinding[] = [];
-  const find = (severity: TlsFinding["severity"], text: string): undefined => {
+  const report = (severity: TlsFinding["severity"], text: string): undefined => {
     findings.push({ severity, text });
     return undefined;
   };
-  if ("psk" in tls) checkKeys(tls.psk, find);
-  else checkCertificates(tls, now, find);
+  if ("psk" in tls) checkKeys(tls.psk, report);
+  else checkCertificates(tls, now, report);
   return findings;
 }
 
-function checkKeys(path: string, find: Find): void {
-  const text = read(path, find);
+function checkKeys(path: string, report: Report): void {
+  const text = read(path, report);
   if (text === undefined) return;
-  checkMode(path, find);
+  checkMode(path, report);
   for (const problem of parsePreSharedKeys(text).problems) {
-    find("error", formatProblem(path, problem));
+    report("error", formatProblem(path, problem));
   }
 }
 
-function checkCertificates({ certificate, key, ca }: CertificateFiles, now: Date, find: Find) {
-  const own = readCertificate(certificate, "put the server certificate in this file", find);
-  const keyText = read(key, find);
-  if (keyText !== undefined) checkMode(key, find);
+function checkCertificates({ certificate, key, ca }: CertificateFiles, now: Date, report: Report) {
+  const own = readCertificate(certificate, "put the server certificate in this file", report);
+  const keyText = read(key, report);
+  if (keyText !== undefined) checkMode(key, report);
   const parsedKey = keyText === undefined
     ? undefined
     : parse(() => createPrivateKey(blockOf(keyText, "PRIVATE KEY"))) ??
-      find(
+      report(
         "error",
         `${key} contains no unencrypted private key in PEM format; put the server's ` +
           "private key in this file, without a passphrase",
       );
   if (own !== undefined && parsedKey !== undefined && !belongsTo(parsedKey, own)) {
-    find(
+    report(
       "error",
       `${key} does not match the certificate ${certificate}; install a matching key ` +
         "and certificate",
     );
   }
-  if (own !== undefined) checkExpiry(certificate, own, "so clients reject it", now, find);
+  if (own !== undefined) checkExpiry(certificate, own, "so clients reject it", now, report);
   if (ca === undefined) return;
   const authority = readCertificate(
     ca,
     "put the certificate of the clients' CA in this file",
-    find,
+    report,
   );
-  if (authority !== undefined) checkExpiry(ca, authority, "so all clients are rejected", now, find);
+  if (authority !== undefined) {
+    checkExpiry(ca, authority, "so all clients are rejected", now, report);
+  }
 }
 
-function readCertificate(path: string, fix: string, find: Find): X509Certificate | undefined {
-  const text = read(path, find);
+function readCertificate(path: string, fix: string, report: Report): X509Certificate | undefined {
+  const text = read(path, report);
   if (text === undefined) return undefined;
   return parse(() => new X509Certificate(blockOf(text, "CERTIFICATE"))) ??
-    find("error", `${path} contains no certificate in PEM format; ${fix}`);
+    report("error", `${path} contains no certificate in PEM format; ${fix}`);
 }
 
 function checkExpiry(
@@ -85,43 +87,46 @@ function checkExpiry(
   certificate: X509Certificate,
   effect: string,
   now: Date,
-  find: Find,
+  report: Report,
 ): void {
   const end = new Date(certificate.validTo);
   if (end.getTime() < now.getTime()) {
-    find("warning", `${path} expired on ${day(end)}, ${effect}; renew it`);
-  } else if (end.getTime() < now.getTime() + SOON) {
-    find("warning", `${path} expires on ${day(end)}; renew it`);
+    report("warning", `${path} expired on ${day(end)}, ${effect}; renew it`);
+  } else if (end.getTime() < now.getTime() + EXPIRY_WARNING_MS) {
+    report("warning", `${path} expires on ${day(end)}; renew it`);
   }
 }
 
-type Find = (severity: TlsFinding["severity"], text: string) => undefined;
+type Report = (severity: TlsFinding["severity"], text: string) => undefined;
 
-function read(path: string, find: Find): string | undefined {
+function read(path: string, report: Report): string | undefined {
   try {
     return Deno.readTextFileSync(path);
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) {
-      return find(
+      return report(
         "warning",
         `${path} does not exist; every node that can serve the volume needs this file`,
       );
     }
     if (error instanceof Deno.errors.PermissionDenied) {
-      return find("warning", `${path} was not checked (permission denied); run the check as root`);
+      return report(
+        "warning",
+        `${path} was not checked (permission denied); run the check as root`,
+      );
     }
     const why = errorMessage(error);
-    return find(
+    return report(
       "error",
       `${path} cannot be read (${why}); check the path in the configuration file`,
     );
   }
 }
 
-function checkMode(key: string, find: Find): void {
+function checkMode(key: string, report: Report): void {
   const mode = (Deno.statSync(key).mode ?? 0) & 0o777;
   if ((mode & 0o077) === 0) return;
-  find(
+  report(
     "error",
     `${key} is accessible to other users (mode ${mode.toString(8)}); run "chmod 600 ${key}"`,
   );

@@ -5,7 +5,7 @@
  */
 
 /** An unsafe owner or mode of a file or directory, with the fix, in one line. */
-export interface Distrust {
+export interface PermissionProblem {
   /** It is an error if every local user can modify the path. */
   readonly severity: "error" | "warning";
   readonly text: string;
@@ -17,17 +17,21 @@ const STICKY = 0o1000;
  * Checks the owner and mode of each path that exists. The keys of `paths` describe them in
  * messages.
  */
-export function distrusted(
+export function permissionProblems(
   paths: Readonly<Record<string, string>>,
   user = Deno.uid() ?? 0,
-): Distrust[] {
+): PermissionProblem[] {
   return Object.entries(paths).flatMap(([name, path]) => {
-    const found = distrustOf(name, path, user);
+    const found = permissionProblemOf(name, path, user);
     return found === undefined ? [] : [found];
   });
 }
 
-function distrustOf(name: string, path: string, user: number): Distrust | undefined {
+function permissionProblemOf(
+  name: string,
+  path: string,
+  user: number,
+): PermissionProblem | undefined {
   let info: Deno.FileInfo;
   try {
     info = Deno.statSync(path);

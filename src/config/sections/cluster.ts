@@ -23,7 +23,7 @@ import {
 import type { TomlTable } from "../syntax/toml.ts";
 import { type ClusterConfig, type PathsConfig, QUORUM_MODES, type QuorumMode } from "../types.ts";
 import { formatDuration } from "../syntax/units.ts";
-import { LEAST_VOTERS } from "./nodes.ts";
+import { MIN_VOTERS } from "./nodes.ts";
 import { fitWatchdog, watchdog } from "./watchdog.ts";
 
 /** The warning about survivor mode that `check` and a starting agent print. */
@@ -37,7 +37,7 @@ export const BOOT_ALONE_RISK =
   "of the data, which may be missing everything that the other node wrote in the meantime";
 
 /** More frequent heartbeats would add load without improving failure detection. */
-const SHORTEST_KEEPALIVE = 10;
+const MIN_KEEPALIVE_MS = 10;
 
 /** The default times in milliseconds. They are part of the configuration hash and cannot change. */
 const DEADTIME = 1000;
@@ -53,7 +53,7 @@ const FENCE_DELAY = 5000;
 const ALERT_TIMEOUT = 30_000;
 const ALERT_EXAMPLE = `["/usr/bin/mail", "-s", "bascule", "admin@example.org"]`;
 
-const SHORTEST_PING = 200;
+const MIN_PING_INTERVAL_MS = 200;
 
 /** The settings in `[cluster]`, including the defaults that groups inherit. */
 export interface ReadCluster extends ClusterConfig {
@@ -76,7 +76,7 @@ export function readCluster(
     const initdead = reader.optional("initdead", duration());
     const shrinkAfter = reader.optional("shrink_after", duration());
     const ping = reader.optional("ping", pingTargets);
-    const pingInterval = reader.optional("ping_interval", duration(SHORTEST_PING));
+    const pingInterval = reader.optional("ping_interval", duration(MIN_PING_INTERVAL_MS));
     const pingSettle = reader.optional("ping_settle", duration());
     const realtime = reader.optional("realtime", boolean);
     const alert = reader.optional("alert", boundedCommand(ALERT_TIMEOUT, ALERT_EXAMPLE));
@@ -125,7 +125,7 @@ function readHeartbeatTimes(
   { at }: TomlTable,
   problems: Problems,
 ): Pick<Times, "keepalive" | "deadtime"> {
-  const keepalive = reader.optional("keepalive", duration(SHORTEST_KEEPALIVE));
+  const keepalive = reader.optional("keepalive", duration(MIN_KEEPALIVE_MS));
   const written = reader.optional("deadtime", duration());
   const deadtime = reader.has("deadtime") ? written : { value: DEADTIME, at };
   if (keepalive && !reader.has("deadtime") && 2 * keepalive.value > DEADTIME) {
@@ -138,7 +138,7 @@ function readHeartbeatTimes(
     return { keepalive, deadtime: undefined };
   }
   if (reader.has("keepalive") || deadtime === undefined) return { keepalive, deadtime };
-  const fifth = Math.max(SHORTEST_KEEPALIVE, Math.floor(deadtime.value / 5));
+  const fifth = Math.max(MIN_KEEPALIVE_MS, Math.floor(deadtime.value / 5));
   return { keepalive: { value: Math.min(KEEPALIVE, fifth), at }, deadtime };
 }
 
@@ -152,10 +152,10 @@ function readQuorum(
   const written = reader.optional("quorum", choice(QUORUM_MODES));
   if (reader.has("quorum")) return written;
   const at = { ...table.at, key: pathTo(table, "quorum") };
-  if (voters >= LEAST_VOTERS) return { value: "majority", at };
+  if (voters >= MIN_VOTERS) return { value: "majority", at };
   problems.error(
     at,
-    `this key is required with fewer than ${LEAST_VOTERS} nodes; add a third node with ` +
+    `this key is required with fewer than ${MIN_VOTERS} nodes; add a third node with ` +
       'witness = true, or add quorum = "fencing" and a fence method for each of two nodes',
   );
   return undefined;

@@ -10,7 +10,7 @@ import { resultKey } from "../ties/check_results.ts";
 export const LIMITS = { groups: 200, volumes: 200, resources: 2000, inGroup: 1000 } as const;
 
 /** Bytes of a compressed heartbeat for names and numbers. The rest is for reasons and notifications. */
-const ROOM = 36 * 1024;
+const MAX_STATE_BYTES = 36 * 1024;
 
 /** The parts of a configuration that a heartbeat lists. */
 interface Listed {
@@ -41,7 +41,7 @@ export function whyTooLarge({ volumes, groups }: Listed): string | null {
   // Keys and repeated values shrink to almost nothing, but names and digests may hardly shrink at all.
   const bytes = sum(groups.map(({ name }) => name), 50, 4) + sum(targetsOf(groups), 4, 1) +
     sum(volumes.map(({ name }) => name), 50, 1) + 12 * resources + sum(withEndpoint(groups), 30, 1);
-  if (bytes <= ROOM) return null;
+  if (bytes <= MAX_STATE_BYTES) return null;
   return `${groups.length} groups, ${volumes.length} volumes and ${resources} resources with these ` +
     "names do not fit into a heartbeat; use fewer of them or shorter names, or split the cluster";
 }
@@ -82,7 +82,7 @@ const BITS = 6;
 const HEARTBEATS = 8;
 
 /** Returns a warning if a serial link alone is too slow to renew leases, and otherwise null. */
-export function slowLine(
+export function slowSerialWarning(
   nodes: readonly NodeConfig[],
   bytes: number,
   deadtime: number,

@@ -16,7 +16,7 @@ import type { TomlTable, TomlValue } from "../syntax/toml.ts";
 import { type GroupConfig, MAX_NODES, type NodeConfig, type QuorumMode } from "../types.ts";
 
 /** With fewer voters, a majority cannot survive the loss of one voter. */
-export const LEAST_VOTERS = 3;
+export const MIN_VOTERS = 3;
 
 /** The nodes that later sections may refer to, including those with errors. */
 export interface NodeSet {
@@ -179,10 +179,10 @@ function checkCount(
   }
   if (count < 2) {
     problems.error(at, `a cluster needs at least 2 nodes and a witness; add [nodes.NAME] tables`);
-  } else if (count < LEAST_VOTERS) {
+  } else if (count < MIN_VOTERS) {
     problems.error(
       at,
-      `quorum = "majority" requires at least ${LEAST_VOTERS} voters, but there are only ` +
+      `quorum = "majority" requires at least ${MIN_VOTERS} voters, but there are only ` +
         `${count} nodes; add a third node with witness = true`,
     );
   }

@@ -32,7 +32,7 @@ export const ALERT_CHANNEL = "alert";
 
 const KINDS = ["mail", "webhook", "slack", "ntfy", "alertmanager"] as const;
 /** Every heartbeat lists the channels, so their number is limited. */
-const MOST_CHANNELS = 8;
+const MAX_CHANNELS = 8;
 const TIMEOUT = 10_000;
 /** Excludes everything that would need quoting in a header or could be taken for an option. */
 const MAIL_ADDRESS = /^\w[\w.+=%'-]{0,63}(@[A-Za-z0-9][A-Za-z0-9.-]{0,252})?$/;
@@ -51,8 +51,8 @@ export function readNotify(table: TomlTable, nodes: NodeSet, problems: Problems)
       const body = tableReader(value, problems);
       return (body && readChannel(name, body, nodes, problems)) ?? [];
     });
-    if (channels.length > MOST_CHANNELS) {
-      problems.error(written!.at, `there are more than ${MOST_CHANNELS} channels; remove some`);
+    if (channels.length > MAX_CHANNELS) {
+      problems.error(written!.at, `there are more than ${MAX_CHANNELS} channels; remove some`);
     }
     return { ...(delay && { delay }), ...(reminder && { reminder }), channels };
   });

@@ -20,9 +20,9 @@ import { isHostName } from "../values/names.ts";
 
 const UPSD_PORT = 3493;
 /** upsd disconnects a client that has been silent for 60 s. */
-const LONGEST_POLL = 30_000;
+const MAX_POLL_INTERVAL_MS = 30_000;
 /** Heartbeats carry the state of every UPS of a node. */
-const MOST = { supplies: 4, characters: 120 } as const;
+const LIMITS = { supplies: 4, characters: 120 } as const;
 const ADDRESS = /^([\w.-]+)@(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/;
 
 type Address = Omit<UpsConfig, "id">;
@@ -50,7 +50,7 @@ export function readPower(
       action: action?.value ?? "poweroff",
       powerCycleCommand: reader.optional("power_cycle_command", word)?.value ?? "shutdown.return",
     };
-    if (poll !== undefined && poll.value > LONGEST_POLL) {
+    if (poll !== undefined && poll.value > MAX_POLL_INTERVAL_MS) {
       problems.error(poll.at, 'upsd disconnects idle clients; write at most "30s"');
     }
     const half = user ?? passwordFile;
@@ -103,8 +103,8 @@ const supplies: Reader<readonly Address[]> = (value, problems) => {
     return only && [only];
   }
   const all = array(address, 1, "UPSes")(value, problems) ?? [];
-  if (all.length > MOST.supplies) {
-    return fail(value, `a node can have at most ${MOST.supplies} UPSes`, problems);
+  if (all.length > LIMITS.supplies) {
+    return fail(value, `a node can have at most ${LIMITS.supplies} UPSes`, problems);
   }
   const isUnique = new Set(identified(all, "").map(({ id }) => id)).size === all.length;
   return isUnique ? all : fail(value, "a UPS is listed twice; remove one of them", problems);
@@ -116,7 +116,7 @@ const address: Reader<Address> = (value, problems) => {
   const [, name, bracketed, plain = "", digits = `${UPSD_PORT}`] = ADDRESS.exec(written) ?? [];
   const host = parseIp(bracketed ?? plain)?.text ?? (isHostName(plain) && plain.toLowerCase());
   const port = Number(digits);
-  if (name && host && port >= 1 && port <= 65535 && written.length <= MOST.characters) {
+  if (name && host && port >= 1 && port <= 65535 && written.length <= LIMITS.characters) {
     return { name, host, port };
   }
   return fail(

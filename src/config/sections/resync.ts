@@ -13,7 +13,7 @@ import { formatSize } from "../syntax/units.ts";
 /**
  * The lowest allowed rate limit in bytes per second. Below it, a resync of a large disk takes days.
  */
-const LEAST_RATE = 1024 * 1024;
+const MIN_RATE = 1024 * 1024;
 
 /** The resync settings of a volume that specifies none. */
 export const DEFAULT_RESYNC: ResyncSettings = {
@@ -63,11 +63,11 @@ export function readResync(section: TomlTable | undefined, problems: Problems): 
 /** Reads a rate in bytes per second, which is written as a size such as `"100MiB"`. */
 export const bytesPerSecond: Reader<number> = (value, problems) => {
   const bytes = size(value, problems);
-  if (bytes === undefined || bytes >= LEAST_RATE) return bytes;
+  if (bytes === undefined || bytes >= MIN_RATE) return bytes;
   return fail(
     value,
     `${formatSize(bytes)} per second is too slow, because a resync would take days; the ` +
-      `minimum is "${formatSize(LEAST_RATE)}"`,
+      `minimum is "${formatSize(MIN_RATE)}"`,
     problems,
   );
 };

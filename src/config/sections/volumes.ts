@@ -127,7 +127,8 @@ function readVolume(
     const freezeLimit = reader.optional("freeze_limit", duration(2 * (context.deadtime ?? 0)));
     const protection = readProtection(reader);
     const onIoError = reader.optional("on_io_error", choice(["detach", "hand-over"]));
-    const timeoutOfDisk = reader.optional("disk_timeout", silence)?.value ?? DEFAULT_DISK_TIMEOUT;
+    const timeoutOfDisk = reader.optional("disk_timeout", durationOrNever)?.value ??
+      DEFAULT_DISK_TIMEOUT;
     if (freezeLimit !== undefined) checkFreezeLimit(freezeLimit, timeoutOfDisk, problems);
     const alExtents = reader.optional("al_extents", activityLogExtents);
     const device = reader.optional("device", kernelDevice);
@@ -203,7 +204,7 @@ function checkFreezeLimit(limit: Field<number>, timeoutOfDisk: number, problems:
   problems.warning(limit.at, text);
 }
 
-const silence: Reader<number> = (value, problems) =>
+const durationOrNever: Reader<number> = (value, problems) =>
   value.kind === "string" && value.value === "never" ? Infinity : duration(2000)(value, problems);
 
 const kernelDevice: Reader<string> = (value, problems) => {

@@ -24,9 +24,9 @@ const SECOND = 1000;
  * The default timeout is at least this long. That lets a crashed agent restart (RestartSec= plus
  * its startup), and keeps a slow sync of the state from resetting the machine.
  */
-const PATIENT = 5 * SECOND;
+const MIN_DEFAULT_TIMEOUT_MS = 5 * SECOND;
 /** A watchdog with a longer timeout would be useless. */
-const LONGEST = 10 * 60 * SECOND;
+const MAX_TIMEOUT_MS = 10 * 60 * SECOND;
 
 /** The `watchdog` key as it is written, before the default timeout is applied. */
 export interface WrittenWatchdog {
@@ -65,7 +65,7 @@ export function fitWatchdog(
   // keepalive later, when the agent dies.
   const inTime = Math.floor((deadtime - keepalive) / SECOND) * SECOND;
   if (timeout !== undefined) checkTimeout(timeout, keepalive, problems);
-  const milliseconds = timeout?.value ?? Math.max(PATIENT, inTime);
+  const milliseconds = timeout?.value ?? Math.max(MIN_DEFAULT_TIMEOUT_MS, inTime);
   // With fencing, no node takes over until the failed machine is powered off.
   if (milliseconds > inTime && quorum !== "fencing") {
     warnOfOverlap(timeout?.at ?? at, milliseconds, keepalive, deadtime, problems);
@@ -81,8 +81,8 @@ function checkTimeout({ value, at }: Field<number>, keepalive: number, problems:
       at,
       `${written} is not a whole number of seconds, which a watchdog requires; write "${next}"`,
     );
-  } else if (value > LONGEST) {
-    const longest = formatDuration(LONGEST);
+  } else if (value > MAX_TIMEOUT_MS) {
+    const longest = formatDuration(MAX_TIMEOUT_MS);
     problems.error(at, `${written} is too long for a watchdog; the maximum is ${longest}`);
   } else if (value < keepalive) {
     const least = formatDuration(Math.ceil(keepalive / SECOND) * SECOND);

@@ -4,7 +4,7 @@
  */
 
 /** An error message with its offset in the text. */
-export interface Lack {
+export interface ErrorAtOffset {
   readonly index: number;
   readonly message: string;
 }
@@ -13,7 +13,7 @@ const TEXTS_AND_COMMENTS = /"""[^]*?"""|'''[^]*?'''|"(?:\\.|[^"\\\n])*"|'[^'\n]*
 const CLOSING: Readonly<Record<string, string>> = { "[": "]", "{": "}" };
 
 /** Finds an array or inline table that begins before `index` and is never closed. */
-export function unclosedBefore(text: string, index: number): Lack | undefined {
+export function unclosedBefore(text: string, index: number): ErrorAtOffset | undefined {
   const code = codeOf(text);
   const count = (sign: string) => code.split(sign).length;
   const lacking = ["[", "{"].filter((sign) => count(sign) > count(CLOSING[sign]!));
@@ -41,7 +41,7 @@ export function tooDeepAt(text: string, limit: number): number | undefined {
 }
 
 /** Reports a missing comma after the last value before `index`. */
-export function commaBefore(text: string, index: number): Lack {
+export function commaBefore(text: string, index: number): ErrorAtOffset {
   return {
     index: codeOf(text).slice(0, index).trimEnd().length,
     message: "a comma is missing here",

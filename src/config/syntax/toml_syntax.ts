@@ -4,7 +4,7 @@
  */
 import type { ParseError } from "toml-eslint-parser";
 import type { Place } from "./problem.ts";
-import { commaBefore, type Lack, unclosedBefore } from "./toml_brackets.ts";
+import { commaBefore, type ErrorAtOffset, unclosedBefore } from "./toml_brackets.ts";
 
 /** The description and position of a syntax error. */
 export interface SyntaxFault {
@@ -37,12 +37,12 @@ const OPEN_HEADER = [
 const NO_COMMA = "Expected comma (,) token";
 
 /** Typographic quotation marks, which come from word processors and web pages. */
-const SET_QUOTE = /[\u00ab\u00bb\u2018-\u201f\u2039\u203a]/;
+const TYPOGRAPHIC_QUOTE = /[\u00ab\u00bb\u2018-\u201f\u2039\u203a]/;
 /** Unicode characters that look like a space or are invisible. */
-const SET_SPACE = /[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]/;
+const SPECIAL_SPACE = /[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]/;
 const KEY = /^\s*([\w.-]+)\s*/;
 /** The boolean words of other file formats, with their TOML equivalents. */
-const TRUTH: Readonly<Record<string, string>> = {
+const BOOLEAN_WORDS: Readonly<Record<string, string>> = {
   yes: "true",
   on: "true",
   no: "false",
@@ -74,13 +74,13 @@ export function syntaxFault(text: string, error: ParseError): SyntaxFault {
   const unclosed = /string/.test(error.message) ? undefined : unclosedBefore(text, error.index);
   if (unclosed !== undefined) return placed(text, unclosed);
   if (error.message === NO_COMMA) return placed(text, commaBefore(text, error.index));
-  const typed = typedFault(line);
+  const typed = commonMistake(line);
   if (typed !== undefined) return { at: at(typed.column), message: typed.message };
   return { at: at(error.column), message: PLAIN_WORDS[error.message] ?? error.message };
 }
 
 /** Converts an index in the text into a line and a column. */
-export function placed(text: string, { index, message }: Lack): SyntaxFault {
+export function placed(text: string, { index, message }: ErrorAtOffset): SyntaxFault {
   const lines = text.slice(0, index).split("\n");
   return { at: { line: lines.length, column: lines.at(-1)!.length + 1, key: "" }, message };
 }
@@ -89,7 +89,7 @@ export function placed(text: string, { index, message }: Lack): SyntaxFault {
  * Recognizes common mistakes in a line, such as pasted Markdown, typographic quotes and unquoted
  * strings.
  */
-function typedFault(
+function commonMistake(
   line: string,
 ): { readonly column: number; readonly message: string } | undefined {
   if (line.trimStart().startsWith("```")) {
@@ -100,14 +100,14 @@ function typedFault(
   }
   // Ignore strings and comments, which may contain any character.
   const code = line.replace(/"(?:\\.|[^"\\])*"|'[^']*'|#.*$/g, (part) => " ".repeat(part.length));
-  const quote = code.search(SET_QUOTE);
+  const quote = code.search(TYPOGRAPHIC_QUOTE);
   if (quote >= 0) {
     return {
       column: quote,
       message: `${line[quote]} is not a valid quotation mark in TOML; use straight quotes: "…"`,
     };
   }
-  const space = code.search(SET_SPACE);
+  const space = code.search(SPECIAL_SPACE);
   if (space >= 0) {
     const message =
       "this is a no-break space or another special space character; replace it with a plain space";
@@ -135,5 +135,5 @@ function typedFault(
 function valueOf(rest: string): string {
   const word = rest.toLowerCase();
   if (word === "true" || word === "false") return word;
-  return TRUTH[word] ?? (/^\d+$/.test(rest) ? String(Number(rest)) : JSON.stringify(rest));
+  return BOOLEAN_WORDS[word] ?? (/^\d+$/.test(rest) ? String(Number(rest)) : JSON.stringify(rest));
 }

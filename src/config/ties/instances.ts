@@ -25,19 +25,19 @@ export function isForeignInstance(name: string, node: string): boolean {
 }
 
 /** The group or instance with this name, or all instances of the group with this name. */
-export function groupsMeant<T extends { readonly name: string }>(
+export function groupsNamed<T extends { readonly name: string }>(
   groups: readonly T[],
   meant: string,
 ): T[] {
   return groups.filter(({ name }) => name === meant || writtenName(name) === meant);
 }
 
-/** Like {@link groupsMeant}, but returns only one: the instance on `node` if there is one. */
-export function groupMeantOn<T extends { readonly name: string }>(
+/** Like {@link groupsNamed}, but returns only one: the instance on `node` if there is one. */
+export function groupNamedOn<T extends { readonly name: string }>(
   groups: readonly T[],
   meant: string,
   node: string,
 ): T | undefined {
-  const all = groupsMeant(groups, meant);
+  const all = groupsNamed(groups, meant);
   return all.find(({ name }) => !isForeignInstance(name, node)) ?? all[0];
 }

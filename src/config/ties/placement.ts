@@ -12,10 +12,10 @@
  * The maximum number of groups that colocation constraints may link. It bounds the search, which
  * may try every permutation.
  */
-export const MOST_PLACED = 8;
+export const MAX_LINKED_GROUPS = 8;
 
 /** The requirements and the current location of one group that is to be placed. */
-export interface Claim {
+export interface PlacementRequest {
   readonly name: string;
   readonly partners: readonly string[];
   readonly rivals: readonly string[];
@@ -41,15 +41,15 @@ interface Bundle {
    * The order in which bundles choose a node: manually moved ones, then running ones, then the
    * rest.
    */
-  readonly turn: number;
+  readonly priority: number;
 }
 
 /**
  * Places the groups in order of priority. Earlier groups may be moved to make room for a later one,
  * but are never left without a node.
  */
-export function place(claims: readonly Claim[]): Places {
-  const admitted: Claim[] = [];
+export function place(claims: readonly PlacementRequest[]): Places {
+  const admitted: PlacementRequest[] = [];
   let places: Places = new Map();
   for (const claim of claims) {
     const found = search(bundlesOf([...admitted, claim]), new Map());
@@ -60,7 +60,7 @@ export function place(claims: readonly Claim[]): Places {
   return places;
 }
 
-function bundlesOf(claims: readonly Claim[]): Bundle[] {
+function bundlesOf(claims: readonly PlacementRequest[]): Bundle[] {
   return claims.flatMap((first) => {
     const all = claims.filter(({ name }) => first.partners.includes(name));
     if (all[0] !== first) return [];

@@ -6,7 +6,7 @@ import type { GroupConfig } from "../types.ts";
 import { attachedVolumes, primaryGroupName } from "./shared.ts";
 
 /** The constraints of one group, as lists of group names. */
-export interface Ties {
+export interface Constraints {
   /** The groups that must start before this one, directly or transitively. */
   readonly earlier: readonly string[];
   /** The groups that are colocated with this one, directly or transitively, including itself. */
@@ -22,17 +22,20 @@ export interface Ties {
 }
 
 /** Computes the constraints of the group `name`. */
-export function tiesOf(groups: readonly GroupConfig[], name: string): Ties {
+export function constraintsOf(groups: readonly GroupConfig[], name: string): Constraints {
   type Key = "after" | "togetherWith" | "neverWith";
   const named = (key: Key, by: string) => groups.find((each) => each.name === by)?.[key] ?? [];
   const either = (key: Key, of: string) => [
     ...named(key, of),
     ...groups.filter((each) => each[key]?.includes(of)).map((each) => each.name),
   ];
-  const placed = reach([name], (of) => [...either("togetherWith", of), ...either("neverWith", of)]);
+  const placed = transitiveClosure(
+    [name],
+    (of) => [...either("togetherWith", of), ...either("neverWith", of)],
+  );
   return {
-    earlier: reach(named("after", name), (of) => named("after", of)),
-    partners: reach([name], (of) => either("togetherWith", of)),
+    earlier: transitiveClosure(named("after", name), (of) => named("after", of)),
+    partners: transitiveClosure([name], (of) => either("togetherWith", of)),
     rivals: [...new Set(either("neverWith", name))],
     placed: byImportance(
       groups.map((each) => each.name).filter((each) => placed.includes(each)),
@@ -58,14 +61,14 @@ export function relatedGroups(groups: readonly GroupConfig[]): Map<string, reado
   }
   const names = [...neighbours.keys()];
   return new Map(names.map((name) => {
-    const found = new Set(reach([name], (of) => neighbours.get(of) ?? []));
+    const found = new Set(transitiveClosure([name], (of) => neighbours.get(of) ?? []));
     return [name, names.filter((each) => found.has(each))];
   }));
 }
 
 type Next = (name: string) => readonly string[];
 
-function reach(from: readonly string[], next: Next): string[] {
+function transitiveClosure(from: readonly string[], next: Next): string[] {
   const found = new Set(from);
   for (const name of found) for (const each of next(name)) found.add(each);
   return [...found];
@@ -76,7 +79,7 @@ function reach(from: readonly string[], next: Next): string[] {
  * to each other or are unrelated, file order decides.
  */
 function byImportance(names: readonly string[], named: Next): string[] {
-  const above = new Map(names.map((name) => [name, reach([name], named)]));
+  const above = new Map(names.map((name) => [name, transitiveClosure([name], named)]));
   const sorted: string[] = [];
   const isNext = (name: string) =>
     !sorted.includes(name) &&

@@ -7,7 +7,7 @@ import { takeDuration, takeInteger } from "../tree/values.ts";
 const PGREP = "/usr/bin/pgrep";
 const INTERVAL = 1000;
 /** The kernel truncates the name of a process to this length. */
-const LONGEST_NAME = 15;
+const MAX_NAME_LENGTH = 15;
 /** The limit of `fall` and `rise`. */
 export const MAX_COUNT = 100;
 
@@ -36,9 +36,9 @@ function matchOf(process: Item, mode: Item | undefined, full: Item | undefined):
   const literal = process.args.join(" ").replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
   const hasArguments = process.args.length > 1;
   if (!hasArguments && !mode && !full) {
-    if (process.value.length > LONGEST_NAME) {
+    if (process.value.length > MAX_NAME_LENGTH) {
       process.differs(
-        `the check never finds a name of more than ${LONGEST_NAME} characters; shorten it`,
+        `the check never finds a name of more than ${MAX_NAME_LENGTH} characters; shorten it`,
       );
     }
     return ["-x", "--", literal];

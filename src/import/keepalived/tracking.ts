@@ -13,7 +13,7 @@ import { MAX_COUNT, processCommand, processTiming } from "./processes.ts";
 import { reviewScript } from "./script_review.ts";
 
 /** The shortest interval and timeout of a check, in milliseconds. */
-const SHORTEST = 100;
+const MIN_DURATION_MS = 100;
 
 /** Each node's version of an instance or a sync group. The first one is translated. */
 type Versions = readonly { readonly side: Side; readonly section: Item }[];
@@ -244,8 +244,8 @@ function weightOf(item: Item, at = 1): { weight?: number; invert?: boolean } {
 
 function timeOf(item: Item | undefined): number | undefined {
   const time = item && takeDuration(item);
-  if (time && time < SHORTEST) item!.differs(`the minimum is ${SHORTEST} ms`);
-  return time ? Math.max(time, SHORTEST) : undefined;
+  if (time && time < MIN_DURATION_MS) item!.differs(`the minimum is ${MIN_DURATION_MS} ms`);
+  return time ? Math.max(time, MIN_DURATION_MS) : undefined;
 }
 
 function countOf(key: string, item: Item | undefined): Settings {

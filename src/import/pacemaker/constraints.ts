@@ -218,7 +218,7 @@ function reportCycle(edges: readonly Edge[]): void {
 }
 
 /** Translates the constraints between resources that are in different groups. */
-export function tieGroups(
+export function constrainGroups(
   edges: readonly Edge[],
   rivals: Colocations["rivals"],
   groupOf: ReadonlyMap<Primitive, GroupDraft>,

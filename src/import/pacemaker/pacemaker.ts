@@ -14,7 +14,13 @@ import { tomlDuration } from "../result/toml.ts";
 import type { Item } from "../tree/item.ts";
 import { takeDuration, truthOf } from "../tree/values.ts";
 import { enter, INFINITY, type Pairs, pairsOf, takeAttribute, takeScore } from "./cib.ts";
-import { type Edge, inStartOrder, readColocations, readOrder, tieGroups } from "./constraints.ts";
+import {
+  constrainGroups,
+  type Edge,
+  inStartOrder,
+  readColocations,
+  readOrder,
+} from "./constraints.ts";
 import { type Placement, readLocation, readOptIn } from "./locations.ts";
 import { addPrimitive, isVolume } from "./primitive.ts";
 import { explainCib } from "./reasons.ts";
@@ -121,7 +127,7 @@ function addGroups(
       if (addPrimitive(primitive, group, defaults, draft)) unmonitored.push(primitive.id);
     }
   }
-  tieGroups(edges, rivals, groupOf);
+  constrainGroups(edges, rivals, groupOf);
   const scope = { draft, resources, groupOf, placements };
   for (const location of named("rsc_location")) readLocation(location, scope);
   for (const part of parts) {

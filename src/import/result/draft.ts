@@ -11,7 +11,7 @@ import type { Item } from "../tree/item.ts";
 import { type Settings, tomlTable } from "./toml.ts";
 
 /** Facts that are not in the files, but that this machine may know. */
-export interface Surroundings {
+export interface HostFacts {
   /** The IP addresses of a host, as listed in `/etc/hosts`. */
   addressesOf(host: string): readonly string[];
   /** The size of a block device in bytes, or undefined if this machine does not have it. */
@@ -157,7 +157,7 @@ export class Draft {
 
   /** `realNames` maps the names of placeholders to the host names that the user gave. */
   constructor(
-    readonly surroundings: Surroundings,
+    readonly surroundings: HostFacts,
     readonly realNames: ReadonlyMap<string, string> = new Map(),
   ) {}
 

@@ -20,7 +20,7 @@ export type Gap =
   | { readonly kind: "size"; readonly volume: string; readonly oldDevice: string };
 
 /** With fewer voters, a majority cannot survive the loss of one voter. */
-const LEAST_VOTERS = 3;
+const MIN_VOTERS = 3;
 /** The port for the first replica whose address is not in the old files. */
 const REPLICATION_PORT = 6941;
 
@@ -54,7 +54,7 @@ function gapsOf({ nodes, volumes, cluster }: Draft): Gap[] {
   }
   const absent = Math.max(0, 2 - nodes.filter(({ witness }) => !witness).length);
   if (absent > 0) gaps.push({ kind: "server" });
-  if (nodes.length + absent < LEAST_VOTERS && cluster.quorum === "majority") {
+  if (nodes.length + absent < MIN_VOTERS && cluster.quorum === "majority") {
     gaps.push({ kind: "quorum" });
   }
   for (const { name: volume, size, oldDevice } of volumes) {
@@ -90,7 +90,7 @@ function adviceFor(gap: Gap): string {
 
 /** For two nodes, the advice on the missing witness covers this difference. */
 function reportMajority({ nodes: { length }, withoutQuorum, open }: Draft): void {
-  if (withoutQuorum === undefined || length < LEAST_VOTERS) return;
+  if (withoutQuorum === undefined || length < MIN_VOTERS) return;
   const majority = Math.floor(length / 2) + 1;
   open.add(
     `plan for the quorum: ${withoutQuorum} kept serving on the last remaining node, but bascule ` +

@@ -6,7 +6,7 @@ import { shown } from "../tree/account.ts";
 import type { Item } from "../tree/item.ts";
 import type { Draft, GroupDraft, VolumeDraft } from "./draft.ts";
 import { optionalText, type Settings, tomlTable } from "./toml.ts";
-import { MOST_ANNOUNCEMENTS } from "../../config/groups/ip_resource.ts";
+import { MAX_ANNOUNCEMENTS } from "../../config/groups/ip_resource.ts";
 import { takeInteger } from "../tree/values.ts";
 
 /** Where a resource goes, and the item that it comes from. */
@@ -90,8 +90,8 @@ export function interfaceOf(name: string): { device: string; label?: string } {
 export function announceCount(item: Item | undefined): Settings {
   if (item === undefined) return [];
   const given = takeInteger(item);
-  const count = Math.max(1, Math.min(given, MOST_ANNOUNCEMENTS));
-  if (count !== given) item.differs(`the count must be between 1 and ${MOST_ANNOUNCEMENTS}`);
+  const count = Math.max(1, Math.min(given, MAX_ANNOUNCEMENTS));
+  if (count !== given) item.differs(`the count must be between 1 and ${MAX_ANNOUNCEMENTS}`);
   return [["announce_count", String(count)]];
 }
 

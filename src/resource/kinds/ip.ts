@@ -17,7 +17,7 @@ import { AddressKeeper } from "./address_keeper.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { Lacking } from "../process/lacking.ts";
 import { addressPresent, lifetimeOf } from "../service_address.ts";
-import { LONGEST_LABEL, wholeLabel } from "../../config/groups/ip_resource.ts";
+import { MAX_LABEL_LENGTH, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";
 import { isVirtualMac, VirtualMac } from "../virtual_mac.ts";
 import { runningMs } from "../../os/process/running_time.ts";
@@ -298,7 +298,7 @@ function ownInterfaces(): NetworkInterface[] {
 
 /** A long interface name shortens the label, because a label is no reason to refuse a failover. */
 function labelOf({ label }: IpResource, { name }: NetworkInterface): string | undefined {
-  return label && wholeLabel(label, name).slice(0, LONGEST_LABEL);
+  return label && wholeLabel(label, name).slice(0, MAX_LABEL_LENGTH);
 }
 
 /** The interface of an address on this node; throws if there is none, or while it is down. */

@@ -8,10 +8,10 @@ const DAY = 86_400_000;
 /** The period of the availability, in milliseconds. */
 export const WINDOW = 30 * DAY;
 /** The most spans of one node. Older spans are reduced to totals. */
-export const MOST_SPANS = 1000;
+export const MAX_SPANS = 1000;
 
 /** The milliseconds between two results beyond which the time in between counts as not measured. */
-export const LONGEST_GAP = 3000;
+export const MAX_GAP_MS = 3000;
 
 /** A statement about the last minute does not depend on a stored time or on the drift of a clock. */
 const FRESH = 60_000;
@@ -120,9 +120,9 @@ export class History {
     this.#estimate = undefined;
     while (this.totals.length > 0 && this.totals[0]!.end < now - WINDOW) this.totals.shift();
     for (const [node, spans] of this.spans) {
-      if (spans.length > MOST_SPANS) {
+      if (spans.length > MAX_SPANS) {
         const ends = spans.map(({ end }) => end).sort((a, b) => b - a);
-        this.#reduce(this.#horizon(now), ends[MOST_SPANS / 2]!);
+        this.#reduce(this.#horizon(now), ends[MAX_SPANS / 2]!);
       }
       const kept = spans.filter(({ end }) => end > this.#horizon(now));
       if (kept.length === 0) this.spans.delete(node);
@@ -200,7 +200,7 @@ export class History {
       const [best, last] = [open.findIndex((count) => count > 0), outages.at(-1)];
       if (best >= 0 && at > from) {
         // Without a success in between, an outage continues through a change of observers.
-        const continues = best % 2 === 1 && last?.isLast && from - last.end < LONGEST_GAP;
+        const continues = best % 2 === 1 && last?.isLast && from - last.end < MAX_GAP_MS;
         measuredMs += at - (continues ? last.end : from);
         if (continues) last.end = at;
         else {

@@ -6,15 +6,15 @@
  * @module
  */
 import type { EndpointReport } from "../../protocol/endpoint_reports.ts";
-import { History, LONGEST_GAP, type Span, stated } from "./history.ts";
+import { History, MAX_GAP_MS, type Span, stated } from "./history.ts";
 import type { EndpointStatus } from "./types.ts";
 
 /** The milliseconds of failures after which the endpoint is down, or the node itself is to blame. */
-const PATIENCE = { down: 1500, blind: 10_000 } as const;
+const FAILURE_THRESHOLD_MS = { down: 1500, blind: 10_000 } as const;
 /** Every report repeats at most this many spans that have ended within this many milliseconds. */
 const RECENT = { count: 3, time: 10_000 } as const;
 /** A response that took more milliseconds than this shows a pause of the agent itself. */
-const LONGEST_WAIT = 6000;
+const MAX_RESPONSE_MS = 6000;
 /** The number of older spans in one report, and of outages in the status document. */
 const [PAGE, LISTED] = [4, 20];
 
@@ -70,17 +70,17 @@ export class EndpointObserver {
     this.#failingAloneSince = up || !isServed ? null : this.#failingAloneSince ?? at;
     if (!local) {
       this.isBlind = !up &&
-        (this.isBlind || at - (this.#failingAloneSince ?? at) >= PATIENCE.blind);
+        (this.isBlind || at - (this.#failingAloneSince ?? at) >= FAILURE_THRESHOLD_MS.blind);
     }
     if (up) this.#own = { result: "up", local };
     else if (this.isBlind && !local) this.#own = { result: "blind", failure };
-    else if (at - this.#failingSince! >= PATIENCE.down) {
+    else if (at - this.#failingSince! >= FAILURE_THRESHOLD_MS.down) {
       this.#own = { result: "down", failure, local };
     }
     // The measurement begins with the first success, so that setting up a service is no outage.
     if (!isMeasured || this.isBlind && !local || !up && this.history.spans.size === 0) {
       this.#open = undefined;
-    } else this.#extend(at, up, local, up && servedAt - at < LONGEST_WAIT ? servedAt : at);
+    } else this.#extend(at, up, local, up && servedAt - at < MAX_RESPONSE_MS ? servedAt : at);
   }
 
   /** Reports that this node's requests fail, and that the fault may be its own. */
@@ -157,7 +157,7 @@ export class EndpointObserver {
   #extend(at: number, up: boolean, local: boolean, seenAt: number): void {
     const gap = at - this.#recordedAt;
     this.#recordedAt = at;
-    const open = gap <= LONGEST_GAP ? this.#open : undefined;
+    const open = gap <= MAX_GAP_MS ? this.#open : undefined;
     if (open?.up === up && open.local === local) return void (open.end = Math.max(open.end, at));
     // The change happened between the two requests, but a hang lasts until a response arrives.
     if (open !== undefined) open.end = Math.max(open.end, (open.up ? at : seenAt) - gap / 2);

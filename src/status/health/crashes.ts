@@ -4,9 +4,9 @@
 export const REPEATED = { crashes: 3, hours: 24 } as const;
 
 /** A crash loop must not make the list grow without limit. */
-const MOST_KEPT = 1000;
+const MAX_KEPT = 1000;
 
 /** Returns the crashes that still count. All times are monotonic milliseconds. */
 export function recentCrashes(times: readonly number[], now: number): number[] {
-  return times.filter((at) => now - at < REPEATED.hours * 3600_000).slice(-MOST_KEPT);
+  return times.filter((at) => now - at < REPEATED.hours * 3600_000).slice(-MAX_KEPT);
 }

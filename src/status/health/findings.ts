@@ -12,7 +12,7 @@ import { REPEATED } from "./crashes.ts";
 import { restartKind } from "../../config/changes/self_restart.ts";
 
 /** The most findings in one heartbeat, which must not become too long for a serial link. */
-export const MOST_SENT = 12;
+export const MAX_SENT = 12;
 const DETAIL_CHARACTERS = { each: 240, all: 720 } as const;
 /** The findings that mean that clients are not served. Other findings must not displace them. */
 const OUTAGES: ReadonlySet<string> = new Set<Code>([
@@ -64,8 +64,8 @@ export function findingsOf(document: StatusDocument): Finding[] {
 /** Shortens findings so that they fit into a heartbeat. */
 export function forHeartbeat(findings: readonly Finding[]): Finding[] {
   // The other half of the room remains for the causes, such as a failed disk.
-  const outages = findings.filter(({ code }) => OUTAGES.has(code)).slice(0, MOST_SENT / 2);
-  const sent = [...new Set([...outages, ...findings])].slice(0, MOST_SENT);
+  const outages = findings.filter(({ code }) => OUTAGES.has(code)).slice(0, MAX_SENT / 2);
+  const sent = [...new Set([...outages, ...findings])].slice(0, MAX_SENT);
   const texts = sent.filter(({ detail }) => detail.length > 40).length;
   const room = Math.min(DETAIL_CHARACTERS.each, Math.floor(DETAIL_CHARACTERS.all / texts));
   return sent.map((each) =>

@@ -2,7 +2,7 @@
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../types.ts";
 import type { Code } from "../../journal/problem_codes.ts";
 import { isPrimaryGroup, primaryGroupName } from "../../config/ties/shared.ts";
-import { findingsOf, MOST_SENT } from "./findings.ts";
+import { findingsOf, MAX_SENT } from "./findings.ts";
 import { describeFaults, disconnections } from "../../protocol/client_network.ts";
 
 /** A finding together with the node that reports it. */
@@ -76,7 +76,7 @@ export class Survey {
 
   /** Whether another node reports that it still receives the heartbeats of an offline node. */
   isHeardBy(offline: NodeStatus, { name, findings, links }: NodeStatus): boolean {
-    return findings !== undefined && findings.length < MOST_SENT &&
+    return findings !== undefined && findings.length < MAX_SENT &&
       offline.links.slice(0, links.length).some((_, at) => !this.#misses(name, offline.name, at));
   }
 

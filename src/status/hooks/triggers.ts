@@ -6,7 +6,7 @@
  */
 import type { HookConfig, HookEvent } from "../../config/hook_types.ts";
 import type { Problem } from "../health_types.ts";
-import { Sightings, topicOf } from "../notify/sightings.ts";
+import { ProblemDebouncer, topicOf } from "../notify/sightings.ts";
 import type { StatusDocument } from "../types.ts";
 import { roleOf } from "./roles.ts";
 import { writtenName } from "../../config/ties/instances.ts";
@@ -33,7 +33,7 @@ export interface Occasion {
 /** The last event for each hook and subject, including events on which the hook does not run. */
 export class Triggers {
   readonly #last = new Map<string, Call>();
-  readonly #sightings = new Sightings();
+  readonly #sightings = new ProblemDebouncer();
   #watchesSince: number | undefined;
 
   /** @param told the `told` of the previous agent process */

@@ -5,7 +5,7 @@ import type { Problem, Remedy, Verdict } from "../health_types.ts";
 import type { Notice } from "./types.ts";
 
 /** Limits in characters, because notices travel in heartbeats. */
-const LONGEST = { summary: 400, details: 1600 } as const;
+const MAX_LENGTH = { summary: 400, details: 1600 } as const;
 
 /** Who writes a notice, and when. */
 export interface Author {
@@ -99,11 +99,11 @@ function remedyText({ text, destroys, steps }: Remedy): string {
 /** Leaves out whole parts, because half of a command or of a procedure would be dangerous. */
 function fitted(parts: readonly string[], separator: string, { node }: Author): string {
   const whole = parts.join(separator);
-  if (whole.length <= LONGEST.details) return whole;
+  if (whole.length <= MAX_LENGTH.details) return whole;
   return [parts[0], `For the details, run "bascule status" on ${node}.`].join(separator);
 }
 
 function shortened(text: string): string {
-  if (text.length <= LONGEST.summary) return text;
-  return `${text.slice(0, LONGEST.summary - 1).toWellFormed()}…`;
+  if (text.length <= MAX_LENGTH.summary) return text;
+  return `${text.slice(0, MAX_LENGTH.summary - 1).toWellFormed()}…`;
 }

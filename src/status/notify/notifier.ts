@@ -24,7 +24,7 @@ import {
   resolvedNotice,
 } from "./notices.ts";
 import { type Peer, Peers } from "./peers.ts";
-import { Sightings, topicOf } from "./sightings.ts";
+import { ProblemDebouncer, topicOf } from "./sightings.ts";
 import {
   type Entry,
   type Gossip,
@@ -37,7 +37,7 @@ import {
 /** A message that has waited this long says so, in milliseconds. */
 const LATE = 10_000;
 /** The number of problems that a heartbeat lists. */
-const MOST_SEEN = 64;
+const MAX_SEEN = 64;
 const REMINDER = "reminder";
 
 /** What the local node knows about the cluster. */
@@ -61,7 +61,7 @@ export class Notifier {
   settings: Settings;
   readonly ledger = new Ledger();
   readonly #peers = new Peers(() => this.settings);
-  readonly #sightings = new Sightings();
+  readonly #sightings = new ProblemDebouncer();
   readonly #couriers = new Map<string, Courier>();
   readonly #startedAt: number;
   /** Since when the verdict has not been OK. */
@@ -87,7 +87,7 @@ export class Notifier {
       ledger: this.ledger.digest,
       keys: this.ledger.keys,
       channels: Object.fromEntries(channels),
-      sees: this.#sightings.topics.slice(0, MOST_SEEN),
+      sees: this.#sightings.topics.slice(0, MAX_SEEN),
     };
   }
 

@@ -3,7 +3,7 @@ import type { Ledger } from "./ledger.ts";
 import type { Gossip, Settings } from "./types.ts";
 
 /** A node whose ledger has differed for this many heartbeats is treated as cut off. */
-const PATIENCE_BEATS = 50;
+const MAX_DIVERGENT_HEARTBEATS = 50;
 
 /** Another node, since it last became reachable or restarted. */
 export interface Peer {
@@ -59,7 +59,7 @@ export class Peers {
 
   /** Returns the reachable nodes with which the exchange of the ledger works in both directions. */
   partners(now: number): Peer[] {
-    const patience = PATIENCE_BEATS * this.#settings().keepalive;
+    const patience = MAX_DIVERGENT_HEARTBEATS * this.#settings().keepalive;
     return this.reachable(now).filter(({ gossip, agreedAt }) =>
       gossip !== null && now - agreedAt < patience
     );

@@ -20,7 +20,7 @@ interface Sighting {
 }
 
 /** The problems that the local node sees or has just seen. */
-export class Sightings {
+export class ProblemDebouncer {
   readonly #all = new Map<string, Sighting>();
   /** The ids in the previous list, including those that are no alarm. */
   #listed: ReadonlySet<string> = new Set();

@@ -1,6 +1,6 @@
 /** The title and the text of a message, which all channels share. */
 import { formatDuration } from "../../base/format.ts";
-import { harmless } from "../logging.ts";
+import { sanitizeLogLine } from "../logging.ts";
 import type { Message } from "./types.ts";
 
 const LABELS = {
@@ -19,7 +19,7 @@ export function headline(message: Message): string {
   const late = !isOutdated
     ? "delayed"
     : `delayed, ${kind === "resolved" ? "has recurred" : "already resolved"}`;
-  return harmless(`${label}${delayedMs === null ? "" : ` (${late})`}: ${summary}`)
+  return sanitizeLogLine(`${label}${delayedMs === null ? "" : ` (${late})`}: ${summary}`)
     .replace(/\.$/, "");
 }
 
@@ -39,7 +39,7 @@ export function paragraphs(cluster: string, message: Message): string[] {
     `Reported: ${readable(at)} by ${node}`,
   ];
   return [delayText(message), details, facts.join("\n")].filter((text) => text !== "")
-    .map((text) => text.split("\n").map(harmless).join("\n"));
+    .map((text) => text.split("\n").map(sanitizeLogLine).join("\n"));
 }
 
 function delayText({ kind, delayedMs, active }: Message): string {

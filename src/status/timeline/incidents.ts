@@ -11,7 +11,7 @@ const QUIET = 30_000;
 /** A new cause begins a new incident after this much silence, unless it may be a consequence. */
 const PAUSE = 2000;
 /** An incident ends after this time, so that a recurring event does not absorb all others. */
-const LONGEST = 600_000;
+const MAX_DURATION_MS = 600_000;
 /** The number of events that an incident shows besides its headline. */
 const HIGHLIGHTS = 4;
 
@@ -159,7 +159,7 @@ export function incidentsOf(
 function beginsIncident(event: MergedEvent, { events, open }: Draft): boolean {
   const since = (other: MergedEvent) => Date.parse(event.time) - Date.parse(other.time);
   const silence = since(events.at(-1)!);
-  if (silence > QUIET || since(events[0]!) > LONGEST) return true;
+  if (silence > QUIET || since(events[0]!) > MAX_DURATION_MS) return true;
   if (silence <= PAUSE) return false;
   // Nodes boot at different speeds, and the start of the cluster ends when a group runs.
   const isBooting = events.some(({ rule }) => rule === "agent-started") &&

@@ -24,7 +24,7 @@ import {
 import type { Rule } from "../../journal/rules.ts";
 
 /** How long the Worker may take to shut down before it is terminated. */
-const CLOSE_PATIENCE = 2000;
+const CLOSE_TIMEOUT_MS = 2000;
 /** The delay before a failed Worker is restarted, in milliseconds. */
 const RESTART_PAUSE = 10_000;
 
@@ -73,7 +73,7 @@ export class StatusPort {
     this.#settings = settings;
     if (settings === null) void this.close();
     else if (this.#running === null) this.#start();
-    else tell(this.#running, { type: "settings", settings });
+    else send(this.#running, { type: "settings", settings });
   }
 
   /** Closes the port and ends the Worker. */
@@ -83,8 +83,8 @@ export class StatusPort {
     const running = this.#running;
     if (running === null) return;
     this.#running = null;
-    tell(running, { type: "settings", settings: null });
-    const timer = setTimeout(running.ended.resolve, CLOSE_PATIENCE);
+    send(running, { type: "settings", settings: null });
+    const timer = setTimeout(running.ended.resolve, CLOSE_TIMEOUT_MS);
     await running.ended.promise;
     clearTimeout(timer);
     running.worker.terminate();
@@ -94,20 +94,20 @@ export class StatusPort {
     clearTimeout(this.#restart);
     const worker = startWorker(this.#moduleUrl, STATUS_PORT);
     const running: Running = { worker, ended: Promise.withResolvers(), cursor: null };
-    worker.onmessage = ({ data }) => this.#heard(running, data as FromStatusPort);
+    worker.onmessage = ({ data }) => this.#handleMessage(running, data as FromStatusPort);
     worker.onerror = (event) => {
       event.preventDefault();
-      this.#broken(running, event.message);
+      this.#handleFailure(running, event.message);
     };
     this.#running = running;
   }
 
-  #heard(running: Running, message: FromStatusPort): void {
+  #handleMessage(running: Running, message: FromStatusPort): void {
     switch (message.type) {
       case "loaded":
-        return tell(running, { type: "settings", settings: this.#settings });
+        return send(running, { type: "settings", settings: this.#settings });
       case "ask":
-        return this.#give(running);
+        return this.#sendSnapshot(running);
       case "note":
         return this.#provider.note(message.level, message.rule, message.text);
       case "ended":
@@ -116,20 +116,20 @@ export class StatusPort {
   }
 
   /** Sends a snapshot to the Worker. An error while building it must not terminate the agent. */
-  #give(running: Running): void {
+  #sendSnapshot(running: Running): void {
     const { exchange } = this.#provider;
     try {
       const document = this.#provider.status();
       const log = exchange.merged(running.cursor);
       running.cursor = log.cursor;
       const snapshot: Snapshot = { document, log, reports: exchange.reports(document) };
-      tell(running, { type: "snapshot", json: JSON.stringify(snapshot) });
+      send(running, { type: "snapshot", json: JSON.stringify(snapshot) });
     } catch (error) {
-      this.#broken(running, errorMessage(error));
+      this.#handleFailure(running, errorMessage(error));
     }
   }
 
-  #broken(running: Running, reason: string): void {
+  #handleFailure(running: Running, reason: string): void {
     running.ended.resolve();
     running.worker.terminate();
     if (this.#running !== running) return;
@@ -143,6 +143,6 @@ export class StatusPort {
   }
 }
 
-function tell({ worker }: Running, message: ToStatusPort): void {
+function send({ worker }: Running, message: ToStatusPort): void {
   worker.postMessage(message);
 }

@@ -64,7 +64,7 @@ export function parseHead(text: string): RequestHead | Refusal {
  * @param nodes node names, which must match exactly because one may be a public domain like `app`
  * @param names configured names, whose subdomains match too
  */
-export function isOwnName(
+export function isAllowedHost(
   host: string | null,
   nodes: readonly string[],
   names: readonly string[],

@@ -11,7 +11,7 @@ import { viewOf } from "./dashboard/view.ts";
 import { groupHealth, type Health, nodeHealth, syncHealth } from "./health.ts";
 import { PAGE_BUILD, PAGE_POLICY, pageHtml } from "./page.ts";
 import { plain, type Reply } from "./server.ts";
-import { groupMeantOn } from "../../config/ties/instances.ts";
+import { groupNamedOn } from "../../config/ties/instances.ts";
 
 /** Returns the response for a request path. */
 export function answerTo(path: string, dashboard: Dashboard): Reply {
@@ -38,7 +38,7 @@ export function answerTo(path: string, dashboard: Dashboard): Reply {
   }
   const [, kind, name] = /^\/health\/(groups|volumes)\/([^/]+)$/.exec(path) ?? [];
   if (kind === "groups") {
-    const group = groupMeantOn(groups, name!, node);
+    const group = groupNamedOn(groups, name!, node);
     return group === undefined ? absent("group", name, groups) : health(groupHealth(group, node));
   }
   if (kind === "volumes") {

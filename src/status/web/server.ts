@@ -19,12 +19,12 @@ const MAX_REASON = 200;
  * The connection limits, in total and per client. The oldest connections are closed to admit new
  * ones.
  */
-const MOST = 64;
-const MOST_OF_ONE = 16;
+const MAX_CONNECTIONS = 64;
+const MAX_PER_CLIENT = 16;
 /** The maximum lifetime of a connection. */
-const PATIENCE = 10_000;
+const CONNECTION_TIMEOUT_MS = 10_000;
 /** The delay after a failed accept, which may be caused by a lack of file descriptors. */
-const PAUSE = 200;
+const ACCEPT_RETRY_MS = 200;
 
 /** An HTTP response. */
 export interface Reply {
@@ -47,7 +47,7 @@ export interface ServerSettings {
   /** Called for each connection from an address outside the allowed networks. */
   refused(from: string): void;
   /** The maximum lifetime of a connection. The default is 10 s. */
-  readonly patience?: number;
+  readonly timeoutMs?: number;
 }
 
 /** These headers prevent caching, content sniffing, and use of the responses by other sites. */
@@ -108,7 +108,7 @@ export class HttpServer {
         open.add(served);
       } catch {
         // The client has already disconnected, or no file descriptor is available.
-        if (!this.#closed) await sleep(PAUSE);
+        if (!this.#closed) await sleep(ACCEPT_RETRY_MS);
       }
     }
     await Promise.all(open);
@@ -131,8 +131,8 @@ export class HttpServer {
   #makeRoom(from: string): void {
     const clients = Map.groupBy(this.#clients.keys(), (one) => this.#clients.get(one)!);
     let most = clients.get(from) ?? [];
-    if (most.length < MOST_OF_ONE) {
-      if (this.#clients.size < MOST) return;
+    if (most.length < MAX_PER_CLIENT) {
+      if (this.#clients.size < MAX_CONNECTIONS) return;
       for (const connections of clients.values()) {
         if (connections.length > most.length) most = connections;
       }
@@ -144,7 +144,10 @@ export class HttpServer {
   }
 
   async #serve(connection: Deno.TcpConn, from: string): Promise<void> {
-    const timer = setTimeout(() => closeQuietly(connection), this.#settings.patience ?? PATIENCE);
+    const timer = setTimeout(
+      () => closeQuietly(connection),
+      this.#settings.timeoutMs ?? CONNECTION_TIMEOUT_MS,
+    );
     try {
       const head = await readHead(connection);
       if (head === null) return;

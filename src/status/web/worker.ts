@@ -5,18 +5,18 @@ import type { Dashboard } from "./dashboard/model.ts";
 import { SAMPLE_INTERVAL } from "./dashboard/history.ts";
 import { Recorder } from "./dashboard/recorder.ts";
 import type { FromStatusPort, PortSettings, Snapshot, ToStatusPort } from "./messages.ts";
-import { isOwnName, type RequestHead } from "./request.ts";
+import { isAllowedHost, type RequestHead } from "./request.ts";
 import { answerTo } from "./routes.ts";
 import { HttpServer, plain, type Reply } from "./server.ts";
 
 /** How long a snapshot is reused for responses. */
-const FRESH = 100;
+const MAX_SNAPSHOT_AGE_MS = 100;
 /** An agent that sends no snapshot within this time is reported as unresponsive. */
-const PATIENCE = 1000;
+const SNAPSHOT_TIMEOUT_MS = 1000;
 /** The delay before another attempt to bind the port, in milliseconds. */
 const RETRY = 2000;
 /** The minimum interval between log entries about refused clients. */
-const NOTE_PAUSE = 60_000;
+const LOG_INTERVAL_MS = 60_000;
 /** The paths that load balancers and monitoring systems probe. */
 const HEALTH_PATH = /^\/health(\/|$)/;
 
@@ -41,13 +41,13 @@ class Port {
   #settings: PortSettings | null = null;
   #server: HttpServer | null = null;
   #retry: ReturnType<typeof setTimeout> | undefined;
-  #notedAt = -NOTE_PAUSE;
+  #notedAt = -LOG_INTERVAL_MS;
   /** The cached responses for the current snapshot, by path. */
   #replies = new Map<string, Reply>();
   readonly #recorder = new Recorder();
   #sampling: ReturnType<typeof setInterval> | undefined;
   #dashboard: Dashboard | null = null;
-  #takenAt = -FRESH;
+  #takenAt = -MAX_SNAPSHOT_AGE_MS;
   #awaited: PromiseWithResolvers<Dashboard | null> | null = null;
   #changes: Promise<void> = Promise.resolve();
 
@@ -110,7 +110,7 @@ class Port {
   async #answer({ method, path, host }: RequestHead): Promise<Reply> {
     const { status, nodes } = this.#settings!;
     const probe = HEALTH_PATH.test(path);
-    const ownName = isOwnName(host, nodes, status.names);
+    const ownName = isAllowedHost(host, nodes, status.names);
     if (!ownName && !probe) {
       return plain(
         421,
@@ -134,7 +134,10 @@ class Port {
   async #replyTo(path: string): Promise<Reply> {
     const dashboard = await this.#current();
     if (dashboard === null) {
-      return plain(503, `the agent is running but has not responded for ${PATIENCE / 1000} s`);
+      return plain(
+        503,
+        `the agent is running but has not responded for ${SNAPSHOT_TIMEOUT_MS / 1000} s`,
+      );
     }
     const known = this.#replies.get(path);
     if (known !== undefined) return known;
@@ -146,13 +149,13 @@ class Port {
 
   /** Returns the data of a recent snapshot, or null if the main thread does not respond in time. */
   async #current(): Promise<Dashboard | null> {
-    if (performance.now() - this.#takenAt < FRESH) return this.#dashboard;
+    if (performance.now() - this.#takenAt < MAX_SNAPSHOT_AGE_MS) return this.#dashboard;
     if (this.#awaited === null) {
       this.#awaited = Promise.withResolvers();
       this.#post({ type: "ask" });
     }
     const late = Promise.withResolvers<null>();
-    const timer = setTimeout(() => late.resolve(null), PATIENCE);
+    const timer = setTimeout(() => late.resolve(null), SNAPSHOT_TIMEOUT_MS);
     try {
       return await Promise.race([this.#awaited.promise, late.promise]);
     } finally {
@@ -161,7 +164,7 @@ class Port {
   }
 
   #refused(from: string, address: string): void {
-    if (performance.now() - this.#notedAt < NOTE_PAUSE) return;
+    if (performance.now() - this.#notedAt < LOG_INTERVAL_MS) return;
     this.#notedAt = performance.now();
     const text =
       `The status port ${address} refused a connection from ${from}, which is not in a network ` +

@@ -5,7 +5,7 @@
 
 /** The time between requests, and the silence after which the page is out of date. */
 const INTERVAL = 2000;
-const PATIENCE = 5000;
+const TIMEOUT_MS = 5000;
 const SVG = "http://www.w3.org/2000/svg";
 
 const main = /** @type {HTMLElement} */ (document.querySelector("main"));
@@ -70,7 +70,7 @@ async function refresh() {
   isAsking = true;
   try {
     // The path is relative because a reverse proxy may serve the page below a path of its own.
-    const response = await fetch("page.json", { signal: AbortSignal.timeout(PATIENCE) });
+    const response = await fetch("page.json", { signal: AbortSignal.timeout(TIMEOUT_MS) });
     refusal = response.ok ? "" : `HTTP status ${response.status}, ${response.statusText}`;
     if (!response.ok) return;
     const { title, view, build } = await response.json();
@@ -91,7 +91,7 @@ async function refresh() {
 function showContact() {
   const silence = performance.now() - answeredAt;
   // A hidden tab asks rarely, so it waits for the result of the request.
-  const isOld = silence > PATIENCE && !(document.hidden && isAsking && stale.hidden);
+  const isOld = silence > TIMEOUT_MS && !(document.hidden && isAsking && stale.hidden);
   if (isOld && stale.hidden) {
     const others = [...main.querySelectorAll("a")].map((link) => link.cloneNode(true));
     stale.lastElementChild?.replaceChildren(
@@ -129,6 +129,6 @@ setInterval(() => {
 }, INTERVAL);
 document.addEventListener("visibilitychange", () => {
   // Browsers slow the timers of a hidden tab, so its silence does not show that the agent is down.
-  if (stale.hidden) answeredAt = Math.max(answeredAt, performance.now() - PATIENCE + INTERVAL);
+  if (stale.hidden) answeredAt = Math.max(answeredAt, performance.now() - TIMEOUT_MS + INTERVAL);
   void refresh();
 });
