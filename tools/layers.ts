@@ -41,7 +41,7 @@ export const LAYERS: ReadonlyMap<string, readonly string[]> = new Map(
 export const PURE_FOLDERS: readonly string[] = [
   "base",
   "journal",
-  "config/ties",
+  "config/constraints",
   "protocol",
   "cluster",
   "wire",

@@ -30,7 +30,7 @@ import { VoterStore } from "./state/voter_store.ts";
 import { reapInherited } from "../os/process/process_end.ts";
 import { Program } from "./restart/program.ts";
 import { admitSignals } from "../os/process/exec.ts";
-import { volumesServedOn } from "../config/ties/shared.ts";
+import { volumesServedOn } from "../config/constraints/shared.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
 import { reportHangs } from "../os/process/hang_alarm.ts";

@@ -28,8 +28,8 @@ import {
 import type { Groups } from "./groups/groups.ts";
 import type { Links } from "./links/links.ts";
 import type { Volumes } from "./volumes/volumes.ts";
-import { splitResults } from "../config/ties/check_results.ts";
-import { isInstance, writtenName } from "../config/ties/instances.ts";
+import { splitResults } from "../config/constraints/check_results.ts";
+import { isInstance, writtenName } from "../config/constraints/instances.ts";
 import { lowBatteries } from "../cluster/power/supply.ts";
 
 /** The connection states, from worst to best. */

@@ -3,7 +3,7 @@
  * heartbeat on the volume stops. No other node may observe that while the instance can return.
  */
 import type { RosterEntry } from "../protocol/shared.ts";
-import { isInstance } from "../config/ties/instances.ts";
+import { isInstance } from "../config/constraints/instances.ts";
 
 /** The instances that use a volume, during one epoch of its Primary. Times are in milliseconds. */
 export class Presence {

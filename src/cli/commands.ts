@@ -30,7 +30,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
   "shutdown": async () => (await import("./operate/shutdown.ts")).shutdownCommand,
   "cleanup": async () => (await import("./operate/operator.ts")).cleanupCommand,
   "fence": async () => (await import("./operate/fence.ts")).fenceCommand,
-  "confirm-off": async () => (await import("./operate/by_hand.ts")).confirmOffCommand,
+  "confirm-off": async () => (await import("./operate/manual_override.ts")).confirmOffCommand,
   "quorum": async () =>
     commandFamily("quorum", message`Recover a cluster that has lost its majority.`, [
       (await import("./operate/quorum_force.ts")).quorumForceCommand,
@@ -59,7 +59,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./volume/volume_operate.ts")).volumeDisconnectCommand,
       (await import("./volume/volume_operate.ts")).volumeDiscardCommand,
       (await import("./volume/volume_operate.ts")).volumeAcceptCommand,
-      (await import("./operate/by_hand.ts")).volumePromoteCommand,
+      (await import("./operate/manual_override.ts")).volumePromoteCommand,
     ]),
   "snapshot": async () =>
     commandFamily("snapshot", message`Take and use snapshots of volumes.`, [

@@ -15,7 +15,7 @@ import { createHash } from "node:crypto";
 import { Claims } from "./values/claims.ts";
 import { readCluster, readPaths } from "./sections/cluster.ts";
 import { readGroups } from "./groups/groups.ts";
-import { heartbeatBytes, slowSerialWarning, whyTooLarge } from "./sections/heartbeat_room.ts";
+import { heartbeatBytes, slowSerialWarning, whyTooLarge } from "./sections/heartbeat_size.ts";
 import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { withOcfs2 } from "./groups/ocfs2.ts";
 import { readNotify } from "./sections/notify.ts";

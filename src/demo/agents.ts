@@ -7,7 +7,7 @@ import { selfCommand } from "../agent/self.ts";
 import { errorMessage } from "../base/errors.ts";
 import { writeAllSync } from "../os/write_all.ts";
 import type { Files } from "./configuration.ts";
-import { type DemoNetwork, type NodeName, NODES } from "./stage.ts";
+import { type DemoNetwork, type NodeName, NODES } from "./network.ts";
 
 /** The number of lines of each agent's log that are shown after a failure. */
 const LOG_LINES = 40;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type DemoNetwork, type NodeName, NODES } from "./stage.ts";
+import { type DemoNetwork, type NodeName, NODES } from "./network.ts";
 
 /** The name of the demo's volume. */
 export const VOLUME = "data";

@@ -5,7 +5,7 @@
  */
 import { selfCommand } from "../agent/self.ts";
 import type { LoadReport } from "./load_client.ts";
-import type { DemoNetwork } from "./stage.ts";
+import type { DemoNetwork } from "./network.ts";
 
 type ReportOf<T extends LoadReport["type"]> = Extract<LoadReport, { type: T }>;
 

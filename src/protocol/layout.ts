@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type { Config, ResourceConfig } from "../config/types.ts";
 import type { Layout } from "./config_hints.ts";
-import { providesVolume } from "../config/ties/shared.ts";
+import { providesVolume } from "../config/constraints/shared.ts";
 
 /** A configuration never changes, and its layout is needed for every grant. */
 const LAYOUTS = new WeakMap<Config, Layout>();

@@ -1,7 +1,7 @@
 /** How a resource finds out in advance that its start on this machine would be refused. */
 import { dirname, resolve } from "node:path";
-import { constraintsOf } from "../config/ties/ties.ts";
-import { providesVolume } from "../config/ties/shared.ts";
+import { constraintsOf } from "../config/constraints/constraints.ts";
+import { providesVolume } from "../config/constraints/shared.ts";
 import type { GroupConfig, ResourceConfig } from "../config/types.ts";
 
 /** The resources that a group starts before the one in question. */

@@ -3,7 +3,7 @@
  * must recover in time.
  */
 
-import { stopTimeOf } from "../config/ties/resource_times.ts";
+import { stopTimeOf } from "../config/constraints/resource_times.ts";
 import type { Config } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
 import { ownerOf, planesOf } from "./checks/health.ts";

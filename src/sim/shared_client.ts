@@ -6,7 +6,7 @@
 import type { World } from "./world.ts";
 import type { SeededRandom } from "./ground/seeded_random.ts";
 import type { Mount } from "./machine/mount.ts";
-import { isInstance } from "../config/ties/instances.ts";
+import { isInstance } from "../config/constraints/instances.ts";
 import type { Operation } from "./checks/history.ts";
 import { RequestKind } from "../volume/types.ts";
 

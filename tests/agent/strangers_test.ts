@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Note } from "../../src/protocol/messages.ts";
-import { EventRateLimiter } from "../../src/status/strangers.ts";
+import { EventRateLimiter } from "../../src/status/event_rate_limit.ts";
 
 const note = (rule: Note["rule"]): Note => ({ level: "warning", rule, text: "no", known: {} });
 

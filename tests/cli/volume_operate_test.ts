@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { progressLines } from "../../src/status/progress.ts";
 import { sizeLines, volumeLines } from "../../src/cli/volume/volume.ts";
-import { splitLines } from "../../src/cli/volume/split_lines.ts";
+import { splitLines } from "../../src/cli/volume/split_brain_lines.ts";
 import { checkCommand } from "../../src/api/api.ts";
 import type { VolumeStatus } from "../../src/status/types.ts";
 import { ResyncShare } from "../../src/agent/volumes/resync_share.ts";

@@ -1,6 +1,6 @@
 /** The placement of groups by named checks. */
 import assert from "node:assert/strict";
-import { resultKey } from "../../src/config/ties/check_results.ts";
+import { resultKey } from "../../src/config/constraints/check_results.ts";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { CHECKED, edited, execute, logged, MODES, reason, started } from "./operator.ts";
 import { places, settled, tied } from "./constraint_world.ts";

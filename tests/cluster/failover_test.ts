@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { replicaWait } from "../../src/config/ties/resource_times.ts";
+import { replicaWait } from "../../src/config/constraints/resource_times.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import type { Frame } from "../../src/protocol/messages.ts";
-import { whyTooLarge } from "../../src/config/sections/heartbeat_room.ts";
+import { whyTooLarge } from "../../src/config/sections/heartbeat_size.ts";
 import { MAX_DATAGRAM, openFrame, sealFrame } from "../../src/wire/frame.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";

@@ -1,7 +1,7 @@
 /** The keys `nodes`, `everywhere` and `checks`, and how a push treats them. */
 import assert from "node:assert/strict";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
-import { checksOn } from "../../src/config/ties/check_results.ts";
+import { checksOn } from "../../src/config/constraints/check_results.ts";
 import { configOf, problemsOf, SAMPLE } from "./sample.ts";
 
 const group = (name: string, keys: string, resource = `"systemd:${name}"`) =>

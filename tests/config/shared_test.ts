@@ -1,6 +1,6 @@
 /** Volumes with `shared = true`, and the groups that are generated for them. */
 import assert from "node:assert/strict";
-import { stopTimeOf } from "../../src/config/ties/resource_times.ts";
+import { stopTimeOf } from "../../src/config/constraints/resource_times.ts";
 import { detachingChange } from "../../src/config/changes/attachment_changes.ts";
 import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { configOf, type Edit, edited, problemsOf, SAMPLE } from "./sample.ts";

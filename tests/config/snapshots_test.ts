@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { scheduledSet } from "../../src/config/ties/volume_sets.ts";
+import { scheduledSet } from "../../src/config/constraints/volume_sets.ts";
 import { configOf, problemsOf, SAMPLE } from "./sample.ts";
 
 const withStores = (path: string) =>

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
-import { checksOn } from "../../src/config/ties/check_results.ts";
+import { checksOn } from "../../src/config/constraints/check_results.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import { NOWHERE } from "./importing.ts";
 import { testWith } from "../needs.ts";

@@ -1,6 +1,6 @@
 /** Tests a link that carries small frames but drops large ones, as with an MTU mismatch. */
 import assert from "node:assert/strict";
-import { replicaWait } from "../../src/config/ties/resource_times.ts";
+import { replicaWait } from "../../src/config/constraints/resource_times.ts";
 import { RequestKind } from "../../src/volume/types.ts";
 import { FrameKind } from "../../src/wire/link_frames.ts";
 import { isFrame } from "./harness.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { GroupRecord, Note } from "../../protocol/messages.ts";
-import { stopTimeOf } from "../../config/ties/resource_times.ts";
+import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { GroupRunner } from "../../resource/runner/group_runner.ts";

@@ -2,9 +2,9 @@
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
-import { groupsNamed, isInstance, writtenName } from "../../config/ties/instances.ts";
+import { groupsNamed, isInstance, writtenName } from "../../config/constraints/instances.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import { attachedVolumes } from "../../config/ties/shared.ts";
+import { attachedVolumes } from "../../config/constraints/shared.ts";
 
 /** Passes a command to the core with `ask`, once for each instance. Resolves to an error or null. */
 export async function askForInstances(

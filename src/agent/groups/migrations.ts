@@ -5,7 +5,7 @@ import type { GroupConfig, VmResource } from "../../config/types.ts";
 import type { MigrationControl, VolumeControl } from "../../resource/kind.ts";
 import { LOOK_INTERVAL } from "../../resource/process/process_group.ts";
 import type { Reach } from "../../resource/reach.ts";
-import { attachedVolumes } from "../../config/ties/shared.ts";
+import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 import { checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
 import { destroy } from "../../resource/vm/domain.ts";

@@ -9,8 +9,8 @@ import {
   isPrimaryGroup,
   primaryGroupName,
   usersOf,
-} from "../../config/ties/shared.ts";
-import { groupsNamed, writtenName } from "../../config/ties/instances.ts";
+} from "../../config/constraints/shared.ts";
+import { groupsNamed, writtenName } from "../../config/constraints/instances.ts";
 import { detachingChange } from "../../config/changes/attachment_changes.ts";
 import type { FileState } from "../config_file.ts";
 import { holderOf } from "../../cluster/groups/whereabouts.ts";

@@ -2,8 +2,8 @@
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { Health, VolumeControl, VolumeDevice } from "../../resource/kind.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import { replicaWait } from "../../config/ties/resource_times.ts";
-import { isPrimaryGroup } from "../../config/ties/shared.ts";
+import { replicaWait } from "../../config/constraints/resource_times.ts";
+import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { takenExport } from "../network/taken_ports.ts";
 
 /** What the volumes of the agent offer to groups. */

@@ -3,11 +3,11 @@ import { errorMessage } from "../../base/errors.ts";
 import type { CheckConfig, CommandCheck } from "../../config/check_types.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import { formatDuration } from "../../config/syntax/units.ts";
-import { resultKey, type Results } from "../../config/ties/check_results.ts";
+import { resultKey, type Results } from "../../config/constraints/check_results.ts";
 import { interfaceByName } from "../../os/net/netlink.ts";
 import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { instanceName } from "../../config/ties/instances.ts";
+import { instanceName } from "../../config/constraints/instances.ts";
 
 /** What a checker reports, and what it needs to know. */
 export interface CheckerEvents {

@@ -15,7 +15,7 @@ import { interfaceOf } from "../../resource/kinds/ip.ts";
 import { UpsWatch } from "../power/ups_watch.ts";
 import { Pinger } from "./pinger.ts";
 import { Checker } from "./checker.ts";
-import { checksOn, ratingOf, type Results } from "../../config/ties/check_results.ts";
+import { checksOn, ratingOf, type Results } from "../../config/constraints/check_results.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAdoptable, isServing, isStarting } from "../../cluster/state/group_state.ts";
 import { InterfaceWatch } from "./interface_watch.ts";

@@ -8,7 +8,7 @@ import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isUnderWay } from "../../cluster/state/migration_state.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Groups } from "../groups/groups.ts";
-import { providesVolume } from "../../config/ties/shared.ts";
+import { providesVolume } from "../../config/constraints/shared.ts";
 
 /** The polling interval, in milliseconds. */
 const LOOK = 50;

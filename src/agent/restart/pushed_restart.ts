@@ -4,7 +4,7 @@ import { pushedConfig } from "../../cluster/groups/missed_push.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import type { Config } from "../../config/types.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 import { pause } from "../../os/process/timers.ts";
 
 /** Milliseconds between two polls, and between two restart attempts. */

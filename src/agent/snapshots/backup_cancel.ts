@@ -1,6 +1,6 @@
 /** Carries out `bascule backup cancel` on both data nodes. */
 import { errorMessage } from "../../base/errors.ts";
-import { scheduledSet } from "../../config/ties/volume_sets.ts";
+import { scheduledSet } from "../../config/constraints/volume_sets.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeReport } from "../../volume/types.ts";

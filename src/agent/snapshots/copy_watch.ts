@@ -1,5 +1,5 @@
 /** Reports what is wrong with the newest copies of a volume, whichever node has made them. */
-import { copySet } from "../../config/ties/volume_sets.ts";
+import { copySet } from "../../config/constraints/volume_sets.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import type { CopyProblem } from "../../status/backup_status.ts";
 import type { VolumeReport } from "../../volume/types.ts";

@@ -14,7 +14,7 @@ import { BEFORE_RESYNC, isCopyKind, nameProblem } from "../../snapshot/names.ts"
 import { expired, isDue, SCHEDULED } from "../../snapshot/schedule.ts";
 import type { CopiesStatus } from "../../status/backup_status.ts";
 import type { SnapshotCommand } from "../../status/snapshot_command.ts";
-import { groupVolumes, scheduledSet, servicesOf } from "../../config/ties/volume_sets.ts";
+import { groupVolumes, scheduledSet, servicesOf } from "../../config/constraints/volume_sets.ts";
 import {
   type CutPlan,
   cutTogether,

@@ -6,7 +6,7 @@ import { EPOLL, Epoll } from "../../os/io/epoll.ts";
 import { ERRNO } from "../../os/errno.ts";
 import { closeQuietly, libc, negErrno, OsError } from "../../os/libc.ts";
 import { peerEndpoint, setNonblocking } from "../../os/net/sockets.ts";
-import { EventRateLimiter } from "../../status/strangers.ts";
+import { EventRateLimiter } from "../../status/event_rate_limit.ts";
 import { TlsCredentials } from "./tls_credentials.ts";
 import { RelayConnection, type RelayHost } from "./tls_relay_connection.ts";
 import type { TlsRelayInit, TlsRelayMessage, TlsRelayOrder } from "./tls_relay_messages.ts";

@@ -11,7 +11,7 @@ import type { IoSnapshot } from "../../dataplane/memory/io_stats.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import { orAborted } from "../../resource/kinds/volume.ts";
 import { addressesOf, keysOrder, LOOPBACK } from "../../dataplane/control/handle.ts";
-import { primaryGroupName } from "../../config/ties/shared.ts";
+import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
 import type { Managed } from "./managed.ts";

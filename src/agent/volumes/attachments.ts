@@ -4,7 +4,7 @@ import { createDevice, type Managed } from "./managed.ts";
 import { Attachment } from "./attachment.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import type { Config } from "../../config/types.ts";
-import { usersOf } from "../../config/ties/shared.ts";
+import { usersOf } from "../../config/constraints/shared.ts";
 import type { SharingEffect } from "../../protocol/shared.ts";
 import type { AttachmentStatus } from "../../attachment/types.ts";
 

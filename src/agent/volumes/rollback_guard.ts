@@ -1,13 +1,13 @@
 /** Keeps a rollback and the users of a volume apart. */
 import { errorMessage } from "../../base/errors.ts";
-import { ownVolumes } from "../../config/ties/volume_sets.ts";
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import { whenUnused } from "../../disk/device_users.ts";
 import type { Volumes } from "./volumes.ts";
-import { writtenName } from "../../config/ties/instances.ts";
-import { usersOf } from "../../config/ties/shared.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
+import { usersOf } from "../../config/constraints/shared.ts";
 
 /** Why a volume cannot be rolled back now, or null. */
 export async function againstRollback(

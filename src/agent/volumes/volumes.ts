@@ -18,7 +18,7 @@ import type { Config } from "../../config/types.ts";
 import { formatIp, ipBytes } from "../../base/ip.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { Health } from "../../resource/kind.ts";
-import { EventRateLimiter } from "../../status/strangers.ts";
+import { EventRateLimiter } from "../../status/event_rate_limit.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";

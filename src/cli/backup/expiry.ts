@@ -16,7 +16,7 @@ import { selectBackups } from "./sets.ts";
 import { type Command, defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
-import { confirm } from "../operate/by_hand.ts";
+import { confirm } from "../operate/manual_override.ts";
 import { timeOf } from "../snapshot/inventory.ts";
 import { listBackups } from "./list.ts";
 import {

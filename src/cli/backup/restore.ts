@@ -9,7 +9,7 @@ import type { StatusDocument } from "../../status/types.ts";
 import { askAgent } from "../base/ask_agent.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { printError, printLine } from "../base/output.ts";
-import { confirm } from "../operate/by_hand.ts";
+import { confirm } from "../operate/manual_override.ts";
 import { servedHere, type Subject, subjectOf, tell, timeOf } from "../snapshot/inventory.ts";
 import { warnIfSuspect } from "./history.ts";
 import {

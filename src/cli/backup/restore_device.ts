@@ -16,7 +16,7 @@ import { readAttribute } from "../../disk/block_device.ts";
 import { CommandError } from "../base/exit.ts";
 import { findLocalNode, type GlobalOptions } from "../base/options.ts";
 import { printError } from "../base/output.ts";
-import { confirm } from "../operate/by_hand.ts";
+import { confirm } from "../operate/manual_override.ts";
 import { basename } from "node:path";
 import { exists } from "../../backup/image.ts";
 

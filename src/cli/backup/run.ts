@@ -14,7 +14,7 @@ import { backUp } from "../../backup/transfer.ts";
 import type { Listed } from "../../backup/folder.ts";
 import type { BackupHead } from "../../backup/manifest.ts";
 import { lastCompleteSet } from "../../backup/sets.ts";
-import { scheduledSet } from "../../config/ties/volume_sets.ts";
+import { scheduledSet } from "../../config/constraints/volume_sets.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { groupOf, namesOf, selectMembers } from "../snapshot/group.ts";
 import { printError, printLine } from "../base/output.ts";

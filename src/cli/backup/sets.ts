@@ -4,7 +4,7 @@ import type { BackupHead } from "../../backup/manifest.ts";
 import { volumeShape } from "../../backup/session.ts";
 import { matching } from "../../backup/sets.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
-import { groupVolumes } from "../../config/ties/volume_sets.ts";
+import { groupVolumes } from "../../config/constraints/volume_sets.ts";
 import { openConfig } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
 import { volumesText } from "../snapshot/group.ts";

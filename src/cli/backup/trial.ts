@@ -21,7 +21,7 @@ import { NoBackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { damagedRanges } from "../../backup/transfer.ts";
 import { TEST_TIMEOUT } from "../../config/sections/restore_trial.ts";
-import { copySet } from "../../config/ties/volume_sets.ts";
+import { copySet } from "../../config/constraints/volume_sets.ts";
 import type { History } from "../../wire/copy_origin.ts";
 import { formatDuration } from "../../base/format.ts";
 import { defineCommand } from "../base/command.ts";

@@ -9,7 +9,7 @@ import { DEFAULT_CONFIG_FILE } from "../../config/file.ts";
 import { loadConfig } from "../../config/load.ts";
 import type { Config } from "../../config/types.ts";
 import { RULES } from "../../journal/rules.ts";
-import { writtenName } from "../../config/ties/instances.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
 
 export const groupName = nameOf(
   "GROUP",

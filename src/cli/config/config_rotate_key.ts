@@ -18,7 +18,7 @@ import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
 import { defineCommand } from "../base/command.ts";
 import { onAll } from "../copy/copy.ts";
-import type { FileTransfer } from "../copy/orders.ts";
+import type { FileTransfer } from "../copy/messages.ts";
 import { RemoteNode } from "../copy/remote_node.ts";
 import { lockFolderOf, Replacement } from "../copy/replacement.ts";
 import { CommandError, EXIT } from "../base/exit.ts";

@@ -19,7 +19,7 @@ import type { GlobalOptions } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import type { SshOptions } from "../base/ssh.ts";
 import { namedFiles, readForTransfer } from "./named_files.ts";
-import type { FileTransfer } from "./orders.ts";
+import type { FileTransfer } from "./messages.ts";
 import { RemoteNode } from "./remote_node.ts";
 import { lockFolderOf } from "./replacement.ts";
 

@@ -10,7 +10,7 @@ import {
 } from "../../resource/host/named_files.ts";
 import { CommandError } from "../base/exit.ts";
 import { reasonOf, statIfExists } from "../base/file_errors.ts";
-import type { FileTransfer } from "./orders.ts";
+import type { FileTransfer } from "./messages.ts";
 
 /**
  * Lists the files to copy, without duplicates. The configuration comes last, so that an agent that

@@ -24,7 +24,7 @@ import {
   type FileTransfer,
   messagesIn,
   nextWithin,
-} from "./orders.ts";
+} from "./messages.ts";
 import { withOwnPaths } from "./own_paths.ts";
 import { lockFolderOf, Replacement } from "./replacement.ts";
 import { providersOf } from "../../resource/preflight.ts";

@@ -3,7 +3,7 @@ import type { NodeConfig } from "../../config/types.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { addressesOf } from "../base/own_addresses.ts";
 import { lastErrorLine, SSH_FAILED, type SshOptions, startOn } from "../base/ssh.ts";
-import { type CopyRequest, encodeMessage, messagesIn, nextWithin, type Reply } from "./orders.ts";
+import { type CopyRequest, encodeMessage, messagesIn, nextWithin, type Reply } from "./messages.ts";
 
 /** How long to wait for a reply, and for ssh to exit. */
 const TIMEOUT_MS = { reply: 60_000, end: 15_000 };

@@ -4,7 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError } from "../base/exit.ts";
 import { reasonOf, statIfExists } from "../base/file_errors.ts";
-import type { FileTransfer } from "./orders.ts";
+import type { FileTransfer } from "./messages.ts";
 
 interface Entry {
   /** The path with symbolic links resolved, so that the links themselves are not replaced. */

@@ -26,7 +26,7 @@ import { groupName } from "../base/names.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import { caveatLines, followAllEvents, readAllEvents } from "./all_events.ts";
-import { writtenName } from "../../config/ties/instances.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
 
 /** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 500;

@@ -20,7 +20,7 @@ import { runExplainRule } from "./explain_rule.ts";
 import { groupName, ruleName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
-import { groupsNamed } from "../../config/ties/instances.ts";
+import { groupsNamed } from "../../config/constraints/instances.ts";
 import { whyDisconnected } from "../../status/health/survey.ts";
 
 /** The number of recent events that are searched, which is also the maximum for `--last`. */

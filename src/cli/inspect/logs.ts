@@ -24,7 +24,7 @@ import { groupName } from "../base/names.ts";
 import { reasonOf, statIfExists } from "../base/file_errors.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { groupNamedOn, groupsNamed } from "../../config/ties/instances.ts";
+import { groupNamedOn, groupsNamed } from "../../config/constraints/instances.ts";
 
 /** The polling interval of `--follow`, in milliseconds. */
 const FOLLOW_INTERVAL = 200;

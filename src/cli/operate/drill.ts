@@ -15,7 +15,7 @@ import { count, formatSeconds } from "../../base/format.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
-import { confirm, yesOption } from "./by_hand.ts";
+import { confirm, yesOption } from "./manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { awaitMove, isStillRunning } from "./long_move.ts";
 import {
@@ -31,8 +31,8 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName } from "../base/names.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printError, printLine } from "../base/output.ts";
-import { groupsNamed } from "../../config/ties/instances.ts";
-import { isPrimaryGroup } from "../../config/ties/shared.ts";
+import { groupsNamed } from "../../config/constraints/instances.ts";
+import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { primaryGroups } from "../../status/health/survey.ts";
 
 /** How long the group may take to become healthy after the move command has returned. */

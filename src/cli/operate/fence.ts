@@ -18,7 +18,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { nodeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
-import { confirm, yesOption } from "./by_hand.ts";
+import { confirm, yesOption } from "./manual_override.ts";
 import { whyUnusable } from "../../config/values/fence_traits.ts";
 
 interface FenceOptions extends GlobalOptions {

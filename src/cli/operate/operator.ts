@@ -17,8 +17,8 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { groupName, nodeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, nodeNamed, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { groupsNamed, isInstance } from "../../config/ties/instances.ts";
-import { primaryGroupName } from "../../config/ties/shared.ts";
+import { groupsNamed, isInstance } from "../../config/constraints/instances.ts";
+import { primaryGroupName } from "../../config/constraints/shared.ts";
 
 const nodeArgument = optional(argument(nodeName, {
   description: message`The node. Default: the local node.`,

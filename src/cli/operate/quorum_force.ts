@@ -4,12 +4,12 @@ import { message } from "@optique/core/message";
 import type { GroupConfig } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
-import { confirm, yesOption } from "./by_hand.ts";
+import { confirm, yesOption } from "./manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 
 export const quorumForceCommand = defineCommand(
   "force",

@@ -9,7 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { groupNamedOn, groupsNamed } from "../../config/ties/instances.ts";
+import { groupNamedOn, groupsNamed } from "../../config/constraints/instances.ts";
 import { AgentRefused, request } from "../../api/client.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";

@@ -13,7 +13,7 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { confirm, yesOption } from "./by_hand.ts";
+import { confirm, yesOption } from "./manual_override.ts";
 import { laggingReplicas, shutdownSteps } from "./shutdown_steps.ts";
 
 /** The interval at which the agent is polled, in milliseconds. */

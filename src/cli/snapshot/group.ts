@@ -1,9 +1,9 @@
 /** Applies a command to all volumes of a group. */
 import { message } from "@optique/core/message";
 import { option } from "@optique/core/primitives";
-import { groupVolumes, servicesOf } from "../../config/ties/volume_sets.ts";
-import { writtenName } from "../../config/ties/instances.ts";
-import { attachedVolumes } from "../../config/ties/shared.ts";
+import { groupVolumes, servicesOf } from "../../config/constraints/volume_sets.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
+import { attachedVolumes } from "../../config/constraints/shared.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import type { StatusDocument } from "../../status/types.ts";

@@ -15,7 +15,7 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { printError, printLine } from "../base/output.ts";
-import { confirm } from "../operate/by_hand.ts";
+import { confirm } from "../operate/manual_override.ts";
 import { groupOption, namesOf, selectMembers, serviceName, volumesText } from "./group.ts";
 import {
   localSnapshot,

@@ -20,7 +20,7 @@ import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
 import { type SshOptions, sshOptions } from "../base/ssh.ts";
-import { confirm, yesOption } from "../operate/by_hand.ts";
+import { confirm, yesOption } from "../operate/manual_override.ts";
 import { Machines } from "./machines.ts";
 import { areTransient, obstacles, remainingNodes } from "./plan.ts";
 import { type Progress, ProgressFile } from "./progress_file.ts";

@@ -25,7 +25,7 @@ import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { confirm, yesOption } from "../operate/by_hand.ts";
+import { confirm, yesOption } from "../operate/manual_override.ts";
 import { type Adoption, nextSteps, planLines } from "./adoption_text.ts";
 import { inspectDomain, undefine } from "./persistent_domain.ts";
 

@@ -7,7 +7,7 @@
  */
 import { whenUnused } from "../../disk/device_users.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
-import { primaryGroupName } from "../../config/ties/shared.ts";
+import { primaryGroupName } from "../../config/constraints/shared.ts";
 import type { Config, MountResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { holdMount, type MountHold } from "../../resource/mount/mount_hold.ts";

@@ -13,7 +13,7 @@ import { choice, string } from "@optique/core/valueparser";
 import { readAttribute } from "../../disk/block_device.ts";
 import { readAt, signaturesOf } from "../../disk/disk_content.ts";
 import { mountOf } from "../../config/groups/mounts.ts";
-import { usersOf } from "../../config/ties/shared.ts";
+import { usersOf } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
 import { formatSize } from "../../config/syntax/units.ts";
 import { pause } from "../../os/process/timers.ts";
@@ -25,7 +25,7 @@ import {
 } from "../../resource/mount/file_systems.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
 import { configureO2cb, provideToolLocks, stopHeartbeats } from "../../resource/mount/o2cb.ts";
-import { confirm } from "../operate/by_hand.ts";
+import { confirm } from "../operate/manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";

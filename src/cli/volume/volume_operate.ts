@@ -11,13 +11,13 @@ import { argument, option } from "@optique/core/primitives";
 import type { StatusDocument } from "../../status/types.ts";
 import type { VolumeOperation } from "../../volume/types.ts";
 import { askAgent, runtimeDirectory } from "../base/ask_agent.ts";
-import { confirm } from "../operate/by_hand.ts";
+import { confirm } from "../operate/manual_override.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { volumeName } from "../base/names.ts";
 import { type GlobalOptions, localNode, openConfig } from "../base/options.ts";
 import { printLine } from "../base/output.ts";
-import { splitLines } from "./split_lines.ts";
+import { splitLines } from "./split_brain_lines.ts";
 import { findVolume } from "./volume.ts";
 
 const volume = argument(volumeName, {

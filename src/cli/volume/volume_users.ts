@@ -1,6 +1,6 @@
 /** Keeps the group that uses a shared volume stopped while a command works on the volume's device. */
-import { writtenName } from "../../config/ties/instances.ts";
-import { primaryGroupName, usersOf } from "../../config/ties/shared.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
+import { primaryGroupName, usersOf } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
 import { isStoppedByOperator } from "../../status/health/survey.ts";

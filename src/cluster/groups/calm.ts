@@ -6,7 +6,7 @@
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
-import { type Rating, ratingOf } from "../../config/ties/check_results.ts";
+import { type Rating, ratingOf } from "../../config/constraints/check_results.ts";
 
 /** How many of the group's ping targets a node reaches; null: it has not measured all of them yet. */
 export function reachOf(

@@ -3,7 +3,7 @@
  * Primary of its shared volume would wait forever. The Primary's node therefore releases the instance
  * on behalf of its owner. The change carries `takes`, so the voters refuse it while a lease may last.
  */
-import { isInstance } from "../../config/ties/instances.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isFree, needsRead, startChange } from "../register/proposer.ts";
 import { refusalLasts } from "../register/windows.ts";

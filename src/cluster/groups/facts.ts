@@ -23,7 +23,7 @@ import { conflictAt } from "./conflicts.ts";
 import { isSole, ownerLostSince } from "./lease.ts";
 import { powerRisk } from "./power_risk.ts";
 import { usesElsewhere } from "./volume_uses.ts";
-import { ratingOf } from "../../config/ties/check_results.ts";
+import { ratingOf } from "../../config/constraints/check_results.ts";
 import { networkFacts } from "./network_facts.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */

@@ -48,7 +48,7 @@ import { isShutDown } from "./shutdown_plan.ts";
 import { leave } from "./stop_order.ts";
 import { decideWithTies } from "./tied_decision.ts";
 import { startUnderMark } from "./under_mark.ts";
-import { ratingOf } from "../../config/ties/check_results.ts";
+import { ratingOf } from "../../config/constraints/check_results.ts";
 import { endWithoutReplication } from "./lost_replication.ts";
 
 /** Brings a group forward as far as what is known allows. */

@@ -9,7 +9,7 @@
  * offline does not need to remember anything.
  */
 import { createHash } from "node:crypto";
-import { providesVolume } from "../../config/ties/shared.ts";
+import { providesVolume } from "../../config/constraints/shared.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import type { ConfigHints, PushedGroups } from "../../protocol/config_hints.ts";
 import { type ClusterState, knownCluster, note, rememberFiles } from "../state/cluster_state.ts";

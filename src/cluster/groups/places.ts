@@ -1,10 +1,10 @@
 /**
  * Colocation constraints (`together_with`, `never_with`). Passes the known state to
- * `config/ties/placement.ts` and provides the result for decisions.
+ * `config/constraints/placement.ts` and provides the result for decisions.
  */
 import { factsOf, lostNetworks, nodeObjection } from "../ownership/candidates.ts";
 import type { OwnershipInput } from "../ownership/input.ts";
-import { place, type PlacementRequest, type Places } from "../../config/ties/placement.ts";
+import { place, type PlacementRequest, type Places } from "../../config/constraints/placement.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";

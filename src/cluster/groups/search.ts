@@ -13,7 +13,7 @@ import type { GroupHints } from "../../protocol/group_hints.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group, Search } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
-import { stopTimeOf } from "../../config/ties/resource_times.ts";
+import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 
 /** How long a reachable node may take to read the record, in deadtimes. It may be unable to receive. */
 const READ_PATIENCE = 3;

@@ -2,8 +2,8 @@
  * The cluster core's part in shared volumes. It tells the relay where the Primary is and under which
  * epoch it may write, and tells the Primary whom to admit.
  */
-import { isInstance } from "../../config/ties/instances.ts";
-import { attachedVolumes, isPrimaryGroup } from "../../config/ties/shared.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
+import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
 import {
   type Assignment,
   type AttachmentEvent,

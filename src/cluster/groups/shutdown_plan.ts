@@ -7,14 +7,14 @@
  *
  * @module
  */
-import { isInstance } from "../../config/ties/instances.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 import type { Heartbeat } from "../../protocol/messages.ts";
 import { type ShutdownPlan, TURN } from "../../protocol/shutdown_plan.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import { totalStopTime } from "./stop_time.ts";
-import { isPrimaryGroup } from "../../config/ties/shared.ts";
+import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 
 /** Deadtimes within which a reachable node follows a plan, unless it is of an earlier version. */
 const FOLLOWS_WITHIN = 2;

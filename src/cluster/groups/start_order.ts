@@ -2,7 +2,7 @@
  * Ordering constraints (`after`) at a start. A group waits for earlier groups that are starting,
  * but not for groups that cannot start.
  */
-import { startTimeOf, stopTimeOf } from "../../config/ties/resource_times.ts";
+import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { wait } from "../ownership/decision.ts";
 import { resyncsFirst } from "../ownership/resync_first.ts";
 import type { Decision } from "../../protocol/decision.ts";
@@ -13,8 +13,12 @@ import { gatherFacts, runsAt } from "./facts.ts";
 import { failureMended } from "./failures.ts";
 import { isUnread, occupiedBy, withTies } from "./places.ts";
 import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./whereabouts.ts";
-import { isForeignInstance } from "../../config/ties/instances.ts";
-import { attachedVolumes, isPrimaryGroup, primaryGroupName } from "../../config/ties/shared.ts";
+import { isForeignInstance } from "../../config/constraints/instances.ts";
+import {
+  attachedVolumes,
+  isPrimaryGroup,
+  primaryGroupName,
+} from "../../config/constraints/shared.ts";
 
 /** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
 export function isUp(state: ClusterState, group: Group): boolean {

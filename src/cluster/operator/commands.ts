@@ -3,7 +3,7 @@
  * record, so it can be run on any node and survives restarts. The affected node acts on the chosen
  * record.
  */
-import { startTimeOf, stopTimeOf } from "../../config/ties/resource_times.ts";
+import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
 import { gatherFacts, runsAt } from "../groups/facts.ts";
 import { migrationError } from "../groups/migration_hints.ts";
 import { OFFER_PATIENCE } from "../groups/migration_source.ts";

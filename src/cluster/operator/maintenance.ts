@@ -8,7 +8,7 @@ import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { expectsFence } from "../voters/fencing.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 
 /**
  * In maintenance mode a group outlives its agent, and an owner may never learn that the mode has

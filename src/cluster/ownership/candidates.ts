@@ -5,8 +5,8 @@ import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { volumesObjection } from "./record_volumes.ts";
 import { POWER_RISK } from "../../protocol/power.ts";
 import { failureText } from "../../protocol/wording.ts";
-import { scoreOf } from "../../config/ties/check_results.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { scoreOf } from "../../config/constraints/check_results.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 
 /** The reason why a node that is not yet in the list of voters cannot run a group. */
 export const JOINING = "has not joined the voters yet";

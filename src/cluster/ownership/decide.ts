@@ -26,8 +26,8 @@ import { leaveBattery } from "./battery.ts";
 import { heardReplica } from "./replica_fitness.ts";
 import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
-import { FLAWLESS, scoreOf } from "../../config/ties/check_results.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { FLAWLESS, scoreOf } from "../../config/constraints/check_results.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 import { leaveLostNetwork, whyLessConnected } from "./lost_network.ts";
 
 /**

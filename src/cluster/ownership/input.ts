@@ -8,7 +8,7 @@ import type {
   ReplicaHealth,
 } from "../../protocol/messages.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
-import type { Rating } from "../../config/ties/check_results.ts";
+import type { Rating } from "../../config/constraints/check_results.ts";
 import type { InterfaceFault } from "../../protocol/client_network.ts";
 
 /** How well clients would reach a group on one node. */

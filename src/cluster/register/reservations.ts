@@ -15,7 +15,7 @@ import type { KeptReservation } from "../state/acceptor_state.ts";
 import { type ClusterState, groupRegister, rememberFiles } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 
 /** A node's configuration, as far as reservations are concerned. */
 export interface NodeFile {

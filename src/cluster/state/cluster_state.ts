@@ -1,6 +1,6 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
-import { attachedVolumes } from "../../config/ties/shared.ts";
-import { constraintsOf, relatedGroups } from "../../config/ties/ties.ts";
+import { attachedVolumes } from "../../config/constraints/shared.ts";
+import { constraintsOf, relatedGroups } from "../../config/constraints/constraints.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import type { ClusterEffect } from "../../protocol/events.ts";
 import type {

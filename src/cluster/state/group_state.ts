@@ -1,6 +1,6 @@
 /** This node's state for one group. */
-import type { Places } from "../../config/ties/placement.ts";
-import type { Constraints } from "../../config/ties/ties.ts";
+import type { Places } from "../../config/constraints/placement.ts";
+import type { Constraints } from "../../config/constraints/constraints.ts";
 import type { Decision } from "../../protocol/decision.ts";
 import type { GroupRecord, NodeIncarnation, RegisterName } from "../../protocol/messages.ts";
 import type { Arrival, Departure } from "./migration_state.ts";

@@ -14,8 +14,8 @@ import { mayBeSole } from "../ownership/record_volumes.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
-import { ratingOf } from "../../config/ties/check_results.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { ratingOf } from "../../config/constraints/check_results.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 
 /**
  * Turns that a node waits in addition. The ordinary turns of two nodes differ by one, so these

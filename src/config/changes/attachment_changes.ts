@@ -2,7 +2,7 @@
  * Finds the changes that would disconnect a running group from its shared volume. Agents apply them one
  * at a time, so the Primary and the attachment would have different configurations in between.
  */
-import { attachedVolumes } from "../ties/shared.ts";
+import { attachedVolumes } from "../constraints/shared.ts";
 import type { Config, GroupConfig, ReplicaConfig, VolumeConfig } from "../types.ts";
 
 /** Describes the change for which a group must be stopped first. Returns null if there is none. */

@@ -1,7 +1,7 @@
 /** Determines which resources of a running group are affected when its resource list changes. */
 import type { Config, ResourceConfig } from "../types.ts";
 import { canonical } from "../syntax/canonical.ts";
-import { isPrimaryGroup, providesVolume } from "../ties/shared.ts";
+import { isPrimaryGroup, providesVolume } from "../constraints/shared.ts";
 
 type Resources = readonly ResourceConfig[];
 

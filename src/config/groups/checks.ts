@@ -21,7 +21,7 @@ import type { GroupConfig } from "../types.ts";
 import { checkPlainName } from "../values/names.ts";
 import { argv, userName } from "../values/program.ts";
 import type { NodeSet } from "../sections/nodes.ts";
-import { instanceName, isInstance, writtenName } from "../ties/instances.ts";
+import { instanceName, isInstance, writtenName } from "../constraints/instances.ts";
 import { perNode } from "./per_node.ts";
 
 /** All declared checks by name. A check that has errors is undefined. */

@@ -1,11 +1,11 @@
 /** Validates the groups that have `everywhere = true`, and replaces each with its instances. */
 import type { Problems } from "../syntax/problem.ts";
 import type { Field, TableReader } from "../syntax/schema.ts";
-import { instanceName } from "../ties/instances.ts";
+import { instanceName } from "../constraints/instances.ts";
 import type { GroupConfig, ResourceConfig } from "../types.ts";
-import type { WrittenConstraint } from "./group_ties.ts";
+import type { WrittenConstraint } from "./group_constraints.ts";
 import { isBind } from "./bind_mounts.ts";
-import { attachedVolumes } from "../ties/shared.ts";
+import { attachedVolumes } from "../constraints/shared.ts";
 
 /** The name of an instance is part of file names, which have at most 255 bytes. */
 const MAX_NAME_LENGTH = 128;

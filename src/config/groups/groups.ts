@@ -5,7 +5,7 @@
  */
 
 import type { Claims } from "../values/claims.ts";
-import { applyConstraints, readConstraints, type WrittenConstraint } from "./group_ties.ts";
+import { applyConstraints, readConstraints, type WrittenConstraint } from "./group_constraints.ts";
 import { checkInterfaces } from "./interfaces.ts";
 import { checkPlainName } from "../values/names.ts";
 import type { NodeSet } from "../sections/nodes.ts";

@@ -14,7 +14,7 @@ import {
 } from "../syntax/schema.ts";
 import type { TomlTable } from "../syntax/toml.ts";
 import { formatDuration } from "../syntax/units.ts";
-import { isInstance, writtenName } from "../ties/instances.ts";
+import { isInstance, writtenName } from "../constraints/instances.ts";
 import {
   DEFAULT_DISK_TIMEOUT,
   type GroupConfig,

@@ -1,6 +1,6 @@
 /** Generates the group that runs the Primary of each shared volume. */
 import type { PrimaryPlacement } from "../sections/sharing.ts";
-import { attachedVolumes, primaryGroupName } from "../ties/shared.ts";
+import { attachedVolumes, primaryGroupName } from "../constraints/shared.ts";
 import type { GroupConfig } from "../types.ts";
 
 /** Appends a group for each shared volume that is in use, and orders its users after it. */

@@ -15,7 +15,7 @@ import {
 import type { TomlTable } from "../syntax/toml.ts";
 import type { GroupConfig, ReplicaConfig, SnapshotSettings, VolumeConfig } from "../types.ts";
 import { boundedCommand } from "../values/bounded_command.ts";
-import { momentWarnings } from "../ties/volume_sets.ts";
+import { momentWarnings } from "../constraints/volume_sets.ts";
 import { readBackup, readOffsite } from "./backup.ts";
 
 /** The smallest store, in bytes. */

@@ -5,7 +5,7 @@ import { boottimeMs } from "../../os/clock.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import type { ResourceKind } from "../kind.ts";
 import type { GroupGuard } from "./group_guard.ts";
-import { providesVolume } from "../../config/ties/shared.ts";
+import { providesVolume } from "../../config/constraints/shared.ts";
 
 /** Whether a resource starts programs, which the guard can freeze and kill. */
 export function runsPrograms({ kind }: Pick<ResourceConfig, "kind">): boolean {

@@ -8,7 +8,7 @@ import { findHeartbeatScript } from "../kinds/heartbeat.ts";
 import { isWithin } from "../mount/mount_table.ts";
 import { agentPath } from "../kinds/ocf.ts";
 import { runsHook } from "../../config/hook_types.ts";
-import { checksOn } from "../../config/ties/check_results.ts";
+import { checksOn } from "../../config/constraints/check_results.ts";
 
 /** A file, and the nodes that need it. */
 export interface NamedFile {

@@ -1,6 +1,6 @@
 /** Checks the prerequisites of a group on this machine, as far as possible without starting it. */
 import { errorMessage } from "../../base/errors.ts";
-import { providesVolume } from "../../config/ties/shared.ts";
+import { providesVolume } from "../../config/constraints/shared.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";

@@ -1,7 +1,7 @@
 /** The `container` resource: a Podman or Docker container. */
 
 import { errorMessage } from "../../base/errors.ts";
-import { healthWaitOf } from "../../config/ties/resource_times.ts";
+import { healthWaitOf } from "../../config/constraints/resource_times.ts";
 import type { ContainerResource } from "../../config/types.ts";
 import {
   identityOf,

@@ -22,7 +22,7 @@ import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.t
 import { readOn } from "../process/output/outlet.ts";
 import { perform, type Performer } from "./perform.ts";
 import { StopRetry } from "./stop_retry.ts";
-import { providesVolume } from "../../config/ties/shared.ts";
+import { providesVolume } from "../../config/constraints/shared.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */

@@ -13,7 +13,7 @@
  * @module
  */
 
-import { healthWaitOf } from "../../config/ties/resource_times.ts";
+import { healthWaitOf } from "../../config/constraints/resource_times.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
 import { isBind } from "../../config/groups/bind_mounts.ts";
 import { BindMountKind } from "../mount/bind_mount.ts";

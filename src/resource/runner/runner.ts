@@ -30,7 +30,7 @@ import {
 import * as counts from "./check_counts.ts";
 import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { Orders } from "./runner_orders.ts";
-import { providesVolume } from "../../config/ties/shared.ts";
+import { providesVolume } from "../../config/constraints/shared.ts";
 
 /** Drives the resources of one group. */
 export class Runner {

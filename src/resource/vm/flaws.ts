@@ -1,7 +1,7 @@
 /** Finds the parts of a domain that would lose data or change the guest's identity in a failover. */
 import type { XmlElement } from "@rgrove/parse-xml";
 import { deviceLink } from "../../config/sections/volumes.ts";
-import { providesVolume } from "../../config/ties/shared.ts";
+import { providesVolume } from "../../config/constraints/shared.ts";
 import type { ResourceConfig, VmResource, VolumeConfig } from "../../config/types.ts";
 import { mountsOf, readDefinition, type Storage } from "./definition.ts";
 import { type Disk, disksOf, located, type Source } from "./disks.ts";

@@ -4,7 +4,7 @@
  * any documented reason. Nothing is required where the manual promises nothing, for example while
  * configuration files disagree about a group.
  */
-import { ownVolumes } from "../../config/ties/volume_sets.ts";
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
@@ -14,7 +14,7 @@ import { areInContact, clusterOf, groupRecordOf, hasMajority, isGoodReplica } fr
 import type { PairWatch } from "./pair_watch.ts";
 import type { Judged } from "./survivors.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
-import { attachedVolumes, primaryGroupName } from "../../config/ties/shared.ts";
+import { attachedVolumes, primaryGroupName } from "../../config/constraints/shared.ts";
 import { ownerOf } from "./health.ts";
 
 /** A world whose liveness is judged. */

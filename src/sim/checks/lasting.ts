@@ -4,13 +4,13 @@
  * and stay on its node. At the end, no node may claim a quorum that it cannot use.
  */
 import { view } from "../../cluster/view.ts";
-import { ownVolumes } from "../../config/ties/volume_sets.ts";
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { Violation } from "../ground/violation.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
 import { ableToRun, mustLeave, type Watched } from "./duty.ts";
 import { isRetired, ownerOf } from "./health.ts";
-import { attachedVolumes, isPrimaryGroup } from "../../config/ties/shared.ts";
+import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
 
 /**
  * The number of deadtimes for which a group that could run may be down. It covers `initdead`,

@@ -2,7 +2,7 @@
  * Checks a two-node cluster: which agent process may continue without its peer, as `docs/quorum.md`
  * promises, and whether fencing removes the last good replica.
  */
-import { ownVolumes } from "../../config/ties/volume_sets.ts";
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupRecord, Note } from "../../protocol/messages.ts";
 import { view } from "../../cluster/view.ts";
 import { Violation } from "../ground/violation.ts";

@@ -4,7 +4,7 @@
  */
 import { Violation } from "../ground/violation.ts";
 import type { Observed } from "./observed.ts";
-import { isInstance } from "../../config/ties/instances.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 
 /** Throws a `Violation` of P3 if a resource is active on two machines, or in two groups, except in instances. */
 export function checkResourcesRunOnce({ machines, now }: Observed): void {

@@ -6,7 +6,7 @@
  * existing seeds produce.
  */
 
-import { ownVolumes } from "../../config/ties/volume_sets.ts";
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
 import { CHECKS, names } from "../ground/configuration.ts";

@@ -3,7 +3,7 @@
  * all files identical.
  */
 import { diffConfigs } from "../../config/changes/diff.ts";
-import { ownVolumes } from "../../config/ties/volume_sets.ts";
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { groupRecordOf } from "../checks/contact.ts";
 import { planesOf } from "../checks/health.ts";

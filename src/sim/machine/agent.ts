@@ -22,7 +22,7 @@ import { withoutHolds } from "./first_release.ts";
 import { GroupShell } from "./group_shell.ts";
 import { VolumeShell } from "./volume_shell.ts";
 import { AttachmentShell } from "./attachment_shell.ts";
-import { attachedVolumes } from "../../config/ties/shared.ts";
+import { attachedVolumes } from "../../config/constraints/shared.ts";
 
 /** One simulated agent process, with its cluster core, volumes and groups. */
 export class Agent {

@@ -2,8 +2,8 @@
  * The resources of one group on one machine: the production runner with simulated services, driven
  * as the daemon's group runner drives it.
  */
-import { stopTimeOf } from "../../config/ties/resource_times.ts";
-import { ownVolumes } from "../../config/ties/volume_sets.ts";
+import { stopTimeOf } from "../../config/constraints/resource_times.ts";
+import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
@@ -25,7 +25,7 @@ import type { Abort, Part, Result } from "./part.ts";
 import { Service, type ServiceHost } from "./service.ts";
 import type { VolumeShell } from "./volume_shell.ts";
 import type { AttachmentShell } from "./attachment_shell.ts";
-import { attachedVolumes } from "../../config/ties/shared.ts";
+import { attachedVolumes } from "../../config/constraints/shared.ts";
 
 /** Receives notifications when groups start and stop. */
 export interface OrderObserver {

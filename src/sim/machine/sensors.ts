@@ -6,7 +6,7 @@
 import type { PastFailure } from "../../protocol/events.ts";
 import { pingTargets } from "../ground/configuration.ts";
 import type { Host } from "./host.ts";
-import { resultKey } from "../../config/ties/check_results.ts";
+import { resultKey } from "../../config/constraints/check_results.ts";
 import { clientInterfaces } from "../ground/client_networks.ts";
 
 /** What is wrong with a machine, beside its disks and services. */

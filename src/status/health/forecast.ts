@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { place } from "../../config/ties/placement.ts";
+import { place } from "../../config/constraints/placement.ts";
 import type { CandidateStatus, GroupStatus, NodeStatus } from "../types.ts";
 import { leftBehind } from "./guest_problems.ts";
 import { primaryGroups, reachesNothing, type Survey, whyDisconnected } from "./survey.ts";

@@ -6,10 +6,10 @@
  */
 import type { HookConfig, HookEvent } from "../../config/hook_types.ts";
 import type { Problem } from "../health_types.ts";
-import { ProblemDebouncer, topicOf } from "../notify/sightings.ts";
+import { ProblemDebouncer, topicOf } from "../notify/problem_debounce.ts";
 import type { StatusDocument } from "../types.ts";
 import { roleOf } from "./roles.ts";
-import { writtenName } from "../../config/ties/instances.ts";
+import { writtenName } from "../../config/constraints/instances.ts";
 
 /** An event of a group or of a problem, for one hook. */
 export interface Call {

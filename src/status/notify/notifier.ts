@@ -2,7 +2,7 @@
  * The notifier turns the list of problems and the record of failovers into messages, and makes the
  * cluster send each message once. It is pure, and `src/agent/notify` performs its deliveries.
  *
- * - `sightings.ts` suppresses short transients, and `notices.ts` writes the messages.
+ * - `problem_debounce.ts` suppresses short transients, and `notices.ts` writes the messages.
  * - A message is an entry in the ledger (`ledger.ts`), which the nodes exchange in their heartbeats
  *   and store on disk. Any node can therefore send a message that another node wrote.
  * - `courier.ts` decides which node sends it.
@@ -24,7 +24,7 @@ import {
   resolvedNotice,
 } from "./notices.ts";
 import { type Peer, Peers } from "./peers.ts";
-import { ProblemDebouncer, topicOf } from "./sightings.ts";
+import { ProblemDebouncer, topicOf } from "./problem_debounce.ts";
 import {
   type Entry,
   type Gossip,

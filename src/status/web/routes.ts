@@ -11,7 +11,7 @@ import { viewOf } from "./dashboard/view.ts";
 import { groupHealth, type Health, nodeHealth, syncHealth } from "./health.ts";
 import { PAGE_BUILD, PAGE_POLICY, pageHtml } from "./page.ts";
 import { plain, type Reply } from "./server.ts";
-import { groupNamedOn } from "../../config/ties/instances.ts";
+import { groupNamedOn } from "../../config/constraints/instances.ts";
 
 /** Returns the response for a request path. */
 export function answerTo(path: string, dashboard: Dashboard): Reply {

@@ -12,7 +12,7 @@ import { request } from "../api/client.ts";
 import type { StatusDocument } from "../status/types.ts";
 import { Agents } from "./agents.ts";
 import { Files, GROUP, mountConfiguration, VOLUME } from "./configuration.ts";
-import { loopbackNetwork, type NodeName, NODES } from "./stage.ts";
+import { loopbackNetwork, type NodeName, NODES } from "./network.ts";
 import { Timeline } from "./timeline.ts";
 
 /** How long to wait for an agent to reach an expected state. */

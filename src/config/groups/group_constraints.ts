@@ -2,8 +2,8 @@
  * Reads the ordering and colocation constraints of groups (`after`, `together_with` and
  * `never_with`), and rejects constraints that can never be satisfied.
  */
-import { MAX_LINKED_GROUPS, place } from "../ties/placement.ts";
-import { constraintsOf } from "../ties/ties.ts";
+import { MAX_LINKED_GROUPS, place } from "../constraints/placement.ts";
+import { constraintsOf } from "../constraints/constraints.ts";
 import type { Problems } from "../syntax/problem.ts";
 import { array, type Field, placed, type TableReader, text } from "../syntax/schema.ts";
 import type { GroupConfig } from "../types.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { GroupConfig, NodeConfig, VolumeConfig } from "../types.ts";
-import { resultKey } from "../ties/check_results.ts";
+import { resultKey } from "../constraints/check_results.ts";
 
 /** The most groups, volumes and resources of a cluster, and the most resources of one group. */
 export const LIMITS = { groups: 200, volumes: 200, resources: 2000, inGroup: 1000 } as const;

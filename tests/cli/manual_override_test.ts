@@ -1,6 +1,6 @@
 /** Tests the warnings that precede a forced promotion. */
 import assert from "node:assert/strict";
-import { promotionRisk } from "../../src/cli/operate/by_hand.ts";
+import { promotionRisk } from "../../src/cli/operate/manual_override.ts";
 import type { GroupConfig } from "../../src/config/types.ts";
 import type { GroupStatus } from "../../src/status/types.ts";
 import { DOCUMENT } from "../status/fixtures.ts";

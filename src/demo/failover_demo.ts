@@ -21,7 +21,7 @@ import {
   namespaceNetwork,
   type NodeName,
   NODES,
-} from "./stage.ts";
+} from "./network.ts";
 import { entriesAfter, type JournalFollower, Timeline } from "./timeline.ts";
 
 const SIZE_MIB = 256;
