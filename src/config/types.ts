@@ -47,7 +47,7 @@ export interface Config {
   /** In file order, which is also the order that breaks ties. */
   readonly nodes: readonly NodeConfig[];
   readonly volumes: readonly VolumeConfig[];
-  /** A group with `everywhere = true` is replaced by its instances, see `ties/instances.ts`. */
+  /** A group with `everywhere = true` is replaced by its instances, see `constraints/instances.ts`. */
   readonly groups: readonly GroupConfig[];
   /** Absent, never empty. */
   readonly checks?: readonly DeclaredCheck[];
@@ -227,7 +227,7 @@ export interface VolumeConfig {
   readonly size: number;
   readonly protocol: ReplicationProtocol;
   readonly export: ExportConfig;
-  /** Present if groups use the volume through attachments, see `ties/shared.ts`. */
+  /** Present if groups use the volume through attachments, see `constraints/shared.ts`. */
   readonly shared?: { readonly attachTimeout: number };
   /**
    * The block device to create on the Primary: `/dev/nbdN`, or "auto" for any free one. If absent,

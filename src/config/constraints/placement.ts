@@ -75,9 +75,9 @@ function bundlesOf(claims: readonly PlacementRequest[]): Bundle[] {
       rivals,
       // Each `never_with` group blocks at most one node, so further choices are never needed.
       nodes: [...new Set([wanted, stays, ...common].filter(fits))].slice(0, rivals.length + 1),
-      turn: wanted !== undefined ? 0 : stays !== undefined ? 1 : 2,
+      priority: wanted !== undefined ? 0 : stays !== undefined ? 1 : 2,
     }];
-  }).sort((a, b) => a.turn - b.turn);
+  }).sort((a, b) => a.priority - b.priority);
 }
 
 function search([bundle, ...rest]: readonly Bundle[], places: Map<string, string>): Places | null {

@@ -33,7 +33,7 @@ export interface Occasion {
 /** The last event for each hook and subject, including events on which the hook does not run. */
 export class Triggers {
   readonly #last = new Map<string, Call>();
-  readonly #sightings = new ProblemDebouncer();
+  readonly #debouncer = new ProblemDebouncer();
   #watchesSince: number | undefined;
 
   /** @param told the `told` of the previous agent process */
@@ -60,8 +60,8 @@ export class Triggers {
       return hooks.filter((hook) => hook.groups?.includes(writtenName(about)) !== false)
         .map(({ name }) => ({ hook: name, event, about, variables: { BASCULE_GROUP: about } }));
     });
-    if (document.health !== undefined) this.#sightings.update(document.health.problems, now, delay);
-    const problems = this.#sightings.lasting(delay).flatMap(({ problem }) =>
+    if (document.health !== undefined) this.#debouncer.update(document.health.problems, now, delay);
+    const problems = this.#debouncer.lasting(delay).flatMap(({ problem }) =>
       hooks.filter((hook) => selects(hook, problem)).map((hook) => callOf(hook, problem))
     );
     return [...roles, ...this.#resolved(document, occasion), ...problems]
@@ -77,7 +77,7 @@ export class Triggers {
   /** A restarted agent needs time to see the problems again that its predecessor reported. */
   #resolved({ starting }: StatusDocument, { now, delay }: Occasion): Call[] {
     if (starting || now - (this.#watchesSince ??= now) < delay) return [];
-    const { topics } = this.#sightings;
+    const { topics } = this.#debouncer;
     return this.told.filter(({ event, about }) =>
       event === "problem" && !topics.includes(topicOf(about))
     )

@@ -61,7 +61,7 @@ export class Notifier {
   settings: Settings;
   readonly ledger = new Ledger();
   readonly #peers = new Peers(() => this.settings);
-  readonly #sightings = new ProblemDebouncer();
+  readonly #debouncer = new ProblemDebouncer();
   readonly #couriers = new Map<string, Courier>();
   readonly #startedAt: number;
   /** Since when the verdict has not been OK. */
@@ -87,7 +87,7 @@ export class Notifier {
       ledger: this.ledger.digest,
       keys: this.ledger.keys,
       channels: Object.fromEntries(channels),
-      sees: this.#sightings.topics.slice(0, MAX_SEEN),
+      sees: this.#debouncer.topics.slice(0, MAX_SEEN),
     };
   }
 
@@ -105,7 +105,7 @@ export class Notifier {
   step(seen: Observation, { now, wall }: Time): Delivery[] {
     const { cluster, node, delay } = this.settings;
     const author = { cluster, node, verdict: seen.verdict, wall };
-    this.#sightings.update(this.#withShutdowns(seen.problems, now), now, delay);
+    this.#debouncer.update(this.#withShutdowns(seen.problems, now), now, delay);
     this.#unwellSince = seen.verdict === "OK" ? null : this.#unwellSince ?? now;
     for (const move of seen.moves) this.#reportMove(move, author, now);
     if (this.#isStarting(now)) return [];
@@ -177,9 +177,9 @@ export class Notifier {
   }
 
   #reportProblems(author: Author, now: number): void {
-    const { topics } = this.#sightings;
+    const { topics } = this.#debouncer;
     for (const item of this.ledger.open) if (topics.includes(item.topic)) item.witnessed = true;
-    for (const { topic, problem } of this.#sightings.lasting(this.settings.delay)) {
+    for (const { topic, problem } of this.#debouncer.lasting(this.settings.delay)) {
       const mark = problem.severity === "critical" ? "critical" : "warning";
       const channels = this.#channelsFor(mark);
       const latest = this.ledger.latest(topic);
@@ -197,7 +197,7 @@ export class Notifier {
     const peers = this.#peers.reachable(now);
     // An agent that has just started or returned needs time to find the problems again.
     if (now - Math.max(this.#startedAt, ...peers.map(({ since }) => since)) < delay) return;
-    const seen = [...this.#sightings.topics, ...peers.flatMap(({ gossip }) => gossip?.sees ?? [])];
+    const seen = [...this.#debouncer.topics, ...peers.flatMap(({ gossip }) => gossip?.sees ?? [])];
     const isMissing = (name: string) =>
       name !== self && nodes.includes(name) && peers.every(({ node }) => node !== name);
     for (const { topic, notice: alarm, turns, born, witnessed } of this.ledger.open) {
