@@ -9,7 +9,7 @@ import { AgentError } from "./agent_error.ts";
 import { runningTimeout } from "../os/process/running_time.ts";
 
 /** Milliseconds within which systemd has to accept the request. */
-const PATIENCE = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** The state in which a shutdown because of a low battery has left this node. */
 export interface BatteryOutcome {
@@ -34,7 +34,7 @@ export function endingOf({ shutdown, config, power }: ClusterState): Ending {
  * @throws {AgentError} if systemd does not accept the request
  */
 export async function afterShutdown(action: ShutdownAction, node: string): Promise<void> {
-  const signal = runningTimeout(PATIENCE);
+  const signal = runningTimeout(TIMEOUT_MS);
   const unit = action === "stop" ? await ownUnit(signal) : null;
   if (action === "stop" && unit === null) return;
   const args = unit === null ? [action] : ["stop", "--", unit];

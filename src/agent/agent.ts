@@ -24,7 +24,7 @@ import { type Ending, endingOf } from "./after_shutdown.ts";
 import { AgentError } from "./agent_error.ts";
 import { Alarm } from "./alarm.ts";
 import { type ClusterPorts, ClusterShell } from "./cluster_shell.ts";
-import { ConfigFile, type FileState, newsOf } from "./config_file.ts";
+import { changeMessage, ConfigFile, type FileState } from "./config_file.ts";
 import { Exchange } from "./exchange/exchange.ts";
 import { type FencePorts, FenceRunner } from "./fencing/fence_runner.ts";
 import { Groups } from "./groups/groups.ts";
@@ -62,7 +62,7 @@ const STOP_RETRY = 10;
  * Milliseconds for which the cleanup at startup waits for the cluster record. That record tells
  * whether maintenance mode is on, in which case leftover resources must keep running.
  */
-const RECORD_PATIENCE = 3000;
+const RECORD_TIMEOUT_MS = 3000;
 
 /** The daemon of one cluster node. */
 export class Agent {
@@ -89,7 +89,7 @@ export class Agent {
   readonly #port: StatusPort;
   readonly #ended = Promise.withResolvers<Ending>();
   /** Resolves when the cluster record has been read from a majority, or that wait has timed out. */
-  readonly #known = Promise.withResolvers<void>();
+  readonly #recordKnown = Promise.withResolvers<void>();
   readonly #began = boottimeMs();
   readonly #requests: Requests;
   readonly #reception: Reception;
@@ -110,7 +110,7 @@ export class Agent {
     this.#files = new KnownFiles(config.paths.state);
     this.#hooks = new Hooks(config, node.name, init.note);
     this.#pushes = new PushWatch(
-      (it) => this.#requests.pushWaits(it, this.#file.state.differences.restart),
+      (it) => this.#requests.handlePushNeedingRestart(it, this.#file.state.differences.restart),
     );
     let serving: StatusApi | null = null;
     try {
@@ -177,14 +177,14 @@ export class Agent {
   static start(init: AgentInit): Agent {
     const { config, node } = init;
     const agent = new Agent(init, (agent) => agent.#serve());
-    for (const past of new SelfFences(config.paths.state).takeBarred()) {
+    for (const past of new SelfFences(config.paths.state).takeBanned()) {
       agent.#dispatch({ type: "failedBefore", ...past });
     }
     agent.health.subscribe((_health, document) => {
       agent.#hooks.observe(document, agent.#groups);
       agent.#volumes.snapshots.context.observe(document, agent.#shell.state.config);
     });
-    void agent.#groups.sweep(agent.#known.promise);
+    void agent.#groups.sweep(agent.#recordKnown.promise);
     agent.#readiness = new Readiness(config, node.name, {
       unready: (groups) => agent.#dispatch({ type: "unready", groups }),
       ...agent.#groupsPorts(),
@@ -208,7 +208,7 @@ export class Agent {
         const frame = this.#reception.open(link, ...came);
         if (frame !== null) this.#dispatch({ type: "frame", link, frame });
       },
-      aside: (datagram) => this.#exchange.receive(datagram),
+      exchangeReceived: (datagram) => this.#exchange.receive(datagram),
       state: (link, error) => this.#note(...linkNote(node, link, error)),
     });
   }
@@ -236,12 +236,12 @@ export class Agent {
    * Whether the watchdog is still armed after the agent has ended, because resources may be
    * running.
    */
-  get leavesSomething(): boolean {
+  get leavesWatchdogArmed(): boolean {
     return this.#watchdog.status?.state === "armed";
   }
 
   /** Whether the agent is making progress. It is not while a vote is stuck on a hung disk. */
-  get getsOn(): boolean {
+  get isMakingProgress(): boolean {
     return !this.#shell.stalls;
   }
 
@@ -250,7 +250,7 @@ export class Agent {
    * progress must finish first, because only adopted resources can be stopped cleanly.
    */
   stop(): void {
-    if (this.#groups.adopts) setTimeout(() => this.stop(), STOP_RETRY);
+    if (this.#groups.isAdopting) setTimeout(() => this.stop(), STOP_RETRY);
     else if (this.#shell.state.restart !== "parked") this.#dispatch({ type: "shutdown" });
   }
 
@@ -335,7 +335,7 @@ export class Agent {
     );
     return {
       keepHold: (length) => hold.keep(length),
-      sweep: (group, reason) => this.#groups.giveUp(group, reason),
+      sweep: (group, reason) => this.#groups.abandonAdoption(group, reason),
       search: (group) => void this.#groups.search(group),
       deferStarts: (group, on) => this.#groups.deferStarts(group, on),
       migration: (effect) => this.#groups.migration(effect),
@@ -356,7 +356,7 @@ export class Agent {
       start: (group, record, part) => {
         const reason = this.#watchdog.arm(boottimeMs());
         if (reason === null) return this.#groups.start(group, record, part);
-        this.#groups.giveUp(group, reason);
+        this.#groups.abandonAdoption(group, reason);
         this.#dispatch({ type: "startFailed", group, epoch: record.epoch, reason });
       },
       stop: (group, epoch, forced) => this.#groups.stop(group, epoch, forced),
@@ -373,7 +373,7 @@ export class Agent {
       fence: (node, attempt) => this.#fences.fence(node, attempt),
       commandDone: (id, error) => this.#requests.done(id, error),
       maintenance: (on) => {
-        this.#groups.hold(on);
+        this.#groups.setMaintenance(on);
         this.#watchdog.recheck();
       },
       enforceLeases: (on) => void this.#groups.enforceLeases(on),
@@ -392,7 +392,7 @@ export class Agent {
     this.#init.alerts.follow(config);
     this.#hooks.follow(config);
     this.#port.follow(config);
-    this.#file.runs(this.#shell.state.pushed);
+    this.#file.setRunning(this.#shell.state.pushed);
     this.#groups.follow(config);
     this.#readiness?.follow(config);
   }
@@ -403,11 +403,11 @@ export class Agent {
       // Reasons name resources, and leave the node in unencrypted heartbeats and in votes.
       if ("reason" in event || event.type === "unready") event = this.#init.secrets.hide(event);
       if (this.#shell.dispatch(event)) this.#watchdog.stepped(boottimeMs());
-      this.#pushes.look(this.#shell.state);
-      this.#network.look(this.#shell.state);
-      const isLate = boottimeMs() - this.#began > RECORD_PATIENCE;
+      this.#pushes.observe(this.#shell.state);
+      this.#network.observe(this.#shell.state);
+      const isLate = boottimeMs() - this.#began > RECORD_TIMEOUT_MS;
       const { registers } = this.#shell.state;
-      if (isLate || registers.get("cluster")?.known != null) this.#known.resolve();
+      if (isLate || registers.get("cluster")?.known != null) this.#recordKnown.resolve();
       this.#alarm.set(this.#shell.wakeAt);
     } catch (error) {
       this.#fail(error);
@@ -434,7 +434,7 @@ export class Agent {
 
   #fileChanged({ found, problem, differences: { restart, refused } }: FileState): void {
     if (found !== null) this.#init.secrets.learn(found);
-    const news = newsOf(this.#init.node.name, this.#init.config.file, { found, problem });
+    const news = changeMessage(this.#init.node.name, this.#init.config.file, { found, problem });
     if (news !== null) this.#note(problem === null ? "info" : "warning", "config-file", news);
     const live = restart.length === 0 && refused.length === 0;
     this.#dispatch({ type: "file", found: found === null ? null : { config: found, live } });

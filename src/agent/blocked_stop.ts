@@ -7,7 +7,7 @@ import { runCommand } from "../resource/process/child.ts";
 /** The shell exits at once, so systemd becomes the parent of `sleep` and notices its exit. */
 const STAND_IN = ["/bin/sh", "-c", "sleep 3 >/dev/null 2>&1 & echo $!"];
 /** Milliseconds for the shell, which may have to be read from the disk that hangs. */
-const PATIENCE = 5000;
+const TIMEOUT_MS = 5000;
 
 /** The event that tells the administrator why the process remains. */
 export function blockedExitNote(node: string): Note {
@@ -31,7 +31,7 @@ export async function releaseUnit(manager: ServiceManager): Promise<void> {
     onLine: (line: string) => void (pid = line),
   };
   try {
-    await withTimeout(PATIENCE, (signal) => runCommand(options, signal));
+    await withTimeout(TIMEOUT_MS, (signal) => runCommand(options, signal));
     manager.notify(`MAINPID=${pid}`);
   } catch {
     // systemd then stops waiting when the unit's timeouts have expired.

@@ -178,7 +178,7 @@ export class ClusterShell {
   #run(): void {
     this.#running = true;
     try {
-      this.#giveUp();
+      this.#failIfVoteTimedOut();
       this.#reportStall();
       this.#effects.drain();
       for (let batch; (batch = this.#events.take(this.#now())) !== null;) {
@@ -198,7 +198,7 @@ export class ClusterShell {
    * Fails the agent if writing a vote has timed out. A restarted agent meets the hung disk during
    * startup.
    */
-  #giveUp(): void {
+  #failIfVoteTimedOut(): void {
     if (!this.#effects.isTooLate) return;
     const seconds = Math.round(this.waitsFor / 1000);
     const { paths } = this.state.config;

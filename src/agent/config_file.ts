@@ -32,7 +32,7 @@ export const UNCHANGED: FileState = { found: null, differences: NONE, problem: n
 export class ConfigFile {
   readonly #node: string;
   readonly #changed: (state: FileState) => void;
-  readonly #stopLooking: () => void;
+  readonly #stopPolling: () => void;
   #running: Config;
   /** Null at first, because the file may have changed since the starting agent read it. */
   #stamp: string | null = null;
@@ -43,7 +43,7 @@ export class ConfigFile {
     this.#running = running;
     this.#node = node;
     this.#changed = changed;
-    this.#stopLooking = every(INTERVAL, () => this.#look());
+    this.#stopPolling = every(INTERVAL, () => this.#poll());
   }
 
   /** The result of the last read. */
@@ -52,7 +52,7 @@ export class ConfigFile {
   }
 
   /** Sets the running configuration, and compares the file with it. */
-  runs(config: Config): void {
+  setRunning(config: Config): void {
     this.#running = config;
     this.read();
   }
@@ -77,10 +77,10 @@ export class ConfigFile {
   }
 
   close(): void {
-    this.#stopLooking();
+    this.#stopPolling();
   }
 
-  #look(): void {
+  #poll(): void {
     if (stampOf(this.#running.file) !== this.#stamp) this.read();
   }
 }
@@ -89,7 +89,7 @@ export class ConfigFile {
  * Returns the log message for a changed file, or null if the file matches the running
  * configuration.
  */
-export function newsOf(
+export function changeMessage(
   node: string,
   file: string,
   { found, problem }: Omit<FileState, "differences">,

@@ -38,7 +38,7 @@ import { reportHangs } from "../os/process/hang_alarm.ts";
 /**
  * Milliseconds for which a restart in place waits for the event log and the alerts to be flushed.
  */
-const HASTE = 300;
+const RESTART_FLUSH_TIMEOUT_MS = 300;
 /** A hang is reported before systemd's watchdog kills the agent, which it does after 20 to 30 s. */
 const HANG_SECONDS = 15;
 
@@ -67,16 +67,16 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   setUpLogging({ level: options.logLevel, node: node.name });
   const { close, ...state } = openState(options);
   const { note } = state;
-  const scheduling = urgentIf(config.cluster.realtime, node.name, note);
+  const scheduling = setUpScheduling(config.cluster.realtime, node.name, note);
   stayResident(config, node.name, note);
   let agent: Agent | null = null;
   const stopping = new AbortController();
   const stop = () => {
     stopping.abort();
-    tell(manager, "STOPPING=1");
+    notifySystemd(manager, "STOPPING=1");
     agent?.stop();
   };
-  const service = keepAlive(manager, () => agent?.getsOn ?? true);
+  const service = keepAlive(manager, () => agent?.isMakingProgress ?? true);
   const report = consoleReport(manager);
   const waiting = (text: string) => {
     service.ready();
@@ -94,18 +94,18 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     agent.health.subscribe((health) => report.observe(health));
     warnOfRisks(options, note);
     service.ready();
-    if (program.stops || signal.aborted) stop();
+    if (program.stopRequested || signal.aborted) stop();
     const outcome = await agent.ended;
     state.crashes.end();
     if (outcome === "parked") {
       // Heartbeats continue during this wait and renew the hold. The wait is short because clients
       // are blocked.
-      await Promise.race([close("left"), pause(HASTE)]);
+      await Promise.race([close("left"), pause(RESTART_FLUSH_TIMEOUT_MS)]);
       agent.leave();
       service.ready();
-      return program.become(signal.aborted);
+      return program.exec(signal.aborted);
     }
-    end = agent.leavesSomething ? "left" : "in order";
+    end = agent.leavesWatchdogArmed ? "left" : "in order";
     agent = null;
     isBlocked = await hasBlockedThread();
     if (isBlocked) note(blockedExitNote(node.name));
@@ -115,7 +115,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
       // With a blocked thread, execve(2) would not return, so systemd has to start the next agent.
       if (!await afterBattery(outcome, outage) || isBlocked) return;
       await close(end);
-      program.become(signal.aborted);
+      program.exec(signal.aborted);
     } else if (outcome !== "stopped") await afterShutdown(outcome, node.name);
   } finally {
     service.close();
@@ -157,10 +157,12 @@ function keepAlive(manager: ServiceManager, isAlive: () => boolean) {
   let timer: ReturnType<typeof setInterval> | undefined;
   let [isReady, isHeard] = [false, true];
   const feed = () => {
-    if (interval !== undefined && isAlive()) isHeard = tell(manager, "WATCHDOG=1", isHeard);
+    if (interval !== undefined && isAlive()) {
+      isHeard = notifySystemd(manager, "WATCHDOG=1", isHeard);
+    }
   };
   const ready = () => {
-    if (!isReady) tell(manager, "READY=1");
+    if (!isReady) notifySystemd(manager, "READY=1");
     isReady = true;
     if (interval !== undefined) timer ??= setInterval(feed, interval / 3);
     feed();
@@ -171,7 +173,7 @@ function keepAlive(manager: ServiceManager, isAlive: () => boolean) {
 /** An agent that was started from a shell has its terminal, and leaves the console alone. */
 function consoleReport(manager: ServiceManager): ConsoleReport {
   return new ConsoleReport({
-    status: (line) => void tell(manager, `STATUS=${line}`, false),
+    status: (line) => void notifySystemd(manager, `STATUS=${line}`, false),
     write: (text) => manager.isSystemd && writeConsole(text),
     now: boottimeMs,
   });
@@ -213,7 +215,7 @@ function openState({ config, node }: DaemonOptions) {
  * Sends a notification to systemd, and returns whether that succeeded. The socket may be full,
  * missing or inaccessible, none of which should stop the agent.
  */
-function tell({ notify }: ServiceManager, state: string, complains = true): boolean {
+function notifySystemd({ notify }: ServiceManager, state: string, complains = true): boolean {
   try {
     notify(state);
     return true;
@@ -252,7 +254,7 @@ function stayResident(config: Config, node: string, note: (entry: Note) => void)
  * Switches to real-time scheduling if it is wanted. Call this before starting any Worker or child
  * process; those must use normal scheduling.
  */
-function urgentIf(
+function setUpScheduling(
   wanted: boolean,
   node: string,
   note: (entry: Note) => void,

@@ -6,7 +6,7 @@ import type { Config } from "../config/types.ts";
 /** Reports once that a pushed configuration requires a restart. */
 export class PushWatch {
   readonly #waits: (config: Config) => void;
-  #told: Config | null = null;
+  #reported: Config | null = null;
 
   /** @param waits called once for each pushed configuration that requires a restart */
   constructor(waits: (config: Config) => void) {
@@ -14,9 +14,11 @@ export class PushWatch {
   }
 
   /** Checks for a newly pushed configuration. Called after each step of the core. */
-  look(state: ClusterState): void {
+  observe(state: ClusterState): void {
     const pushed = pushedConfig(state);
-    if (pushed !== null && pushed !== state.pushed && pushed !== this.#told) this.#waits(pushed);
-    this.#told = pushed;
+    if (pushed !== null && pushed !== state.pushed && pushed !== this.#reported) {
+      this.#waits(pushed);
+    }
+    this.#reported = pushed;
   }
 }

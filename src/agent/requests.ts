@@ -16,13 +16,13 @@ import type { FenceRunner } from "./fencing/fence_runner.ts";
 import { restartGroup } from "./restart/group_restart.ts";
 import { restartInTurn } from "./restart/pushed_restart.ts";
 import { restartInPlace, type RestartParts } from "./restart/restart.ts";
-import { againstRollback, againstStart } from "./volumes/rollback_guard.ts";
+import { rollbackObstacle, startObstacle } from "./volumes/rollback_guard.ts";
 import { firstChanged } from "../config/changes/resource_changes.ts";
-import { lackOf } from "../resource/host/prerequisites.ts";
+import { missingPrerequisite } from "../resource/host/prerequisites.ts";
 import { askForInstances } from "./groups/instance_commands.ts";
 import { groupNamedOn } from "../config/constraints/instances.ts";
 import { checksOn } from "../config/constraints/check_results.ts";
-import { lackOfCheck } from "../resource/host/check_needs.ts";
+import { missingCheckPrerequisite } from "../resource/host/check_needs.ts";
 import { canonical } from "../config/syntax/canonical.ts";
 import { withSharedVolumes } from "./groups/shared_commands.ts";
 import { sendTest } from "./notify/test_message.ts";
@@ -30,7 +30,7 @@ import { providersOf } from "../resource/preflight.ts";
 
 /** The parts of the agent that carry out commands. */
 export interface RequestParts extends Omit<RestartParts, "hold"> {
-  readonly fences: Pick<FenceRunner, "fenceByHand">;
+  readonly fences: Pick<FenceRunner, "fenceManually">;
   readonly crashes: { clear(): void };
   readonly event: (event: ClusterEvent) => void;
   readonly note: (level: Note["level"], rule: Note["rule"], text: string) => void;
@@ -70,11 +70,11 @@ export class Requests {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") return volumes.operate(command.volume, command.what);
     if (command.type === "snapshot") {
-      return volumes.snapshots.command(command, (name) => againstRollback(state, volumes, name));
+      return volumes.snapshots.command(command, (name) => rollbackObstacle(state, volumes, name));
     }
-    const unfinished = command.type === "start" && againstStart(state, volumes, command.group);
+    const unfinished = command.type === "start" && startObstacle(state, volumes, command.group);
     if (unfinished) return unfinished;
-    if (command.type === "fence") return this.#parts.fences.fenceByHand(command.node);
+    if (command.type === "fence") return this.#parts.fences.fenceManually(command.node);
     if (command.type === "notifyTest") {
       // A new channel is tested before it is pushed.
       return sendTest(file().found ?? state.config, command.channel, state.self.node);
@@ -101,7 +101,7 @@ export class Requests {
       const broken = found?.hash === command.hash ? await this.#brokenCheck(found) : null;
       if (broken !== null) return `the configuration was not pushed, because ${broken}`;
       const lack = found?.hash === command.hash && restart.length === 0
-        ? await this.#newLack(found)
+        ? await this.#newMissingPrerequisite(found)
         : null;
       if (lack !== null) {
         return "the configuration was not pushed, because a changed resource could not start on " +
@@ -122,7 +122,7 @@ export class Requests {
    * Handles a pushed configuration that requires a restart, and restarts the agent automatically if
    * `differences` allow it.
    */
-  async pushWaits(pushed: Config, differences: readonly string[]): Promise<void> {
+  async handlePushNeedingRestart(pushed: Config, differences: readonly string[]): Promise<void> {
     const { state, volumes, note } = this.#parts;
     volumes.followPeers(pushed, false);
     if (!restartsItself(differences) || state.config.cluster.quorum !== "majority") return;
@@ -140,14 +140,14 @@ export class Requests {
    * Returns a prerequisite that a changed group would be missing on this node, unless the group is
    * already missing one.
    */
-  async #newLack(next: Config): Promise<string | null> {
+  async #newMissingPrerequisite(next: Config): Promise<string | null> {
     const { config, self: { node } } = this.#parts.state;
     for (const { name, resources, candidates } of next.groups) {
       const before = config.groups.find((each) => each.name === name)?.resources ?? resources;
       if (!candidates.includes(node) || firstChanged(before, resources) === null) continue;
       const known = { providers: providersOf(next.groups, name, node) };
-      const lack = await lackOf(resources, node, known);
-      if (lack !== null && await lackOf(before, node, known) === null) return lack;
+      const lack = await missingPrerequisite(resources, node, known);
+      if (lack !== null && await missingPrerequisite(before, node, known) === null) return lack;
     }
     return null;
   }
@@ -157,7 +157,9 @@ export class Requests {
     const { config, self: { node } } = this.#parts.state;
     const running = new Set(checksOn(config, node).map((check) => canonical(check)));
     for (const check of checksOn(next, node)) {
-      const lack = running.has(canonical(check)) ? null : await lackOfCheck(check, node);
+      const lack = running.has(canonical(check))
+        ? null
+        : await missingCheckPrerequisite(check, node);
       if (lack !== null) return `check ${check.name} would fail on ${node}: ${lack}`;
     }
     return null;

@@ -19,7 +19,7 @@ import { defineCommand } from "./base/command.ts";
 import { CommandError, EXIT } from "./base/exit.ts";
 import { type GlobalOptions, localNode, openConfig } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
-import { fitLine } from "../agent/restart/program.ts";
+import { dryRunSuccessLine } from "../agent/restart/program.ts";
 import { SUPPORTED_PROTOCOLS } from "../protocol/versions.ts";
 
 export const runCommand = defineCommand(
@@ -72,7 +72,7 @@ export async function runRun(options: RunOptions): Promise<number> {
   }
   checkTrust(config);
   if (options.dryRun) {
-    printLine(fitLine(SUPPORTED_PROTOCOLS));
+    printLine(dryRunSuccessLine(SUPPORTED_PROTOCOLS));
     return EXIT.done;
   }
   try {

@@ -2,7 +2,7 @@
  * The interface that every kind of resource implements, and the context that a resource receives.
  */
 import type { Config, ResourceConfig } from "../config/types.ts";
-import type { Reach } from "./reach.ts";
+import type { ResourceGuard } from "./reach.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
 
@@ -120,7 +120,7 @@ export interface ResourceKind {
    */
   warmUp?(): void;
   /**
-   * Resolves once the resource is serving. Rejects with {@linkcode Lacking} if a prerequisite is
+   * Resolves once the resource is serving. Rejects with {@linkcode MissingPrerequisite} if a prerequisite is
    * missing that may appear later.
    */
   start(signal: AbortSignal): Promise<void>;
@@ -207,7 +207,7 @@ export interface ResourceContext {
   /** The epoch in which this agent process last started the group, or 0 if it never has. */
   readonly epoch?: () => number;
   /** The group's guard, with which everything that a start leaves running must be registered. */
-  readonly guard?: Reach | undefined;
+  readonly guard?: ResourceGuard | undefined;
   readonly migration?: MigrationControl;
   /** Reports that the resource has exited unexpectedly or cannot be kept running. */
   readonly died?: (reason: string) => void;

@@ -24,7 +24,7 @@ export interface Preflight {
 /** The directories whose programs come from the system and not from a script of a group. */
 const SYSTEM = /^\/(usr|bin|sbin|etc|opt)\//;
 /** The number of symbolic links that Linux follows in one path. */
-const MOST_LINKS = 40;
+const MAX_LINKS = 40;
 
 /** A service may mount a file system or create an interface for the resources after it. */
 export function mayBringAnything({ kind }: ResourceConfig): boolean {
@@ -37,7 +37,7 @@ export function mayBringAnything({ kind }: ResourceConfig): boolean {
  */
 export async function mayAppear(path: string, before: Earlier): Promise<boolean> {
   let next: string | undefined = path;
-  for (let links = 0; next !== undefined && links <= MOST_LINKS; links++) {
+  for (let links = 0; next !== undefined && links <= MAX_LINKS; links++) {
     if (isProvided(next, before)) return true;
     next = await throughFirstLink(next);
   }

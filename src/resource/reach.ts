@@ -17,7 +17,7 @@ export interface Enclosure {
 export type UnitPlace = Readonly<Record<"Id" | "LoadState" | "Slice" | "ControlGroup", string>>;
 
 /** The guard of a group, as its resources see it. */
-export interface Reach {
+export interface ResourceGuard {
   /** Resolves when the lease holds. Rejects when the signal is aborted. */
   admit(signal: AbortSignal): Promise<void>;
   /** Whether the lease is missing now, or was after this time of CLOCK_BOOTTIME. */

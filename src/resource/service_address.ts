@@ -61,7 +61,7 @@ export function addressPresent(address: string, interfaceIndex: number): boolean
   return listAddresses(address).some((entry) => entry.interfaceIndex === interfaceIndex);
 }
 
-function isAgents({ validLifetime }: InterfaceAddress, lifetime: number): boolean {
+function wasAddedByAgent({ validLifetime }: InterfaceAddress, lifetime: number): boolean {
   return validLifetime <= Math.max(lifetime, RESTART_LIFETIME);
 }
 
@@ -87,15 +87,15 @@ export interface Before {
 }
 
 /** Adds or renews an address with a lifetime in seconds. Throws an OsError on failure. */
-export function putAddress(kept: KeptAddress, lifetime: number): Before {
+export function putVirtualIp(kept: KeptAddress, lifetime: number): Before {
   const { address, prefix, on } = kept;
   const entries = listAddresses(address);
   const here = entries.filter(({ interfaceIndex }) => interfaceIndex === on.index);
   const present = here.length > 0;
-  const isStrange = (entry: InterfaceAddress) => !isAgents(entry, lifetime);
+  const isForeign = (entry: InterfaceAddress) => !wasAddedByAgent(entry, lifetime);
   // Leave an existing loopback address alone. It is harmless, and the machine may need it.
-  if (on.loopback && here.some(isStrange)) return { present, adopted: [] };
-  const strange = placesOf(entries.filter(isStrange), kept.zone).filter((place) =>
+  if (on.loopback && here.some(isForeign)) return { present, adopted: [] };
+  const foreign = placesOf(entries.filter(isForeign), kept.zone).filter((place) =>
     !place.on.loopback
   );
   // Protect the other addresses now, because this one may expire when no agent is running.
@@ -107,10 +107,10 @@ export function putAddress(kept: KeptAddress, lifetime: number): Before {
   const isIpv6 = address.includes(":");
   const lifetimes = { validLifetime: lifetime, ...(isIpv6 && { preferredLifetime: 0 }) };
   addAddress(on.index, address, prefix, { ...lifetimes, label: kept.label, metric: kept.metric });
-  for (const { entry, on: its } of strange) {
+  for (const { entry, on: its } of foreign) {
     if (its.index !== on.index || entry.prefix !== prefix) remove(its, address, entry.prefix);
   }
-  return { present, adopted: strange.map(({ on }) => on.name) };
+  return { present, adopted: foreign.map(({ on }) => on.name) };
 }
 
 /**
@@ -128,7 +128,7 @@ function isBeforeOwn(
   return isFirst &&
     listAddresses(address, prefix).some((entry) =>
       entry.interfaceIndex === on.index && entry.prefix === prefix && entry.secondary &&
-      !isAgents(entry, lifetime)
+      !wasAddedByAgent(entry, lifetime)
     );
 }
 
@@ -136,9 +136,9 @@ function isBeforeOwn(
  * Removes the address from its interface without affecting other addresses. Throws an OsError on
  * failure.
  */
-export function takeAddress({ address, prefix, on }: KeptAddress, lifetime: number): void {
+export function removeVirtualIp({ address, prefix, on }: KeptAddress, lifetime: number): void {
   const isOurs = (entry: InterfaceAddress) =>
-    entry.interfaceIndex === on.index && isAgents(entry, lifetime);
+    entry.interfaceIndex === on.index && wasAddedByAgent(entry, lifetime);
   if (!on.loopback || listAddresses(address).some(isOurs)) remove(on, address, prefix);
 }
 
@@ -167,9 +167,13 @@ function keepOthers(on: NetworkInterface, address: string): void {
  * The interfaces on which something other than an agent has configured the address. The loopback
  * interface is allowed, as for direct routing.
  */
-export function strangePlaces(address: string, lifetime: number, zone?: string): string[] {
+export function interfacesConfiguredWith(
+  address: string,
+  lifetime: number,
+  zone?: string,
+): string[] {
   const found = placesOf(
-    listAddresses(address).filter((entry) => !isAgents(entry, lifetime)),
+    listAddresses(address).filter((entry) => !wasAddedByAgent(entry, lifetime)),
     zone,
   );
   return found.filter(({ on }) => !on.loopback).map(({ on }) => on.name);
@@ -187,7 +191,7 @@ export function sweepAddress(
 ): string[] {
   const isOurs = record?.has(address) ?? false;
   const left = placesOf(listAddresses(address), zone).filter(({ entry, on }) =>
-    isAgents(entry, lifetime) || isOurs && !on.loopback
+    wasAddedByAgent(entry, lifetime) || isOurs && !on.loopback
   );
   return left.filter(({ entry, on }) => remove(on, address, entry.prefix)).map(({ on }) => on.name);
 }

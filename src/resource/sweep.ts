@@ -5,9 +5,9 @@ import type { IpResource, ResourceConfig } from "../config/types.ts";
 import { leadsGroup, readFromProcess } from "../os/process/process.ts";
 import { withTimeout } from "../os/process/timers.ts";
 import type { Health, ResourceContext, ResourceKind } from "./kind.ts";
-import { endMarked, markedProcesses } from "./process/marked.ts";
+import { killMarked, markedProcesses } from "./process/marked.ts";
 import { endGroup } from "./process/process_group.ts";
-import { lifetimeOf, strangePlaces, sweepAddress } from "./service_address.ts";
+import { interfacesConfiguredWith, lifetimeOf, sweepAddress } from "./service_address.ts";
 import { withinUnstalled } from "./systemd/stalls.ts";
 import { deleteRoute } from "../os/net/routes.ts";
 import { sweepVirtualMac } from "./virtual_mac.ts";
@@ -57,7 +57,7 @@ export async function sweepLeftovers(
       } else if (resource.kind === "route") {
         if (deleteRoute(resource)) removed.push(`removed ${resource.id}, ${LEFT}`);
       } else if (resource.kind === "process") {
-        const pids = await endMarked(resource.id, instance);
+        const pids = await killMarked(resource.id, instance);
         if (pids.length === 0) continue;
         removed.push(
           `killed ${resource.id} (pid ${pids.join(", ")}), which the previous agent process ` +
@@ -76,7 +76,7 @@ function sweepIp(resource: IpResource, context: SweepContext): string[] {
   const zone = zoneOf(resource, context.node);
   const lifetime = lifetimeOf(context.addressLifetime);
   const removed = sweepAddress(address, lifetime, context.addresses, zone);
-  for (const name of strangePlaces(address, lifetime, zone)) {
+  for (const name of interfacesConfiguredWith(address, lifetime, zone)) {
     context.log(
       "warning",
       `${id}: the operating system's network configuration has put ${address} on ${name}, ` +

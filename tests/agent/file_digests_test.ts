@@ -26,7 +26,7 @@ resources = ["volume:data",
 withDirectory("a witness learns in turn what others have, but nothing of keys", async (dir) => {
   const config = configOf(textFor(dir));
   const witness = new FileDigests("w", () => config);
-  await witness.look();
+  await witness.scan();
   const beat = (node: string, incarnation = 1) =>
     ({ node, incarnation, body: { type: "HEARTBEAT" } }) as Frame;
   const machines = {
@@ -36,8 +36,8 @@ withDirectory("a witness learns in turn what others have, but nothing of keys", 
   for (const [node, script] of Object.entries(machines)) {
     await sh(dir, script);
     const digests = new FileDigests(node, () => config);
-    await digests.look();
-    for (let turn = 0; turn < 2; turn++) witness.hear(digests.told(beat(node)));
+    await digests.scan();
+    for (let turn = 0; turn < 2; turn++) witness.hear(digests.withDigests(beat(node)));
   }
   const status = (state: "online" | "offline") =>
     witness.status([{ name: "a", state: "online" }, { name: "b", state }]);

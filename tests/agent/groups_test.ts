@@ -32,11 +32,11 @@ Deno.test("what an earlier run left is left until it is known that nobody works 
   });
   const known = Promise.withResolvers<void>();
   const sweep = groups.sweep(known.promise);
-  groups.hold(true);
+  groups.setMaintenance(true);
   known.resolve();
   await sweep;
   assert.deepEqual(done, []);
-  groups.hold(false);
+  groups.setMaintenance(false);
   await new Promise((resolve) => setTimeout(resolve));
   assert.deepEqual(done, ["sweep"]);
   groups.close();
@@ -216,7 +216,7 @@ Deno.test("the active node stops a service that began at boot before it gives up
   };
   try {
     await Deno.writeTextFile(`${dir}/runs`, "");
-    groups.hold(true);
+    groups.setMaintenance(true);
     await groups.sweep();
     assert.equal(await survivesWith(null), true);
     assert.equal(await survivesWith({ node: "b" }), true);

@@ -109,13 +109,13 @@ withDirectory(
     const pair = new Pair(directory);
     const [a] = pair.rings;
     addKey(`${directory}/a`);
-    a.look();
+    a.poll();
     assert.deepEqual(pair.held(0), [1]);
-    a.look();
+    a.poll();
     assert.deepEqual(pair.held(0), [2, 1]);
     await Deno.writeTextFile(`${directory}/a`, "2 abcd\n");
-    a.look();
-    a.look();
+    a.poll();
+    a.poll();
     assert.deepEqual(pair.held(0), [2, 1]);
     assert.match(
       pair.notes.at(-1)!,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Pieces, SHORT_DATAGRAM } from "../../src/agent/links/pieces.ts";
+import { Fragmenter, SHORT_DATAGRAM } from "../../src/agent/links/pieces.ts";
 
 const BEAT = 200;
 const SILENCE = 3 * BEAT;
@@ -11,7 +11,10 @@ class Path {
   /** Datagrams that left, and whole heartbeats that came to the second end. */
   sent = 0;
   came = 0;
-  readonly #ends: [Pieces, Pieces] = [new Pieces(SILENCE, 0), new Pieces(SILENCE, 0)];
+  readonly #ends: [Fragmenter, Fragmenter] = [
+    new Fragmenter(SILENCE, 0),
+    new Fragmenter(SILENCE, 0),
+  ];
 
   run(milliseconds: number, length: number): void {
     this.sent = this.came = 0;
@@ -32,7 +35,7 @@ class Path {
 
   /** The first end begins anew. */
   restart(): void {
-    this.#ends[0] = new Pieces(SILENCE, this.now);
+    this.#ends[0] = new Fragmenter(SILENCE, this.now);
   }
 
   get isNarrow(): boolean {

@@ -5,7 +5,7 @@ Deno.test("a group for which a machine was reset again and again has to rest aft
   const folder = await Deno.makeTempDir();
   const boot = (id: number) => new SelfFences(folder, `boot ${id}`);
   const counts = (id: number, now: number) =>
-    boot(id).takeBarred(now).map(({ failures }) => failures);
+    boot(id).takeBanned(now).map(({ failures }) => failures);
   const HOUR = 3_600_000;
   try {
     assert.deepEqual(counts(1, 0), []);

@@ -4,7 +4,7 @@ import { providesEngine } from "../../src/resource/compose/needs.ts";
 import { type Member, nextStep, stopOrder } from "../../src/resource/compose/order.ts";
 import { projectOf } from "../../src/resource/compose/project.ts";
 import { Cell } from "../../src/resource/guard/cell.ts";
-import { furtherFiles } from "../../src/resource/host/named_files.ts";
+import { referencedFiles } from "../../src/resource/host/named_files.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
 import { configOf, edited, problemsOf } from "../config/sample.ts";
 import { never, withDirectory } from "../resource/fixtures.ts";
@@ -92,7 +92,7 @@ Deno.test("containers stop before those that they depend on", () => {
 });
 
 Deno.test("Compose files are copied to the nodes, and must not be on the group's mount", () => {
-  const paths = furtherFiles(configOf(withResources('"compose:shop"'))).map(({ path }) => path);
+  const paths = referencedFiles(configOf(withResources('"compose:shop"'))).map(({ path }) => path);
   assert.ok(paths.includes("/etc/bascule/shop/compose.yaml"));
   const problems = (written: string) => problemsOf(withResources(written)).join();
   const at = (file: string) =>

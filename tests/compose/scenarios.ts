@@ -9,7 +9,7 @@ import type { ComposeResource, ResourceConfig } from "../../src/config/types.ts"
 import { pause, withTimeout } from "../../src/os/process/timers.ts";
 import { ComposeKind } from "../../src/resource/compose/compose.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
-import { lackOf } from "../../src/resource/host/prerequisites.ts";
+import { missingPrerequisite } from "../../src/resource/host/prerequisites.ts";
 import { must, run } from "../e2e/network.ts";
 import { lives, never, testContext, TIMES } from "../resource/fixtures.ts";
 import { GuardedGroup, guardsOf, installLauncher } from "../resource/guarded_group.ts";
@@ -196,7 +196,7 @@ const COMMON: Record<string, () => Promise<void>> = {
   },
 
   async "missing images and networks are found in advance, and local data is reported"() {
-    assert.equal(await lackOf([CONFIG], "a"), null);
+    assert.equal(await missingPrerequisite([CONFIG], "a"), null);
     const refusal = () => newKind().preflight([], never());
     writeStack(DIR, { web: { image: "localhost/shop:2" } });
     await assert.rejects(refusal, /image localhost\/shop:2 is missing. Run ".* pull /);
@@ -225,7 +225,7 @@ const COMMON: Record<string, () => Promise<void>> = {
 const DOCKER: typeof COMMON = {
   async "containers that are replaced in maintenance mode come under the guard"() {
     const group = await startGroup({ ...CONFIG, monitorInterval: 1_000 });
-    group.runner.hold(true);
+    group.runner.setMaintenance(true);
     await sh(UP);
     const policies = async () => (await inspect(".HostConfig.RestartPolicy.Name")).join();
     await until("the policies are removed", async () => await policies() === "no,no", 500);

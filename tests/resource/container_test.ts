@@ -5,7 +5,7 @@ import { ContainerKind } from "../../src/resource/kinds/container.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { healthCheckTime } from "../../src/resource/kinds/container_engine.ts";
 import { forRunner } from "../../src/resource/runner/resource.ts";
-import { Lacking } from "../../src/resource/process/lacking.ts";
+import { MissingPrerequisite } from "../../src/resource/process/lacking.ts";
 import {
   eventually,
   lives,
@@ -102,7 +102,7 @@ withDirectory(
       const config = engine(dir, `*) ${answer} ;;`);
       const kind = new ContainerKind(config, testContext());
       assert.match((await findingsOf(config)).join(), why);
-      await assert.rejects(kind.start(never()), Lacking);
+      await assert.rejects(kind.start(never()), MissingPrerequisite);
       await assert.rejects(kind.ready(never()), why);
       assert.deepEqual(await kind.stop(never(), false), { clean: true });
     }

@@ -5,7 +5,7 @@ import { childrenOf } from "../../src/os/process/process.ts";
 import { reapInherited } from "../../src/os/process/process_end.ts";
 import { Cell, NEVER } from "../../src/resource/guard/cell.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
-import type { Reach } from "../../src/resource/reach.ts";
+import type { ResourceGuard } from "../../src/resource/reach.ts";
 import { outletsOf } from "../../src/resource/process/output/outlet.ts";
 import { ProcessKind } from "../../src/resource/kinds/process.ts";
 import { eventually, never, numberIn, sh, testContext, TIMES } from "./fixtures.ts";
@@ -21,7 +21,7 @@ function service(dir: string): string {
 }
 
 /** Starts programs as a guard does, under an endless lease. The launcher must be installed. */
-function guardIn(dir: string): Reach {
+function guardIn(dir: string): ResourceGuard {
   const command = (reaped: boolean) => {
     const path = `${dir}/cell.${crypto.randomUUID()}`;
     const cell = Cell.create(path, 0);
@@ -29,7 +29,9 @@ function guardIn(dir: string): Reach {
     cell.close();
     return [`${dir}/launcher`, reaped ? "--reaped" : "--guarded", path];
   };
-  return { enclosure: () => ({ command, environment: {}, started: () => {} }) } as unknown as Reach;
+  return {
+    enclosure: () => ({ command, environment: {}, started: () => {} }),
+  } as unknown as ResourceGuard;
 }
 
 /** The service as a new run sees it. */

@@ -345,7 +345,7 @@ withDirectory(
     const begins = Promise.withResolvers<boolean>();
     const sweep = runner.sweep(dir, Promise.resolve(), begins.promise);
     runner.start(record(4));
-    runner.hold(true);
+    runner.setMaintenance(true);
     begins.resolve(false);
     assert.deepEqual(await sweep, { removed: [], failed: [] });
     assert.deepEqual(told, []);

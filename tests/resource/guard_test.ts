@@ -162,7 +162,7 @@ guardTest("a daemon outside its cgroup follows a lease that comes and goes", asy
 guardTest("the guard of a group without programs does not search /proc", async (dir, make) => {
   const group = make([]);
   await group.start();
-  group.guard.bequeath(7);
+  group.guard.setAdoptableEpoch(7);
   await eventually("it has a guard", () => guardsOf(dir).length === 1);
   const [cell] = leftCells(dir, "web");
   group.guard.lease(0);
@@ -334,7 +334,7 @@ guardTest(
     await group.start();
     const pid = await seenPid(dir);
     for (const held of [false, true]) {
-      group.runner.hold(held);
+      group.runner.setMaintenance(held);
       if (held) group.guard.lease(boottimeMs() + 200);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 350);
       assert.ok(lives(pid) && !standsStill(pid));

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { identityOf } from "../../src/os/process/process.ts";
-import { leaveOutlets, readOn } from "../../src/resource/process/output/outlet.ts";
-import { PidNote } from "../../src/resource/process/pid_note.ts";
+import { leaveOutlets, resumeReading } from "../../src/resource/process/output/outlet.ts";
+import { PidFile } from "../../src/resource/process/pid_note.ts";
 import { ID, newRun } from "./earlier_run.ts";
 import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
 import { installLauncher } from "./guarded_group.ts";
@@ -44,7 +44,7 @@ for (const end of ["kill", "throw"] as const) {
     await kind.stop(never(), false);
     assert.equal(copies(dir), 1);
     assert.deepEqual([...Deno.readDirSync(`${dir}/output.web`)], []);
-    assert.equal(new PidNote(ID, context).read(), null);
+    assert.equal(new PidFile(ID, context).read(), null);
   });
 }
 
@@ -66,7 +66,7 @@ test("a stop without a start asks what is left to end", async (dir, ends) => {
 test("one whose pid was never noted is ended before the next", async (dir, ends) => {
   const pid = ends(await leftBy(dir, "process", "kill"));
   const { kind, context } = newRun(dir);
-  new PidNote(ID, context).write("unknown");
+  new PidFile(ID, context).write("unknown");
   await kind.start(never());
   assert.equal(lives(pid), false);
   await eventually("the next", () => copies(dir) === 2);
@@ -77,7 +77,7 @@ test("a stranger with the noted pid is neither adopted nor ended", async (dir) =
   await using stranger = new Deno.Command("sleep", { args: ["60"], detached: true }).spawn();
   for (const other of [{ startTime: "1" }, { bootId: "another" }]) {
     const { kind, context } = newRun(dir);
-    new PidNote(ID, context).write({ ...identityOf(stranger.pid)!, ...other });
+    new PidFile(ID, context).write({ ...identityOf(stranger.pid)!, ...other });
     assert.equal((await kind.monitor(never())).state, "stopped");
     await kind.stop(never(), false);
     assert.ok(lives(stranger.pid));
@@ -90,14 +90,14 @@ test("a script's daemon prints on, and the next run reads all", async (dir, ends
   const said = Array.from({ length: 2000 }, (_, index) => `${index}`.padEnd(100, "."));
   await say(dir, said.join("\n"));
   const { context } = newRun(dir);
-  assert.deepEqual(readOn(context, ID), readOn(context, ID));
-  await readOn(context, ID)[0]!.drained();
+  assert.deepEqual(resumeReading(context, ID), resumeReading(context, ID));
+  await resumeReading(context, ID)[0]!.drained();
   leaveOutlets();
   await say(dir, "between two runs");
   assert.equal(context.lines.length, said.length + 1);
-  readOn(context, ID);
+  resumeReading(context, ID);
   await Deno.writeTextFile(`${dir}/end`, "");
-  await eventually("its outlet is gone", () => readOn(context, ID).length === 0);
+  await eventually("its outlet is gone", () => resumeReading(context, ID).length === 0);
   const all = [...said, "aside", "between two runs", "aside", "no space"];
   assert.deepEqual(context.lines, all.map((line) => `output ${ID}: ${line}`));
 });

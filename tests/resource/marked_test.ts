@@ -6,7 +6,11 @@ import {
   killGroup,
   killProcess,
 } from "../../src/os/process/process.ts";
-import { endMarked, markedProcesses, serviceProcesses } from "../../src/resource/process/marked.ts";
+import {
+  killMarked,
+  markedProcesses,
+  serviceProcesses,
+} from "../../src/resource/process/marked.ts";
 import { eventually } from "./fixtures.ts";
 
 /** Starts a shell, and waits until it has run `script`. It exits when its input is closed. */
@@ -67,10 +71,10 @@ Deno.test("leftovers are found by their mark or their parent, in any process gro
   try {
     await eventually("one has left the group", () => groupMembers(child.pid).length === 2);
     assert.deepEqual(await serviceProcesses("command:jo", instance), []);
-    assert.equal((await endMarked(id, instance)).length, 3);
+    assert.equal((await killMarked(id, instance)).length, 3);
     assert.deepEqual(await markedProcesses(null, instance), []);
   } finally {
-    await endMarked(id, instance);
+    await killMarked(id, instance);
     await child.stdin.close();
     await child.status;
   }

@@ -1,7 +1,7 @@
 /** What comes before a mount, checks and holds, and the mount of a volume's own device. */
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
-import { checkProgress, soundCodeOf } from "../../src/resource/mount/file_systems.ts";
+import { checkProgress, maxSuccessCodeOf } from "../../src/resource/mount/file_systems.ts";
 import type { VolumeControl, VolumeDevice } from "../../src/resource/kind.ts";
 import { MountKind } from "../../src/resource/mount/mount.ts";
 import { MountHealth } from "../../src/resource/mount/mount_health.ts";
@@ -100,9 +100,9 @@ await deviceTest("ext4", "a start waits while a command holds the mount", async 
   {
     using hold = holdMount(loop.directory, "data")!;
     assert.equal(holdMount(loop.directory, "data"), null);
-    assert.equal(hold.isHeeded(), false);
+    assert.equal(hold.isStartWaiting(), false);
     started = kind.start(never());
-    await eventually("the start waits", hold.isHeeded);
+    await eventually("the start waits", hold.isStartWaiting);
     await must(["mkfs.ext4", "-q", loop.device]);
     assert.equal(await mountOn(loop), undefined);
   }
@@ -216,5 +216,5 @@ await deviceTest("ext4", "a check is not left out in silence when blkid fails", 
 
 Deno.test("errors that e2fsck has corrected are no failure, whoever names it", () => {
   const programs = ["e2fsck", "/sbin/fsck.ext4", "fsck", "xfs_repair", "fsck.f2fs"];
-  assert.deepEqual(programs.map(soundCodeOf), [3, 3, 3, 0, 0]);
+  assert.deepEqual(programs.map(maxSuccessCodeOf), [3, 3, 3, 0, 0]);
 });

@@ -1,6 +1,6 @@
 /** What a standby is said to lack. */
 import assert from "node:assert/strict";
-import { lackOf } from "../../src/resource/host/prerequisites.ts";
+import { missingPrerequisite } from "../../src/resource/host/prerequisites.ts";
 import { configOf, edited } from "../config/sample.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 
@@ -14,7 +14,7 @@ function resourcesOf(...resources: string[]) {
 }
 
 function lack(...resources: string[]): Promise<string | null> {
-  return lackOf(resourcesOf(...resources), "a");
+  return missingPrerequisite(resourcesOf(...resources), "a");
 }
 
 const SCRIPT = '{ kind = "command", name = "fs", start = ["/bin/true"], stop = ["/bin/true"] }';
@@ -49,8 +49,8 @@ Deno.test("the other refusals of a start are found in advance", async () => {
 Deno.test("a mount point that is in use counts only on a passive node", async () => {
   // Breaks when the active node reports its own mount, or the passive node misses a foreign one.
   const resources = resourcesOf('"mount:/srv"').map((each) => ({ ...each, path: "/proc" }));
-  assert.equal(await lackOf(resources, "a"), null);
-  const passive = await lackOf(resources, "a", { runsElsewhere: () => true });
+  assert.equal(await missingPrerequisite(resources, "a"), null);
+  const passive = await missingPrerequisite(resources, "a", { runsElsewhere: () => true });
   assert.match(passive ?? "", /is mounted on \/proc/);
 });
 
@@ -92,7 +92,9 @@ Deno.test("a program that a resource agent misses on the passive node is reporte
     const reason = "ocf-exit-reason:Setup problem: couldn't find command: /srv/none";
     install("Thing", "start", `echo "${reason}" >&2; exit 5`);
     const passive = (...before: string[]) =>
-      lackOf(resourcesOf(...before, '"ocf:heartbeat:Thing"'), "a", { runsElsewhere: () => true });
+      missingPrerequisite(resourcesOf(...before, '"ocf:heartbeat:Thing"'), "a", {
+        runsElsewhere: () => true,
+      });
     assert.match(await passive() ?? "", /cannot find the executable \/srv\/none/);
     assert.equal(await passive('"mount:/srv"'), null);
     install("Thing", "start", `echo "${reason.replace("/srv", "/opt")}" >&2; exit 5`);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { question } from "../../src/resource/process/question.ts";
+import { boundedQuery } from "../../src/resource/process/question.ts";
 
 Deno.test("a question that is not answered is asked once, and holds up nobody", async () => {
   const answers: PromiseWithResolvers<string>[] = [];
-  const ask = question(() => {
+  const ask = boundedQuery(() => {
     const answer = Promise.withResolvers<string>();
     answers.push(answer);
     return answer.promise;

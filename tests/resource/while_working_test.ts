@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { pause } from "../../src/os/process/timers.ts";
-import { patienceWith, whileWorking } from "../../src/resource/mount/while_working.ts";
+import { stallTimeoutOf, withStallTimeout } from "../../src/resource/mount/while_working.ts";
 import { must } from "../e2e/network.ts";
 import { never } from "./fixtures.ts";
 import { deviceTest } from "./loop_device.ts";
@@ -8,7 +8,7 @@ import { deviceTest } from "./loop_device.ts";
 await deviceTest("ext4", "a disk is waited for as long as it writes", async ({ device }) => {
   const write = ["dd", "if=/dev/urandom", `of=${device}`, "bs=64k", "count=1", "oflag=direct"];
   let writes = 0;
-  await whileWorking(device, never(), async (signal) => {
+  await withStallTimeout(device, never(), async (signal) => {
     for (; writes < 30; writes++) {
       await must([...write, "status=none"]);
       await pause(100, signal);
@@ -22,7 +22,7 @@ await deviceTest("ext4", "a disk is waited for as long as it writes", async ({ d
 
 Deno.test("the disk of a volume may rest until a silent replica is given up", () => {
   const waiting = (replicaWait: number) => ({ volumes: () => ({ replicaWait }) as never });
-  assert.equal(patienceWith({ volume: "data" }, waiting(120_000)), 120_000);
-  assert.equal(patienceWith({ volume: "data" }, waiting(4000)), 30_000);
-  assert.equal(patienceWith({}, waiting(120_000)), 30_000);
+  assert.equal(stallTimeoutOf({ volume: "data" }, waiting(120_000)), 120_000);
+  assert.equal(stallTimeoutOf({ volume: "data" }, waiting(4000)), 30_000);
+  assert.equal(stallTimeoutOf({}, waiting(120_000)), 30_000);
 });

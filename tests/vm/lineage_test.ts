@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { VmResource } from "../../src/config/types.ts";
 import { pause } from "../../src/os/process/timers.ts";
 import { idleContext } from "../../src/resource/host/prerequisites.ts";
-import { Lacking } from "../../src/resource/process/lacking.ts";
+import { MissingPrerequisite } from "../../src/resource/process/lacking.ts";
 import { AdoptedState } from "../../src/resource/vm/adopted_state.ts";
 import { Archive, SubstituteState } from "../../src/resource/vm/firmware/archive.ts";
 import { hasOutrun, type Lineage } from "../../src/resource/vm/firmware/lineage.ts";
@@ -133,7 +133,7 @@ Deno.test("firmware: the refusal of an adopted guest is predicted until its stat
     }
     // The start consults the store itself, which is empty, and corrects the prediction.
     const keeper = new FirmwareKeeper(vm, { ...idleContext("b"), storage });
-    await assert.rejects(keeper.restore(text, signal), Lacking);
+    await assert.rejects(keeper.restore(text, signal), MissingPrerequisite);
     assert.match(await predict("b"), /only a, /);
   }
 });

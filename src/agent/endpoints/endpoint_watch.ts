@@ -25,7 +25,7 @@ const STORE_EVERY = { usual: 600_000, changed: 15_000 } as const;
 /** An outage is logged this many milliseconds after its end, when all nodes have reported on it. */
 const LOG_AFTER = 3000;
 /** Only the first groups get more frequent requests, which must not slow down a large failover. */
-const MOST_HURRIED = 16;
+const MAX_FAST_PROBED = 16;
 
 /** What the watch needs from the agent. */
 export interface EndpointPorts {
@@ -126,7 +126,7 @@ export class EndpointWatch {
       const { endpoint, observer, prober } = watched;
       const group = state.groups.get(name);
       const hasTurn = index % turns === turn % turns;
-      if (group === undefined || !hasTurn && index >= MOST_HURRIED) continue;
+      if (group === undefined || !hasTurn && index >= MAX_FAST_PROBED) continue;
       observer.keepPeers((node) => state.membership.peers.get(node)?.liveness === "alive");
       for (const { node, liveness, heartbeat, heartbeatAt } of state.membership.peers.values()) {
         const { groups, age = 0 } = heartbeat?.endpoints ?? {};

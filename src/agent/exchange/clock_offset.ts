@@ -2,7 +2,7 @@
 
 /** The number of round trips that an estimate needs, and the number that are kept. */
 const LEAST = 3;
-const MOST = 16;
+const MAX_SAMPLES = 16;
 /** Clocks drift apart, so an older measurement is discarded, in milliseconds. */
 const LIFETIME = 30_000;
 /** Times are whole milliseconds, so each of two clocks adds an error. */
@@ -30,7 +30,7 @@ export class ClockOffset {
     const valid = this.#measurements.filter(({ at, offset, error }) =>
       received - at < LIFETIME && Math.abs(offset - added.offset) <= error + added.error
     );
-    this.#measurements = [...valid, added].slice(-MOST);
+    this.#measurements = [...valid, added].slice(-MAX_SAMPLES);
   }
 
   /**

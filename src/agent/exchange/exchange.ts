@@ -41,7 +41,7 @@ const STORE_AFTER = 10_000;
 interface ExchangeParts {
   readonly state: Pick<ClusterState, "self" | "config" | "membership">;
   readonly keys: Pick<KeyRing, "keysFor">;
-  readonly links: Pick<Links, "sendAside">;
+  readonly links: Pick<Links, "sendExchange">;
 }
 
 /** The exchange with all peers. */
@@ -205,7 +205,7 @@ export class Exchange {
     const direction = { cluster: config.cluster.name, from: self, to };
     const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
     const key = { id: active, key: all.get(active)! };
-    links.sendAside(to.node, sealFragment(key, direction, nonce, fragment));
+    links.sendExchange(to.node, sealFragment(key, direction, nonce, fragment));
   }
 
   #sessionWith({ node, incarnation }: NodeIncarnation): Session {

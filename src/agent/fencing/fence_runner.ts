@@ -62,7 +62,7 @@ export class FenceRunner {
    * Fences a node for an administrator, and resolves to an error or null. The core is not told. If
    * anything waits for that node, the core requests a fence of its own.
    */
-  fenceByHand(node: string): Promise<string | null> {
+  fenceManually(node: string): Promise<string | null> {
     if (node === this.#node) {
       return Promise.resolve(`${node} cannot fence itself. Run this command on another node`);
     }

@@ -13,7 +13,7 @@ import { replaceFile } from "../../os/disk/durable_file.ts";
 /** Name of the file in the state directory. */
 const FILE = "self-fences";
 /** Resets that are more than this many milliseconds apart do not count as consecutive. */
-const APART = 6 * 3_600_000;
+const CONSECUTIVE_WINDOW_MS = 6 * 3_600_000;
 
 interface Entry {
   readonly group: string;
@@ -56,7 +56,9 @@ export class SelfFences {
   /** Records a reset that is about to happen. */
   add(group: string, reason: string, cleanups: number, at = Date.now()): void {
     const before = this.#read();
-    const last = before.find((entry) => entry.group === group && at - entry.at < APART);
+    const last = before.find((entry) =>
+      entry.group === group && at - entry.at < CONSECUTIVE_WINDOW_MS
+    );
     const count = last === undefined || cleanups > last.cleanups ? 1 : last.count + 1;
     const entry = { group, reason, count, cleanups, at, boot: this.#boot };
     const entries = [...before.filter((each) => each.group !== group), entry];
@@ -67,9 +69,11 @@ export class SelfFences {
    * Returns the groups to ban from this node. Only the first agent process after a boot receives
    * them.
    */
-  takeBarred(now = Date.now()): PastFailure[] {
+  takeBanned(now = Date.now()): PastFailure[] {
     const entries = this.#read();
-    const fresh = entries.filter(({ at, boot }) => now - at < APART && boot !== this.#boot);
+    const fresh = entries.filter(({ at, boot }) =>
+      now - at < CONSECUTIVE_WINDOW_MS && boot !== this.#boot
+    );
     if (fresh.length > 0) this.#write(entries.map((entry) => ({ ...entry, boot: this.#boot })));
     return fresh.filter(({ count }) => count > 1).map(({ group, reason, cleanups, count }) => ({
       group,

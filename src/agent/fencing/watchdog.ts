@@ -27,18 +27,18 @@ import type { Rule } from "../../journal/rules.ts";
  * How many times the watchdog is fed per timeout. After a crash, nearly the whole timeout remains
  * for the next agent process to start.
  */
-const FEEDINGS = 20;
+const FEEDS_PER_TIMEOUT = 20;
 /** Milliseconds between attempts to arm a device that could not be armed. */
 const RETRY = 10_000;
 /** Milliseconds allowed for the news of a reset to reach the log and the other nodes. */
-const LAST_WORDS = 300;
+const RESET_DELAY_MS = 300;
 /** A crash counts as early if the agent has run for less than this many milliseconds. */
-const YOUTH = 30_000;
+const EARLY_CRASH_MS = 30_000;
 /**
  * After more than this many consecutive early crashes, the next agent process does not feed the
  * watchdog.
  */
-const DEATHS_MOST = 5;
+const MAX_EARLY_CRASHES = 5;
 /**
  * Milliseconds to wait beyond the device's timeout before a requested reset is considered to have
  * failed.
@@ -69,7 +69,7 @@ export class WatchdogKeeper {
   readonly #mark: Pick<WatchdogMark, "read" | "write">;
   readonly #arm: typeof armWatchdog;
   /** The number of consecutive early crashes before this agent process. */
-  #deaths = 0;
+  #earlyCrashes = 0;
   #firstAt: number | null = null;
   /**
    * True until the first attempt to arm the device. The first step makes one, to reveal problems
@@ -82,8 +82,8 @@ export class WatchdogKeeper {
   #fedAt = -Infinity;
   #reset: Promise<void> | null = null;
   /** These flags ensure that each message is logged only once per agent process. */
-  #saidReset = false;
-  #saidLetGo = false;
+  #loggedReset = false;
+  #loggedCrashLoop = false;
 
   /** @param arm opens the device; tests pass a fake */
   constructor(
@@ -99,8 +99,8 @@ export class WatchdogKeeper {
     const left = config === undefined ? null : mark.read();
     this.inherited = left !== null;
     if (left === null) return;
-    this.#deaths = left + 1;
-    mark.write(this.#deaths);
+    this.#earlyCrashes = left + 1;
+    mark.write(this.#earlyCrashes);
   }
 
   /**
@@ -115,15 +115,15 @@ export class WatchdogKeeper {
     try {
       const armed = this.#arm(config.device, config.timeout / 1000);
       this.#armed = armed;
-      this.#mark.write(this.#deaths);
+      this.#mark.write(this.#earlyCrashes);
       this.#fedAt = now;
       if (this.#problem !== null && config.required) this.#ports.unfit(null);
       this.#problem = null;
-      this.#sayArmed(config, armed);
+      this.#logArmed(config, armed);
       return null;
     } catch (error) {
-      const problem = whyNot(config.device, error);
-      if (problem !== this.#problem) this.#sayProblem(config, problem);
+      const problem = describeArmFailure(config.device, error);
+      if (problem !== this.#problem) this.#reportProblem(config, problem);
       this.#problem = problem;
       return config.required ? problem : null;
     }
@@ -137,12 +137,12 @@ export class WatchdogKeeper {
     const { timeout = Infinity } = this.#config ?? {};
     // Some devices use a shorter timeout than the requested one.
     const counts = Math.min(timeout, (this.#armed?.timeout ?? Infinity) * 1000);
-    if (now - this.#fedAt < counts / FEEDINGS || this.#reset !== null) return;
+    if (now - this.#fedAt < counts / FEEDS_PER_TIMEOUT || this.#reset !== null) return;
     this.#fedAt = now;
-    this.#grow(now);
+    this.#clearCrashesIfStable(now);
     const needed = this.#ports.active();
     if (this.#untried) {
-      if (needed && this.#deaths > DEATHS_MOST) return this.#letGo();
+      if (needed && this.#earlyCrashes > MAX_EARLY_CRASHES) return this.#logCrashLoop();
       this.arm(now);
       if (!needed && this.#armed?.stays === false) this.#disarm();
     } else if (this.#armed === null) {
@@ -211,9 +211,9 @@ export class WatchdogKeeper {
   }
 
   async #expire(armed: Watchdog): Promise<void> {
-    await pause(LAST_WORDS);
+    await pause(RESET_DELAY_MS);
     armed.expire();
-    await pause(LAST_WORDS);
+    await pause(RESET_DELAY_MS);
     try {
       armed.restart();
     } catch (error) {
@@ -227,18 +227,18 @@ export class WatchdogKeeper {
     await pause(armed.timeout * 1000 + GRACE);
   }
 
-  #grow(now: number): void {
+  #clearCrashesIfStable(now: number): void {
     this.#firstAt ??= now;
-    if (this.#deaths === 0 || now - this.#firstAt < YOUTH) return;
-    this.#deaths = 0;
+    if (this.#earlyCrashes === 0 || now - this.#firstAt < EARLY_CRASH_MS) return;
+    this.#earlyCrashes = 0;
     if (this.#armed !== null) this.#mark.write(0);
   }
 
-  #letGo(): void {
-    if (this.#saidLetGo) return;
-    this.#saidLetGo = true;
+  #logCrashLoop(): void {
+    if (this.#loggedCrashLoop) return;
+    this.#loggedCrashLoop = true;
     const text =
-      `The agent on ${this.#ports.node} died ${this.#deaths} times in a row before it could ` +
+      `The agent on ${this.#ports.node} died ${this.#earlyCrashes} times in a row before it could ` +
       `stop its resources. The watchdog will reset ${this.#ports.node} unless they are ` +
       "stopped in time";
     this.#ports.note("error", "watchdog-left", text);
@@ -273,7 +273,7 @@ export class WatchdogKeeper {
     this.#ports.note("warning", "watchdog-stays", text);
   }
 
-  #sayArmed({ device, timeout }: WatchdogConfig, armed: Watchdog): void {
+  #logArmed({ device, timeout }: WatchdogConfig, armed: Watchdog): void {
     const { node, note } = this.#ports;
     const [seconds, wanted] = [armed.timeout, timeout / 1000];
     const what = `${device} (${armed.identity}) resets ${node}`;
@@ -282,8 +282,8 @@ export class WatchdogKeeper {
       "watchdog-armed",
       `Watchdog armed: ${what} if its agent is unresponsive for ${seconds} s`,
     );
-    if (armed.hasFired && !this.#saidReset) {
-      this.#saidReset = true;
+    if (armed.hasFired && !this.#loggedReset) {
+      this.#loggedReset = true;
       note(
         "warning",
         "watchdog-fired",
@@ -303,7 +303,7 @@ export class WatchdogKeeper {
     note("warning", "watchdog-stays", text);
   }
 
-  #sayProblem({ required }: WatchdogConfig, problem: string): void {
+  #reportProblem({ required }: WatchdogConfig, problem: string): void {
     const harm = required
       ? `${this.#ports.node} cannot run any group because the watchdog is required`
       : `If the agent on ${this.#ports.node} dies, its resources may keep running while ` +
@@ -314,7 +314,7 @@ export class WatchdogKeeper {
 }
 
 /** The problem and its fix. */
-function whyNot(device: string, error: unknown): string {
+function describeArmFailure(device: string, error: unknown): string {
   const reason = errorMessage(error);
   const fix = error instanceof OsError ? FIXES[error.code] : "configure a different device";
   return `the watchdog cannot be armed: ${reason}` +

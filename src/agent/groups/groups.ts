@@ -55,7 +55,7 @@ export class Groups {
   readonly #managed = new Map<string, Managed>();
   readonly #restarts = new RestartCounts();
   /** Whether the cluster is in maintenance mode. */
-  #held = false;
+  #inMaintenance = false;
   #textHash: string | undefined;
   readonly #paths: Config["paths"];
   /** The virtual IP addresses that groups have used on this node. */
@@ -93,7 +93,7 @@ export class Groups {
   }
 
   /** Whether the adoption of any leftover resources is pending or in progress. */
-  get adopts(): boolean {
+  get isAdopting(): boolean {
     return [...this.#managed.values()].some(({ leftovers, runner }) =>
       leftovers.epoch !== null || runner.adopts
     );
@@ -169,8 +169,8 @@ export class Groups {
   /**
    * Stops the leftover resources of a group instead of adopting them; answered by a `swept` event.
    */
-  giveUp(group: string, reason: string): void {
-    this.#expect(group).leftovers.giveUp(reason);
+  abandonAdoption(group: string, reason: string): void {
+    this.#expect(group).leftovers.abandonAdoption(reason);
   }
 
   /** Stops stray copies of a group's resources; answered by a `searched` event. */
@@ -204,7 +204,7 @@ export class Groups {
    */
   async abandon(): Promise<void> {
     const running = [...this.#managed.values()].filter(({ runner }) => !isStopped(runner));
-    if (this.#held) return;
+    if (this.#inMaintenance) return;
     const stop = (forced: boolean) => {
       for (const { runner, known } of running) runner.stop({ epoch: known?.epoch ?? 0, forced });
     };
@@ -231,17 +231,17 @@ export class Groups {
   }
 
   /** Turns maintenance mode on or off. While it is on, running resources are left alone. */
-  hold(on: boolean): void {
-    this.#held = on;
+  setMaintenance(on: boolean): void {
+    this.#inMaintenance = on;
     this.#sweepWithoutGroups();
-    if (!on) this.#managed.forEach(({ leftovers }) => leftovers.release());
-    for (const { runner } of this.#managed.values()) runner.hold(on);
+    if (!on) this.#managed.forEach(({ leftovers }) => leftovers.endMaintenance());
+    for (const { runner } of this.#managed.values()) runner.setMaintenance(on);
   }
 
   /** While this is on, no resource outlives its lease. Answered by a `leasesEnforced` event. */
   async enforceLeases(on: boolean): Promise<void> {
     const groups = [...this.#managed.values()];
-    for (const { guard } of groups) guard?.hold(this.#held && !on);
+    for (const { guard } of groups) guard?.setMaintenance(this.#inMaintenance && !on);
     if (!on) return;
     await Promise.all(
       groups.map((each) =>
@@ -253,7 +253,7 @@ export class Groups {
 
   /** Whether this node may be running a resource that another node could start in a failover. */
   get active(): boolean {
-    return !this.#held &&
+    return !this.#inMaintenance &&
       [...this.#managed.values()].some(({ leftovers, runner }) =>
         leftovers.mayRun || !isStopped(runner)
       );
@@ -301,7 +301,7 @@ export class Groups {
    * been removed from the configuration.
    */
   #sweepWithoutGroups(): void {
-    if (this.#managed.size === 0 && !this.#held) void this.#ports.sweepDevices([]);
+    if (this.#managed.size === 0 && !this.#inMaintenance) void this.#ports.sweepDevices([]);
   }
 
   /**
@@ -329,14 +329,14 @@ export class Groups {
     const runner = new GroupRunner(first, { ...context, guard, migration }, {
       ...this.#callbacks(group),
       steady: (epoch, resources) =>
-        guard?.bequeath(epoch > 0 && list.write(resources, configured()) ? epoch : 0),
+        guard?.setAdoptableEpoch(epoch > 0 && list.write(resources, configured()) ? epoch : 0),
     });
-    if (this.#held) runner.hold(true);
+    if (this.#inMaintenance) runner.setMaintenance(true);
     const others = () => [...this.#managed.keys()].filter((name) => name !== group);
     const leftovers = new Leftovers({
       ...{ group, node: this.#node, runner, guard, inheritance, died },
       instance: this.#instance,
-      isHeld: () => this.#held,
+      inMaintenance: () => this.#inMaintenance,
       sweepDevices: () =>
         this.#ports.sweepDevices(
           others().flatMap((name) => deviceVolumes(this.#expect(name).config)),
@@ -395,7 +395,7 @@ export class Groups {
           event({ type: "stopped", group, epoch, clean });
           this.#expect(group).stopped?.();
         };
-        const left = this.#withstood(group);
+        const left = this.#unstoppableResources(group);
         if (left === "") tell();
         // Keep the lease until the reset, so that no other node takes the group earlier.
         else void this.#ports.selfFence(group, left).then(tell);
@@ -410,10 +410,10 @@ export class Groups {
    * Lists the resources that could not be stopped if they require a self-fence. Otherwise returns
    * "".
    */
-  #withstood(group: string): string {
+  #unstoppableResources(group: string): string {
     const { config, runner } = this.#expect(group);
     // No reset is needed in maintenance mode, because no other node starts the group.
-    if (config.onStopFailure !== "self-fence" || this.#held) return "";
+    if (config.onStopFailure !== "self-fence" || this.#inMaintenance) return "";
     return runner.resources().filter(({ state }) => state === "unclean").map(({ id }) => id)
       .join(", ");
   }

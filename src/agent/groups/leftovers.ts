@@ -25,7 +25,7 @@ export interface LeftoversInit {
   /** Whether the previous agent process died while resources were running. */
   readonly died: boolean;
   /** Whether the cluster is in maintenance mode. */
-  readonly isHeld: () => boolean;
+  readonly inMaintenance: () => boolean;
   /** Disconnects the kernel's devices of the group's volumes. */
   readonly sweepDevices: () => Promise<void>;
   /**
@@ -74,13 +74,13 @@ export class Leftovers {
     return this.#unswept && this.#init.guard?.hasSurvivors === true;
   }
 
-  get #stays(): boolean {
+  get #hasStrays(): boolean {
     return this.#strays.length > 0;
   }
 
   /** Whether resources may be running that the group's runner does not manage. */
   get mayRun(): boolean {
-    return this.#unseen || this.#stays || this.#inheritance !== null;
+    return this.#unseen || this.#hasStrays || this.#inheritance !== null;
   }
 
   /**
@@ -94,7 +94,8 @@ export class Leftovers {
     this.#known = known;
     if (this.#inheritance === null) return await this.#sweepAll();
     const [{ until, deaths }, { group, event }] = [this.#inheritance, this.#init];
-    const late = () => this.giveUp("the lease expired before the restarted agent could adopt them");
+    const late = () =>
+      this.abandonAdoption("the lease expired before the restarted agent could adopt them");
     this.#timer = setTimeout(late, until - boottimeMs());
     if (deaths >= CRASH_LOOP) event({ type: "crashLoop", group, deaths });
   }
@@ -104,7 +105,7 @@ export class Leftovers {
     const { guard, group, node, note } = this.#init;
     if (this.#inheritance === null) return false;
     if (!guard?.adopt()) {
-      this.giveUp("the guard has killed them");
+      this.abandonAdoption("the guard has killed them");
       return false;
     }
     clearTimeout(this.#timer);
@@ -120,7 +121,7 @@ export class Leftovers {
   }
 
   /** Abandons the adoption, and stops the resources that were waiting for it. */
-  giveUp(reason: string): void {
+  abandonAdoption(reason: string): void {
     const { group, node, event, givenUp, note } = this.#init;
     if (this.#inheritance === null) return;
     clearTimeout(this.#timer);
@@ -136,7 +137,7 @@ export class Leftovers {
   }
 
   /** Runs the postponed sweep when maintenance mode ends. */
-  release(): void {
+  endMaintenance(): void {
     if (this.#unswept) void this.#sweepAll();
   }
 
@@ -145,7 +146,7 @@ export class Leftovers {
    * group's active node also stops those that no guard knows, such as a service that the boot started.
    */
   async stopSurvivors(isActiveNode: () => boolean): Promise<void> {
-    this.giveUp("the agent is shutting down, or maintenance mode is ending");
+    this.abandonAdoption("the agent is shutting down, or maintenance mode is ending");
     while (this.#sweeping !== null) await this.#sweeping;
     if (this.isUnmonitored || this.#unswept && isActiveNode()) await this.#sweepAll(() => false);
   }
@@ -155,8 +156,8 @@ export class Leftovers {
    * this node.
    */
   async sweepAgain(): Promise<void> {
-    const { isHeld, runner } = this.#init;
-    if (this.#stays && !isHeld() && runner.isIdle) await this.#sweep();
+    const { inMaintenance: isHeld, runner } = this.#init;
+    if (this.#hasStrays && !isHeld() && runner.isIdle) await this.#sweep();
   }
 
   /**
@@ -187,7 +188,7 @@ export class Leftovers {
    * Disconnects the kernel devices before stopping the resources, so that no stop blocks on a
    * device.
    */
-  async #sweepAll(isHeld = this.#init.isHeld): Promise<void> {
+  async #sweepAll(isHeld = this.#init.inMaintenance): Promise<void> {
     const { sweepDevices } = this.#init;
     this.#unswept = false;
     const begins = this.#known.then(() => !(this.#unswept = isHeld()));
@@ -220,7 +221,7 @@ export class Leftovers {
 
   #sweepLater(): void {
     this.#retry.cancel();
-    if (!this.#stays) return this.#retry.reset();
+    if (!this.#hasStrays) return this.#retry.reset();
     this.#retry.schedule(() => this.sweepAgain().then(() => this.#sweepLater()));
   }
 }

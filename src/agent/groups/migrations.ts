@@ -3,8 +3,8 @@ import { pause } from "../../os/process/timers.ts";
 import type { MigrationEffect, MigrationEvent } from "../../protocol/migration.ts";
 import type { GroupConfig, VmResource } from "../../config/types.ts";
 import type { MigrationControl, VolumeControl } from "../../resource/kind.ts";
-import { LOOK_INTERVAL } from "../../resource/process/process_group.ts";
-import type { Reach } from "../../resource/reach.ts";
+import { POLL_MS } from "../../resource/process/process_group.ts";
+import type { ResourceGuard } from "../../resource/reach.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 import { checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";
@@ -26,7 +26,7 @@ export interface MigrationPorts {
 export interface MigratingGroup {
   readonly config: GroupConfig;
   readonly runner: GroupRunner;
-  readonly guard: Reach | undefined;
+  readonly guard: ResourceGuard | undefined;
 }
 
 /** The migrations of one group, to and from this node. */
@@ -97,7 +97,7 @@ export class Migrations implements MigrationControl {
     const vm = vmOf(config);
     this.#expected = config;
     // A search for stray copies that has already begun would destroy the guest.
-    while (!runner.isIdle && !signal.aborted) await pause(LOOK_INTERVAL, signal);
+    while (!runner.isIdle && !signal.aborted) await pause(POLL_MS, signal);
     const domain = await readDefinition(vm);
     const paths = (await hostFilesOf(domain, [])).map(({ path }) => path);
     await checkLibvirt(vm, signal);

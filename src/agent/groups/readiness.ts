@@ -6,11 +6,11 @@
 import type { Note } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/state/group_state.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import { backingDisksOf, lackOf } from "../../resource/host/prerequisites.ts";
+import { backingDisksOf, missingPrerequisite } from "../../resource/host/prerequisites.ts";
 import { unknownOwners } from "../volumes/export_access.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
-import { lackOfNbdModule } from "../volumes/nbd_module.ts";
+import { whyNoNbdModuleAsync } from "../volumes/nbd_module.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
 /**
@@ -35,7 +35,7 @@ export class Readiness {
   readonly #paths: Config["paths"];
   readonly #node: string;
   readonly #ports: ReadinessPorts;
-  readonly #lacks = new Map<string, string>();
+  readonly #missing = new Map<string, string>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
@@ -45,13 +45,13 @@ export class Readiness {
     this.#paths = paths;
     this.#node = node;
     this.#ports = ports;
-    void this.#look();
+    void this.#check();
   }
 
   /** Applies a new configuration. */
   follow({ groups }: Config): void {
     this.#groups = groups;
-    void this.#look();
+    void this.#check();
   }
 
   /** Stops the checks. No callback is called afterwards. */
@@ -60,7 +60,7 @@ export class Readiness {
     clearTimeout(this.#timer);
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const groups = this.#groups;
     for (const group of groups.filter(({ candidates }) => candidates.includes(this.#node))) {
       const { name, resources } = group;
@@ -72,9 +72,9 @@ export class Readiness {
       const needsDevice = this.#volumes.some(({ name, device }) =>
         device && resources.some((each) => "volume" in each && each.volume === name)
       );
-      const noDevice = needsDevice ? await lackOfNbdModule() : null;
+      const noDevice = needsDevice ? await whyNoNbdModuleAsync() : null;
       const lack = unknown ?? noDevice ?? taken.find(Boolean) ??
-        await lackOf(resources, this.#node, {
+        await missingPrerequisite(resources, this.#node, {
           group: name,
           providers: providersOf(groups, name, this.#node),
           backingDisks: backingDisksOf(this.#volumes, this.#node),
@@ -83,17 +83,17 @@ export class Readiness {
         });
       // A slow check of the previous configuration must not replace the result of the present one.
       if (this.#closed || groups !== this.#groups) return;
-      if (lack !== (this.#lacks.get(name) ?? null)) this.#tell(name, lack);
+      if (lack !== (this.#missing.get(name) ?? null)) this.#report(name, lack);
     }
-    const pause = this.#lacks.size === 0 ? PAUSES.ready : PAUSES.unready;
+    const pause = this.#missing.size === 0 ? PAUSES.ready : PAUSES.unready;
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => void this.#look(), pause);
+    this.#timer = setTimeout(() => void this.#check(), pause);
   }
 
-  #tell(group: string, lack: string | null): void {
+  #report(group: string, lack: string | null): void {
     const about = { group, node: this.#node, known: {} };
     if (lack === null) {
-      this.#lacks.delete(group);
+      this.#missing.delete(group);
       this.#ports.note({
         ...about,
         level: "info",
@@ -101,10 +101,10 @@ export class Readiness {
         text: `${this.#node} now has everything it needs to start the group`,
       });
     } else {
-      this.#lacks.set(group, lack);
+      this.#missing.set(group, lack);
       const text = `a start on ${this.#node} would fail: ${lack}`;
       this.#ports.note({ ...about, level: "warning", rule: "unready", text });
     }
-    this.#ports.unready(Object.fromEntries(this.#lacks));
+    this.#ports.unready(Object.fromEntries(this.#missing));
   }
 }

@@ -10,17 +10,17 @@ import { resolve } from "node:path";
 import type { Frame } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import {
-  comesByItself,
-  furtherFiles,
+  isSystemOrVolumeFile,
   MAX_BYTES,
   type NamedFile,
+  referencedFiles,
 } from "../../resource/host/named_files.ts";
 import type { FileStatus, NodeStatus } from "../../status/types.ts";
 
 /** The interval at which the files are read, in milliseconds. */
 const INTERVAL = 5_000;
 /** The maximum number of digests in one heartbeat. */
-const AT_ONCE = 3;
+const DIGESTS_PER_HEARTBEAT = 3;
 /**
  * The number of hex digits of SHA-256 that are compared. This detects mistakes, but not forgeries.
  */
@@ -41,7 +41,7 @@ export class FileDigests {
   #files = new Map<string, NamedFile>();
   #own: Digests = new Map();
   readonly #heard = new Map<string, { readonly incarnation: number; readonly digests: Digests }>();
-  #nextLook = -Infinity;
+  #nextScan = -Infinity;
   #turn = 0;
 
   /** @param config returns the running configuration */
@@ -51,12 +51,14 @@ export class FileDigests {
   }
 
   /** Adds the next few digests to an outgoing heartbeat. Other frames are returned unchanged. */
-  told(frame: Frame): Frame {
+  withDigests(frame: Frame): Frame {
     if (frame.body.type !== "HEARTBEAT") return frame;
-    if (performance.now() > this.#nextLook) void this.look();
+    if (performance.now() > this.#nextScan) void this.scan();
     if (this.#own.size === 0) return frame;
     if (this.#turn >= this.#own.size) this.#turn = 0;
-    const files = Object.fromEntries([...this.#own].slice(this.#turn, this.#turn += AT_ONCE));
+    const files = Object.fromEntries(
+      [...this.#own].slice(this.#turn, this.#turn += DIGESTS_PER_HEARTBEAT),
+    );
     const body = { ...frame.body, files };
     return { ...frame, body };
   }
@@ -86,15 +88,15 @@ export class FileDigests {
   }
 
   /** Recomputes the digests of the local files. While a read hangs, no further scan is started. */
-  async look(): Promise<void> {
-    this.#nextLook = Infinity;
+  async scan(): Promise<void> {
+    this.#nextScan = Infinity;
     const config = this.#config();
     // Heartbeats are not encrypted, so they must not contain anything derived from a key.
     const secret = config.volumes.flatMap(({ export: { tcp } }) =>
       !tcp?.tls ? [] : [resolve("psk" in tcp.tls ? tcp.tls.psk : tcp.tls.key)]
     );
-    const named = furtherFiles(config).filter(({ path }) =>
-      !secret.includes(path) && !comesByItself(path, config)
+    const named = referencedFiles(config).filter(({ path }) =>
+      !secret.includes(path) && !isSystemOrVolumeFile(path, config)
     );
     this.#files = new Map(
       named.map((
@@ -106,13 +108,13 @@ export class FileDigests {
       if (file.nodes.includes(this.#node)) own.set(key, await digestOf(file, config));
     }
     this.#own = own;
-    this.#nextLook = performance.now() + INTERVAL;
+    this.#nextScan = performance.now() + INTERVAL;
   }
 }
 
 async function digestOf({ path, kind }: NamedFile, config: Config): Promise<string> {
   try {
-    if (comesByItself(await Deno.realPath(path), config)) return NOT_COMPARED;
+    if (isSystemOrVolumeFile(await Deno.realPath(path), config)) return NOT_COMPARED;
     const { isFile, size } = await Deno.stat(path);
     if (!isFile || size > MAX_BYTES) return NOT_COMPARED;
     const bytes = await Deno.readFile(path);

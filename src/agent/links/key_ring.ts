@@ -46,7 +46,7 @@ export class KeyRing {
   readonly #path: string;
   readonly #ports: KeyRingPorts;
   readonly #now: () => number;
-  readonly #stopLooking = every(INTERVAL, () => this.look());
+  readonly #stopPolling = every(INTERVAL, () => this.poll());
   /** The last valid content of the key file. */
   #file: ClusterKeys;
   /** The keys of the file, and removed ones that a node still uses. */
@@ -138,10 +138,10 @@ export class KeyRing {
       const former = opened.error === "key" && openFrame(this.#removed, this.#cluster, datagram);
       if (former === false || former.error !== undefined) return opened;
       if (!this.#held.has(former.frame.node)) return opened;
-      return this.#turnAway(former.frame.node, former.keyId);
+      return this.#rejectRevoked(former.frame.node, former.keyId);
     }
     const { frame: { node, body }, keyId } = opened;
-    if (!this.#admits(node, keyId)) return this.#turnAway(node, keyId);
+    if (!this.#admits(node, keyId)) return this.#rejectRevoked(node, keyId);
     this.#refused.delete(node);
     if (body.type === "HEARTBEAT") this.#heard(node, [keyId, ...body.keys ?? []]);
     if (this.#held.has(node)) this.#heardAt.set(node, this.#now());
@@ -163,7 +163,7 @@ export class KeyRing {
     }
   }
 
-  #turnAway(node: string, key: number): null {
+  #rejectRevoked(node: string, key: number): null {
     // A frame of a node that has changed its key may arrive late. Unknown senders are not recorded.
     if (this.#isOnline(node) || !this.#held.has(node)) return null;
     const at = this.#now();
@@ -175,7 +175,7 @@ export class KeyRing {
   }
 
   /** Reloads a changed key file once it has stayed the same for two polls. */
-  look(): void {
+  poll(): void {
     this.#expire();
     const stamp = stampOf(this.#path);
     const settled = stamp === this.#seen;
@@ -242,7 +242,7 @@ export class KeyRing {
 
   /** Stops polling the key file. */
   close(): void {
-    this.#stopLooking();
+    this.#stopPolling();
   }
 
   /** Records the keys that a peer holds. The first is the key with which it signs. */

@@ -19,7 +19,7 @@ import type { LinkStatus } from "../../status/types.ts";
 /** Timestamps are microseconds modulo this number, which keeps them short. */
 const WRAP = 1e9;
 /** A longer round trip, in milliseconds, is the echo of a timestamp from before a reboot. */
-const LONGEST_TRIP = 60_000;
+const MAX_ROUND_TRIP_MS = 60_000;
 /** The reported round-trip time is the median of this many samples. */
 const TRIPS = 15;
 /** The reported loss is the share among this many heartbeats. */
@@ -170,7 +170,7 @@ export class LinkMeter {
     link.newest = { number: n, sent: at % WRAP, at: now };
     if (echoed === null) return;
     const trip = (timestamp(now) - echoed % WRAP + WRAP) % WRAP / 1000;
-    if (trip <= LONGEST_TRIP) append(link.trips, trip, TRIPS);
+    if (trip <= MAX_ROUND_TRIP_MS) append(link.trips, trip, TRIPS);
   }
 }
 

@@ -23,7 +23,7 @@ export interface LinkEvents {
   /** A datagram came in over link number `link`. */
   received(link: number, datagram: Uint8Array, reply?: Reply): void;
   /** A datagram of the event exchange arrived. It is no sign of life for the cluster core. */
-  aside?(datagram: Uint8Array): void;
+  exchangeReceived?(datagram: Uint8Array): void;
   /** Reports that a link was opened (`error` is null) or is unusable. Called only on changes. */
   state(link: number, error: string | null): void;
 }
@@ -83,7 +83,7 @@ export class Links {
   }
 
   /** Sends a datagram of the event exchange. Serial links are too slow to carry it as well. */
-  sendAside(to: string, datagram: Uint8Array): void {
+  sendExchange(to: string, datagram: Uint8Array): void {
     this.#peers.find(({ name }) => name === to)?.links.forEach((address, link) => {
       if (!("device" in address) && this.bound(link)) this.#carriers[link]!.send(address, datagram);
     });
@@ -119,7 +119,7 @@ export class Links {
     const events: CarrierEvents = {
       received: (datagram, reply) => {
         if (!current()) return;
-        if (isExchange(datagram)) this.#events.aside?.(datagram);
+        if (isExchange(datagram)) this.#events.exchangeReceived?.(datagram);
         else this.#events.received(link, datagram, reply);
       },
       opened: () => {

@@ -9,21 +9,21 @@ import type { Frame, Heartbeat, NodeIncarnation, Note } from "../../protocol/mes
 import { type ClusterState, protocolInForce } from "../../cluster/state/cluster_state.ts";
 
 /** The minimum interval between two replies to one node, in milliseconds. */
-const PAUSE = 1000;
+const REPLY_INTERVAL_MS = 1000;
 /** A received reply stays valid for deadtime plus this many milliseconds. */
-const VALID = 5000;
+const REPLY_VALIDITY_MS = 5000;
 
 /**
  * Replies to unconfigured nodes, and records such replies when this node is the unconfigured one.
  * Times are monotonic milliseconds.
  */
-export class Outsiders {
+export class UnconfiguredNodes {
   readonly #state: ClusterState;
   readonly #note: (note: Note) => void;
   /** When each unconfigured node was last sent a reply. */
   readonly #answered = new Map<string, number>();
   /** When each peer last replied that this node is not in its configuration. */
-  readonly #told = new Map<string, number>();
+  readonly #rejectedAt = new Map<string, number>();
 
   /** @param state the core's state, which this class only reads */
   constructor(state: ClusterState, note: (note: Note) => void) {
@@ -37,15 +37,15 @@ export class Outsiders {
     const { self, membership: { peers } } = this.#state;
     if (body.outsider !== undefined) {
       if (!sameIncarnation(body.outsider, self)) return false;
-      if (this.#told.size === 0) this.#say(self.node, outsideText(self.node, [node]));
-      this.#told.set(node, now);
+      if (this.#rejectedAt.size === 0) this.#warn(self.node, outsideText(self.node, [node]));
+      this.#rejectedAt.set(node, now);
       return false;
     }
-    if (this.#told.has(node)) this.#told.set(node, -Infinity);
+    if (this.#rejectedAt.has(node)) this.#rejectedAt.set(node, -Infinity);
     const last = this.#answered.get(node) ?? -Infinity;
-    if (peers.has(node) || node === self.node || now - last < PAUSE) return true;
+    if (peers.has(node) || node === self.node || now - last < REPLY_INTERVAL_MS) return true;
     if (last === -Infinity) {
-      this.#say(
+      this.#warn(
         node,
         `${node} is sending heartbeats to ${self.node} but is not in its configuration, so ` +
           `they are ignored. For the next steps, run "bascule status" on ${node}`,
@@ -59,11 +59,11 @@ export class Outsiders {
 
   /** The nodes that have recently replied that this node is not in their configuration. */
   unknownTo(now: number): string[] {
-    const since = now - VALID - this.#state.timing.deadtime;
-    return [...this.#told].filter(([, at]) => at > since).map(([node]) => node).sort();
+    const since = now - REPLY_VALIDITY_MS - this.#state.timing.deadtime;
+    return [...this.#rejectedAt].filter(([, at]) => at > since).map(([node]) => node).sort();
   }
 
-  #say(node: string, text: string): void {
+  #warn(node: string, text: string): void {
     this.#note({ level: "warning", rule: "outsider", node, text, known: {} });
   }
 }

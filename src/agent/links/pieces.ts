@@ -23,22 +23,22 @@
 export const SHORT_DATAGRAM = 1232;
 const MAGIC = 0x42534350;
 const HEADER = 10;
-const PIECE = SHORT_DATAGRAM - HEADER;
+const FRAGMENT_BYTES = SHORT_DATAGRAM - HEADER;
 /**
  * Fragments are requested for this many milliseconds after the link falls silent, or after the last
  * reassembly.
  */
-const ASKING = 10_000;
+const REQUEST_PERIOD_MS = 10_000;
 /** Fragments are sent for this many milliseconds after the peer has requested them. */
-const GIVING = 3000;
+const FRAGMENT_PERIOD_MS = 3000;
 /** The maximum number of partly reassembled datagrams. */
-const OPEN = 4;
+const MAX_INCOMPLETE = 4;
 
 /**
  * Fragments and reassembles the datagrams exchanged with one peer address. Times are monotonic
  * milliseconds.
  */
-export class Pieces {
+export class Fragmenter {
   readonly #silence: number;
   #id = Math.floor(Math.random() * 2 ** 32);
   /** When a datagram last arrived, either whole or reassembled. */
@@ -52,7 +52,7 @@ export class Pieces {
   #longAt = -Infinity;
   /** When a datagram that had not arrived whole was last reassembled. */
   #joinedAt = -Infinity;
-  #givingUntil = -Infinity;
+  #fragmentUntil = -Infinity;
   /** The fragments received so far, by datagram id, oldest first. */
   readonly #open = new Map<number, (Uint8Array | undefined)[]>();
 
@@ -64,7 +64,7 @@ export class Pieces {
 
   /** Whether the peer's long datagrams arrive only as fragments. */
   isNarrow(now: number): boolean {
-    return now < this.#joinedAt + GIVING;
+    return now < this.#joinedAt + FRAGMENT_PERIOD_MS;
   }
 
   /**
@@ -73,12 +73,19 @@ export class Pieces {
    */
   split(datagram: Uint8Array, now: number): readonly Uint8Array[] {
     const all = [datagram];
-    if (this.#asks(now)) all.push(piece(0, 0, 0, new Uint8Array(0)));
-    if (datagram.length <= SHORT_DATAGRAM || now >= this.#givingUntil) return all;
+    if (this.#wantsFragments(now)) all.push(encodeFragment(0, 0, 0, new Uint8Array(0)));
+    if (datagram.length <= SHORT_DATAGRAM || now >= this.#fragmentUntil) return all;
     this.#id = (this.#id + 1) >>> 0;
-    const count = Math.ceil(datagram.length / PIECE);
+    const count = Math.ceil(datagram.length / FRAGMENT_BYTES);
     for (let i = 0; i < count; i++) {
-      all.push(piece(this.#id, i, count, datagram.subarray(i * PIECE, (i + 1) * PIECE)));
+      all.push(
+        encodeFragment(
+          this.#id,
+          i,
+          count,
+          datagram.subarray(i * FRAGMENT_BYTES, (i + 1) * FRAGMENT_BYTES),
+        ),
+      );
     }
     return all;
   }
@@ -86,7 +93,7 @@ export class Pieces {
   /** Processes an incoming packet. Returns the complete datagram, or null if there is none yet. */
   join(datagram: Uint8Array, now: number): Uint8Array | null {
     const view = new DataView(datagram.buffer, datagram.byteOffset, datagram.length);
-    if (!isPiece(datagram)) {
+    if (!isFragment(datagram)) {
       if (datagram.length > SHORT_DATAGRAM) {
         this.#long = true;
         this.#longAt = now;
@@ -97,7 +104,7 @@ export class Pieces {
     }
     const [id, index, count] = [view.getUint32(4), view.getUint8(8), view.getUint8(9)];
     if (count === 0) {
-      this.#givingUntil = now + GIVING;
+      this.#fragmentUntil = now + FRAGMENT_PERIOD_MS;
       return null;
     }
     const whole = this.#keep(id, index, count, datagram.subarray(HEADER));
@@ -109,20 +116,20 @@ export class Pieces {
     return whole;
   }
 
-  #asks(now: number): boolean {
-    if (now < this.#joinedAt + ASKING) return true;
+  #wantsFragments(now: number): boolean {
+    if (now < this.#joinedAt + REQUEST_PERIOD_MS) return true;
     const silent = now - this.#heardAt;
-    if (silent >= ASKING) this.#long = false;
-    return silent > this.#silence && (silent < ASKING || now < this.#givingUntil);
+    if (silent >= REQUEST_PERIOD_MS) this.#long = false;
+    return silent > this.#silence && (silent < REQUEST_PERIOD_MS || now < this.#fragmentUntil);
   }
 
   #keep(id: number, index: number, count: number, bytes: Uint8Array): Uint8Array | null {
     const parts = this.#open.get(id) ?? new Array<undefined>(count).fill(undefined);
-    if (index >= parts.length || bytes.length > PIECE) return null;
+    if (index >= parts.length || bytes.length > FRAGMENT_BYTES) return null;
     parts[index] = bytes.slice();
     this.#open.set(id, parts);
     for (const old of this.#open.keys()) {
-      if (this.#open.size <= OPEN) break;
+      if (this.#open.size <= MAX_INCOMPLETE) break;
       this.#open.delete(old);
     }
     const there = parts.filter((part) => part !== undefined);
@@ -139,12 +146,12 @@ export class Pieces {
 }
 
 /** Whether a packet is a fragment or a request for fragments. */
-export function isPiece(datagram: Uint8Array): boolean {
+export function isFragment(datagram: Uint8Array): boolean {
   const view = new DataView(datagram.buffer, datagram.byteOffset, datagram.length);
   return datagram.length >= HEADER && view.getUint32(0) === MAGIC;
 }
 
-function piece(id: number, index: number, count: number, bytes: Uint8Array): Uint8Array {
+function encodeFragment(id: number, index: number, count: number, bytes: Uint8Array): Uint8Array {
   const datagram = new Uint8Array(HEADER + bytes.length);
   const view = new DataView(datagram.buffer);
   view.setUint32(0, MAGIC);

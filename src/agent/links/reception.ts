@@ -11,7 +11,7 @@ import type { Reply } from "./carrier.ts";
 import { FileDigests } from "./file_digests.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { LinkMeter } from "./link_meter.ts";
-import { Outsiders } from "./outsiders.ts";
+import { UnconfiguredNodes } from "./outsiders.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 
 /** What this program can receive, beyond what every version can. */
@@ -35,7 +35,7 @@ export class Reception {
   readonly #keys: KeyRing;
   readonly #note: (note: Note) => void;
   readonly #refused = new RefusedFrames();
-  readonly #outsiders: Outsiders;
+  readonly #outsiders: UnconfiguredNodes;
   readonly #files: FileDigests;
   readonly #meter: LinkMeter;
   readonly #notices: NoticeCarrier;
@@ -52,7 +52,7 @@ export class Reception {
     this.#peers = state.membership.peers;
     this.#keys = keys;
     this.#note = (said) => note({ node: state.self.node, ...said });
-    this.#outsiders = new Outsiders(state, note);
+    this.#outsiders = new UnconfiguredNodes(state, note);
     this.#files = new FileDigests(state.self.node, () => state.config);
     this.#meter = new LinkMeter(state.self.node, state.timing.deadtime);
   }
@@ -64,7 +64,7 @@ export class Reception {
     const whole = body.type === "HEARTBEAT"
       ? { ...frame, body: { ...body, ...(findings && { findings }), ...ABILITIES } }
       : frame;
-    const stamped = this.#meter.stamp(this.#files.told(whole), boottimeMs());
+    const stamped = this.#meter.stamp(this.#files.withDigests(whole), boottimeMs());
     const inflates = (node: string) => this.#peers.get(node)?.heartbeat?.inflates === true;
     return this.#notices.frames(stamped).map((each) => this.#keys.sealer(each, inflates));
   }

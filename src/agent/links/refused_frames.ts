@@ -11,7 +11,7 @@ const PAUSES = { first: 10_000, most: 12 * 3_600_000 } as const;
  * The interval is reset after this many quiet milliseconds. This exceeds the period of recurring
  * traffic, such as monitoring probes.
  */
-const CALM = 3_600_000;
+const QUIET_PERIOD_MS = 3_600_000;
 /** A sender with a different key is reported for this many milliseconds after its last datagram. */
 const RECENT = 30_000;
 
@@ -19,7 +19,7 @@ const RECENT = 30_000;
 export class RefusedFrames {
   readonly #counts = new Map<FrameError, number>();
   #pause: number = PAUSES.first;
-  #toldAt = -Infinity;
+  #loggedAt = -Infinity;
   #refusedAt = -Infinity;
   #otherKeyAt = -Infinity;
   /** When the last heartbeat with a different key named each configured node as its sender. */
@@ -36,13 +36,13 @@ export class RefusedFrames {
     if (sender !== undefined) this.#suspects.set(sender, now);
     else if (error === "key" || error === "hmac") this.#otherKeyAt = now;
     // After a quiet period, return to the shortest interval between log entries.
-    if (now - this.#refusedAt >= CALM && now - this.#toldAt >= this.#pause) {
+    if (now - this.#refusedAt >= QUIET_PERIOD_MS && now - this.#loggedAt >= this.#pause) {
       this.#pause = PAUSES.first;
     }
     this.#refusedAt = now;
-    if (now - this.#toldAt < this.#pause) return false;
-    if (this.#toldAt > -Infinity) this.#pause = Math.min(PAUSES.most, 4 * this.#pause);
-    this.#toldAt = now;
+    if (now - this.#loggedAt < this.#pause) return false;
+    if (this.#loggedAt > -Infinity) this.#pause = Math.min(PAUSES.most, 4 * this.#pause);
+    this.#loggedAt = now;
     return true;
   }
 

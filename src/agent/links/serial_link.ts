@@ -16,7 +16,7 @@ import type { Carrier, CarrierEvents } from "./carrier.ts";
 /** Bits per byte on the line, including the start and stop bits. */
 const BITS = 10;
 /** A frame is dropped if it would wait longer than this many milliseconds for the line. */
-const LONGEST_WAIT = 100;
+const MAX_WAIT_MS = 100;
 /** The size of the kernel's serial buffer, in bytes. A longer write would be truncated. */
 const BUFFER = 4096;
 
@@ -41,7 +41,7 @@ export function openSerial(own: SerialLinkConfig, events: CarrierEvents): Carrie
   return {
     send(_to, datagram): void {
       const now = monotonicMs();
-      if (free - now > LONGEST_WAIT) return;
+      if (free - now > MAX_WAIT_MS) return;
       const bytes = encodeSlip(deflateRawSync(datagram));
       if (bytes.length > BUFFER) return;
       free = Math.max(free, now) + bytes.length * BITS * 1000 / own.speed;
@@ -57,7 +57,7 @@ export function openSerial(own: SerialLinkConfig, events: CarrierEvents): Carrie
 }
 
 /** Returns why a device cannot be a serial link on this machine, or null if no problem is found. */
-export function whyNoLine(device: string): string | null {
+export function serialDeviceProblem(device: string): string | null {
   let isThere = false;
   try {
     isThere = Deno.statSync(device).isCharDevice === true;

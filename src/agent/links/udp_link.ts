@@ -6,12 +6,12 @@ import { encodeInetSockaddr } from "../../os/net/sockets.ts";
 import { UdpSocket } from "../../os/net/udp.ts";
 import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents } from "./carrier.ts";
-import { isPiece, Pieces } from "./pieces.ts";
+import { Fragmenter, isFragment } from "./pieces.ts";
 
-/** Binds `own`, and reports the result. See {@linkcode Pieces} for `silence`. */
+/** Binds `own`, and reports the result. See {@linkcode Fragmenter} for `silence`. */
 export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEvents): Carrier {
   /** The fragmentation state by peer address. A peer sends from the address on which it listens. */
-  const paths = new Map<string, Pieces>();
+  const paths = new Map<string, Fragmenter>();
   const sockaddrs = new WeakMap<object, Uint8Array<ArrayBuffer>>();
   const send = (datagram: Uint8Array, to: Pick<UdpLinkConfig, "host" | "port">) => {
     if (!sockaddrs.has(to)) sockaddrs.set(to, encodeInetSockaddr(to.host.split("%")[0]!, to.port));
@@ -21,9 +21,9 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
     received(datagram, host, port): void {
       // These are always short, so their arrival must not hide the loss of long heartbeats.
       if (isExchange(datagram)) return events.received(datagram);
-      const path = paths.get(placeOf(host, port));
+      const path = paths.get(addressKey(host, port));
       // A peer may request fragments before this node has sent it anything.
-      if (path === undefined && isPiece(datagram)) return;
+      if (path === undefined && isFragment(datagram)) return;
       const whole = path === undefined ? datagram : path.join(datagram, monotonicMs());
       if (whole !== null) events.received(whole, (answer) => send(answer, { host, port }));
     },
@@ -35,18 +35,19 @@ export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEven
       if ("device" in to) return;
       if (isExchange(datagram)) return send(datagram, to);
       const now = monotonicMs();
-      const place = placeOf(to.host, to.port);
-      const path = paths.get(place) ?? new Pieces(silence, now);
+      const place = addressKey(to.host, to.port);
+      const path = paths.get(place) ?? new Fragmenter(silence, now);
       paths.set(place, path);
       for (const one of path.split(datagram, now)) send(one, to);
     },
     isNarrow: (to) =>
-      !("device" in to) && paths.get(placeOf(to.host, to.port))?.isNarrow(monotonicMs()) === true,
+      !("device" in to) &&
+      paths.get(addressKey(to.host, to.port))?.isNarrow(monotonicMs()) === true,
     close: () => socket.close(),
   };
 }
 
 /** Only an IPv6 address can be written in several ways. */
-function placeOf(host: string, port: number): string {
+function addressKey(host: string, port: number): string {
   return `${host.includes(":") ? formatIp(ipBytes(host.split("%")[0]!)) : host} ${port}`;
 }

@@ -95,7 +95,7 @@ export class NetworkWatch {
   }
 
   /** Called after each step of the core. */
-  look(state: ClusterState): void {
+  observe(state: ClusterState): void {
     const { config, membership, timing, now, self, fencing, quorumSince } = state;
     this.#state = state;
     this.#pollInterfaces();

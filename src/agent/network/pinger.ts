@@ -43,7 +43,7 @@ export class Pinger {
   #usualInterval = 0;
   #hurriedInterval = Infinity;
   #next = 1;
-  #told = "{}";
+  #reported = "{}";
 
   /** No request is sent until `follow` is called. */
   constructor(events: PingerEvents) {
@@ -59,7 +59,7 @@ export class Pinger {
     );
     this.#usualInterval = config.cluster.pingInterval;
     this.#schedule();
-    this.#tell();
+    this.#report();
   }
 
   /**
@@ -89,7 +89,7 @@ export class Pinger {
   }
 
   #round(): void {
-    for (const socket of this.#sockets.values()) if (socket !== null) this.#hear(socket);
+    for (const socket of this.#sockets.values()) if (socket !== null) this.#receiveReplies(socket);
     for (const target of this.#targets) {
       const socket = this.#socket(target.family);
       // A machine that is not permitted to ping reports no result, so that it does not appear to
@@ -107,10 +107,10 @@ export class Pinger {
       if (this.#asked.size <= kept) break;
       this.#asked.delete(number);
     }
-    this.#tell();
+    this.#report();
   }
 
-  #hear(socket: EchoSocket): void {
+  #receiveReplies(socket: EchoSocket): void {
     for (let number = socket.receive(); number !== undefined; number = socket.receive()) {
       const target = this.#asked.get(number);
       if (target === undefined) continue;
@@ -119,12 +119,12 @@ export class Pinger {
     }
   }
 
-  #tell(): void {
+  #report(): void {
     const reach: Record<string, boolean> = {};
     for (const { host, answers } of this.#targets) if (answers !== null) reach[host] = answers;
     const text = JSON.stringify(reach);
-    if (text === this.#told) return;
-    this.#told = text;
+    if (text === this.#reported) return;
+    this.#reported = text;
     this.#events.reach(reach);
   }
 

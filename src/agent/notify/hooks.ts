@@ -18,7 +18,7 @@ import { problemDelay } from "./notifications.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
 /** The most calls in one queue. Beyond that, the oldest waiting call is skipped. */
-const MOST_WAITING = 256;
+const MAX_WAITING = 256;
 /** How long a stopping agent waits for hooks, in milliseconds. Its groups have moved by then. */
 const FAREWELL = 5000;
 
@@ -97,7 +97,7 @@ export class Hooks {
       if (queue.push(call) === 1) {
         const work = this.#drain(queue).finally(() => this.#working.delete(work));
         this.#working.add(work);
-      } else if (queue.length > MOST_WAITING) {
+      } else if (queue.length > MAX_WAITING) {
         this.#report(queue.splice(1, 1)[0]!, "it was skipped because too many hooks are waiting");
       }
     }

@@ -8,7 +8,7 @@ import { sanitizeLogLine } from "../../status/logging.ts";
 import type { Post } from "../../status/notify/webhooks.ts";
 
 /** A larger file cannot be a secret or a bundle of certificates, in bytes. */
-const LARGEST_FILE = 1 << 20;
+const MAX_FILE_BYTES = 1 << 20;
 /** The number of characters of an error response that are reported. */
 const QUOTED = 200;
 /** Explanations for the errors of the TLS library. */
@@ -143,7 +143,7 @@ function reasonOf(error: unknown): string {
 async function contentOf(path: string): Promise<string> {
   try {
     const { isFile, size } = await Deno.stat(path);
-    if (!isFile || size > LARGEST_FILE) throw new Error("it is not a small regular file");
+    if (!isFile || size > MAX_FILE_BYTES) throw new Error("it is not a small regular file");
     return (await Deno.readTextFile(path)).trim();
   } catch (error) {
     const why = error instanceof Deno.errors.NotFound ? "it does not exist" : reasonOf(error);

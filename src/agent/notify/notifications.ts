@@ -32,7 +32,7 @@ const REFRESH = 60_000;
 /** How long an ending agent waits for deliveries. It must hurry while its watchdog counts down. */
 const FAREWELL = { calm: 5000, hurried: 1000 } as const;
 /** Entries are not added to a heartbeat of more characters, because the datagram could overflow. */
-const LARGEST_HEARTBEAT = 40_000;
+const MAX_HEARTBEAT_LENGTH = 40_000;
 
 /** The notifications of one agent. */
 export class Notifications {
@@ -114,7 +114,7 @@ export class Notifications {
     const long = { ...frame, body: { ...frame.body, notices: { ...notices, entries } } };
     const { length } = JSON.stringify(long);
     this.#excerptAt = now + excerptSpacing(this.#config, length);
-    return length > LARGEST_HEARTBEAT ? [short] : [short, long];
+    return length > MAX_HEARTBEAT_LENGTH ? [short] : [short, long];
   }
 
   /** Takes a current, authenticated frame of another node. */

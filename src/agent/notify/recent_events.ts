@@ -4,16 +4,16 @@ import { eventText } from "../../status/event_text.ts";
 import { formatLine } from "../../status/logging.ts";
 
 /** The number of lines that are kept. */
-const MOST = 200;
+const MAX_LINES = 200;
 /** Lines from this long before a message still belong to it, in milliseconds. */
 const BEFORE = 120_000;
 /** Informational events that show where a group runs or that a problem has ended. */
-const GOOD_NEWS: ReadonlySet<string> = new Set(["running", "peer-alive", "resync-done"]);
+const RECOVERY_RULES: ReadonlySet<string> = new Set(["running", "peer-alive", "resync-done"]);
 /**
  * Warnings that are omitted: they are transient, can be caused by any host on the network, or
  * concern the alert itself.
  */
-const NO_NEWS: ReadonlySet<string> = new Set(["peer-late", "status-refused", "alert-failed"]);
+const IGNORED_RULES: ReadonlySet<string> = new Set(["peer-late", "status-refused", "alert-failed"]);
 
 /** The warnings, errors and recoveries that no alert of this node has included yet. */
 export class RecentEvents {
@@ -28,9 +28,9 @@ export class RecentEvents {
   add(note: Note, now: number): void {
     const { level, rule, node = this.#node } = note;
     const isTrouble = level === "warning" || level === "error";
-    if (NO_NEWS.has(rule) || !isTrouble && !GOOD_NEWS.has(rule)) return;
+    if (IGNORED_RULES.has(rule) || !isTrouble && !RECOVERY_RULES.has(rule)) return;
     const text = formatLine({ time: new Date(), level, node, rule }, eventText(note));
-    if (this.#lines.push({ at: now, text }) > MOST) this.#lines.shift();
+    if (this.#lines.push({ at: now, text }) > MAX_LINES) this.#lines.shift();
   }
 
   /** Returns the lines for a message that was written at `written`. */

@@ -9,7 +9,7 @@ import { afterRunning } from "../../os/process/running_time.ts";
 /** Milliseconds for a poll, for a command, and between two questions about a command's result. */
 const TIMES = { poll: 3000, command: 10_000, tracking: 100 } as const;
 /** Characters of a text that heartbeats carry. */
-const LONGEST = { status: 64, message: 200 } as const;
+const MAX_TEXT_LENGTH = { status: 64, message: 200 } as const;
 
 /** A UPS behind an upsd. Calls must not overlap. */
 export class Ups {
@@ -117,7 +117,7 @@ export class Ups {
     const commands = await upsd.list("CMD", this.#ups.name);
     return commands.has(command)
       ? undefined
-      : `it has no command ${command.slice(0, LONGEST.status)} (power_cycle_command)`;
+      : `it has no command ${command.slice(0, MAX_TEXT_LENGTH.status)} (power_cycle_command)`;
   }
 }
 
@@ -152,7 +152,7 @@ function readingOf(variables: ReadonlyMap<string, string>): UpsReading {
     /^\d{1,9}(?=\.\d*$|$)/.exec(variables.get(name)?.trim() ?? "")?.[0]
   );
   return {
-    status: status.join(" ").slice(0, LONGEST.status),
+    status: status.join(" ").slice(0, MAX_TEXT_LENGTH.status),
     ...(charge !== undefined && { charge: Number(charge) }),
     ...(runtime !== undefined && { runtime: Number(runtime) }),
   };
@@ -160,5 +160,5 @@ function readingOf(variables: ReadonlyMap<string, string>): UpsReading {
 
 function messageOf(error: unknown): string {
   const message = errorMessage(error);
-  return message.replace(/ \(os error \d+\)/, "").slice(0, LONGEST.message).toWellFormed();
+  return message.replace(/ \(os error \d+\)/, "").slice(0, MAX_TEXT_LENGTH.message).toWellFormed();
 }

@@ -7,7 +7,7 @@
 import { writeAll } from "../../os/write_all.ts";
 
 /** A server that sends more than this in one reply is not an upsd. */
-const MOST = { characters: 4096, lines: 4096 } as const;
+const MAX_REPLY = { characters: 4096, lines: 4096 } as const;
 
 const EXPLANATIONS = new Map([
   ["ACCESS-DENIED", "check the user, its password and its permissions in upsd.users"],
@@ -70,7 +70,7 @@ export class Upsd {
   async list(kind: "VAR" | "CMD", ups: string): Promise<Map<string, string>> {
     const items = new Map<string, string>();
     if ((await this.request("LIST", kind, ups))[0] !== "BEGIN") throw notUpsd();
-    for (let lines = 0; lines < MOST.lines; lines++) {
+    for (let lines = 0; lines < MAX_REPLY.lines; lines++) {
       const [first, _ups, name = "", value = ""] = await this.#nextLine();
       if (first === "END") return items;
       if (first === kind) items.set(name, value);
@@ -86,8 +86,8 @@ export class Upsd {
 
   async #nextLine(): Promise<string[]> {
     while (!this.#received.includes("\n")) {
-      if (this.#received.length > MOST.characters) throw notUpsd();
-      const buffer = new Uint8Array(MOST.characters);
+      if (this.#received.length > MAX_REPLY.characters) throw notUpsd();
+      const buffer = new Uint8Array(MAX_REPLY.characters);
       const length = await this.#connection.read(buffer);
       if (length === null) throw new Error("upsd closed the connection");
       this.#received += new TextDecoder().decode(buffer.subarray(0, length));

@@ -11,7 +11,7 @@ import type { Groups } from "../groups/groups.ts";
 import { providesVolume } from "../../config/constraints/shared.ts";
 
 /** The polling interval, in milliseconds. */
-const LOOK = 50;
+const POLL_MS = 50;
 
 /**
  * Resolves to null when all resources are running again, or to an error. Volumes are not restarted,
@@ -66,7 +66,7 @@ export async function restartGroup(
     if (state.maintenance) {
       return `maintenance mode was turned on. The restart of ${name} will continue when it ends`;
     }
-    await pause(LOOK);
+    await pause(POLL_MS);
   }
   return isUp()
     ? null

@@ -24,7 +24,7 @@ const DEFERRED = [SIGNAL.SIGHUP, SIGNAL.SIGINT, SIGNAL.SIGTERM];
 const FIT = /^fit: cluster protocol (\d+) to (\d+)$/;
 
 /** The line that `run --dry-run` prints if the program could start. */
-export function fitLine({ least, newest }: ProtocolRange): string {
+export function dryRunSuccessLine({ least, newest }: ProtocolRange): string {
   return `fit: cluster protocol ${least} to ${newest}`;
 }
 
@@ -35,19 +35,19 @@ export function fitLine({ least, newest }: ProtocolRange): string {
 export class Program {
   readonly path: string;
   /** Whether the previous agent process received a stop signal that this process must act on. */
-  readonly stops: boolean = Deno.env.has(STOPS);
+  readonly stopRequested: boolean = Deno.env.has(STOPS);
   readonly #words = wordsOf("cmdline");
 
   constructor() {
     Deno.env.delete(STOPS);
-    this.path = typedPath(this.#words[0] ?? "") ?? Deno.execPath();
+    this.path = invokedPath(this.#words[0] ?? "") ?? Deno.execPath();
   }
 
   /**
    * Runs the executable with `--dry-run`, which reads the configuration and the keys, and returns
    * its protocol versions. Rejects if that fails or takes more than `limit` milliseconds.
    */
-  async rehearse(limit: number): Promise<ProtocolRange> {
+  async dryRun(limit: number): Promise<ProtocolRange> {
     const lines: string[] = [];
     const command = [this.path, ...this.#words.slice(1), "--dry-run"];
     const began = runningMs();
@@ -68,7 +68,7 @@ export class Program {
    * Replaces this process with the executable. It receives the original environment, which includes
    * systemd's variables. Throws an OsError on failure.
    */
-  become(stops: boolean): never {
+  exec(stops: boolean): never {
     const variables = wordsOf("environ").filter((word) => word.includes("="))
       .map((word) => word.split(/=(.*)/s, 2)).filter(([name]) => name !== STOPS);
     if (stops) variables.push([STOPS, "1"]);
@@ -84,7 +84,7 @@ function wordsOf(file: string): string[] {
  * Returns the absolute path by which this program was invoked, or null if `name` refers to a
  * different file. Symbolic links are not resolved, because an upgrade may redirect them.
  */
-function typedPath(name: string): string | null {
+function invokedPath(name: string): string | null {
   try {
     const path = resolve(findProgram(name, Deno.env.get("PATH") ?? ""));
     return Deno.realPathSync(path) === Deno.execPath() ? path : null;

@@ -8,12 +8,12 @@ import { isInstance } from "../../config/constraints/instances.ts";
 import { pause } from "../../os/process/timers.ts";
 
 /** Milliseconds between two polls, and between two restart attempts. */
-const LOOK = 1000;
+const POLL_MS = 1000;
 /**
  * The number of polls to wait for each node that restarts earlier. The wait is limited because that
  * node may be down or run an older version.
  */
-const TURN = 15;
+const POLLS_PER_NODE = 15;
 const ATTEMPTS = 5;
 
 /**
@@ -26,7 +26,7 @@ export async function restartInTurn(
   state: ClusterState,
   pushed: Config,
   restart: () => Promise<string | null>,
-  wait = () => pause(LOOK),
+  wait = () => pause(POLL_MS),
 ): Promise<string | null> {
   const before = nodesBefore(state);
   const isThrough = (node: string) => {
@@ -34,7 +34,9 @@ export async function restartInTurn(
     return peer !== undefined && isAlive(peer) && peer.heartbeat?.configHash === pushed.hash &&
       peer.heartbeat.phase === "running";
   };
-  for (let look = 0; look < TURN * before.length && !before.every(isThrough); look++) await wait();
+  for (let look = 0; look < POLLS_PER_NODE * before.length && !before.every(isThrough); look++) {
+    await wait();
+  }
   for (let attempts = 0;;) {
     await wait();
     if (state.shutdown || pushedConfig(state)?.hash !== pushed.hash) return null;

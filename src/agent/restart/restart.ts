@@ -55,12 +55,12 @@ export async function restartInPlace(
   parts: RestartParts,
   disconnect: boolean,
 ): Promise<string | null> {
-  const wrong = againstFile(parts) ?? await againstProgram(parts) ?? againstStores(parts);
+  const wrong = configFileObstacle(parts) ?? await programObstacle(parts) ?? storeObstacle(parts);
   if (wrong !== null) return `the agent was not restarted: ${wrong}`;
   if (parts.volumes.snapshots.isBusy) {
     return "the agent was not restarted, because a snapshot is being taken. Try again";
   }
-  const refusal = (disconnect ? null : againstClients(parts)) ?? againstGroups(parts) ??
+  const refusal = (disconnect ? null : clientObstacle(parts)) ?? groupObstacle(parts) ??
     await parts.hold();
   if (refusal !== null) return `the agent was not restarted: ${refusal}. ${HAND_OVER}`;
   parts.groups.close();
@@ -69,18 +69,18 @@ export async function restartInPlace(
   return null;
 }
 
-function againstFile({ file, state }: RestartParts): string | null {
+function configFileObstacle({ file, state }: RestartParts): string | null {
   const { found, problem } = file();
   if (found === null || found.hash === knownCluster(state)?.config) return problem;
   return `the configuration in ${found.file} has not been pushed. Run "bascule config push" first`;
 }
 
-async function againstProgram({ program, state, groups }: RestartParts): Promise<string | null> {
+async function programObstacle({ program, state, groups }: RestartParts): Promise<string | null> {
   const time = Math.round(Math.max(START.held, START.ofLease * state.timing.lease));
   const limit = Math.min(groups.running.length === 0 ? Infinity : time, START.most);
   try {
     // Try twice, because the first run may be slow while a new executable is read from disk.
-    const speaks = await program.rehearse(limit).catch(() => program.rehearse(limit));
+    const speaks = await program.dryRun(limit).catch(() => program.dryRun(limit));
     return unfitFor(knownCluster(state), speaks);
   } catch (error) {
     return errorMessage(error);
@@ -91,7 +91,7 @@ async function againstProgram({ program, state, groups }: RestartParts): Promise
  * Refuses the restart while NBD clients are connected. A client that does not reconnect would get
  * I/O errors, whereas a switchover stops it cleanly.
  */
-function againstClients({ state, volumes }: RestartParts): string | null {
+function clientObstacle({ state, volumes }: RestartParts): string | null {
   const used = state.config.volumes.find(({ name }) =>
     (volumes.stats(name)?.clients ?? 0) > (volumes.device(name)?.path ? 1 : 0)
   );
@@ -101,22 +101,22 @@ function againstClients({ state, volumes }: RestartParts): string | null {
 }
 
 /** The kernel would not execute the new program before the store has responded. */
-function againstStores({ state, volumes }: RestartParts): string | null {
+function storeObstacle({ state, volumes }: RestartParts): string | null {
   const hung = state.config.volumes.find(({ name }) => volumes.report(name)?.store?.hung);
   return hung === undefined
     ? null
     : `the snapshot store of volume ${hung.name} is not responding. Repair its disk first`;
 }
 
-function againstGroups({ groups, file, state }: RestartParts): string | null {
+function groupObstacle({ groups, file, state }: RestartParts): string | null {
   const next = file().found ?? state.config;
   for (const group of groups.running) {
     const { guard, config: { name } } = group;
     if (guard === undefined) {
       return `${name} has no guard because the agent was started without the launcher`;
     }
-    if (!guard.isBequeathed) return `not all resources of ${name} are running`;
-    if (!goesOn(group, state, next)) {
+    if (!guard.isAdoptable) return `not all resources of ${name} are running`;
+    if (!survivesRestart(group, state, next)) {
       return `the pushed configuration removes ${name} from ${state.self.node} or changes its ` +
         "volumes";
     }
@@ -124,7 +124,7 @@ function againstGroups({ groups, file, state }: RestartParts): string | null {
   return null;
 }
 
-function goesOn({ config }: RunningGroup, state: ClusterState, next: Config): boolean {
+function survivesRestart({ config }: RunningGroup, state: ClusterState, next: Config): boolean {
   const { node } = state.self;
   const after = next.groups.find(({ name }) => name === config.name);
   if (!after?.candidates.includes(node) || !keepsVolumes(config.resources, after.resources)) {

@@ -24,7 +24,7 @@ const BUSY_RETRY = 60_000;
 /** The longest head start of a passive node whose last attempt has failed. */
 const HEAD_START = 60_000;
 /** An attempt may show no progress for `warnAfter`, within these bounds. */
-const PATIENCE = { least: 30_000, most: 3_600_000 } as const;
+const STALL_TIMEOUT_MS = { least: 30_000, most: 3_600_000 } as const;
 
 const RULES = {
   backup: { done: "backup-done", error: "backup-error" },
@@ -69,7 +69,10 @@ export class BackupSchedule {
 
   constructor(parts: ScheduleParts) {
     this.parts = parts;
-    this.#patience = Math.min(Math.max(PATIENCE.least, parts.warnAfter), PATIENCE.most);
+    this.#patience = Math.min(
+      Math.max(STALL_TIMEOUT_MS.least, parts.warnAfter),
+      STALL_TIMEOUT_MS.most,
+    );
     this.#timer = setInterval(() => this.#check(), Math.min(INTERVAL, parts.every / 4));
   }
 
@@ -193,7 +196,7 @@ export class BackupSchedule {
       return void (this.#retryAt = boottimeMs() + Math.min(every, BUSY_RETRY));
     }
     // A step that is only slow must finish eventually.
-    if (code === "hung") this.#patience = Math.min(2 * patience, 100 * PATIENCE.most);
+    if (code === "hung") this.#patience = Math.min(2 * patience, 100 * STALL_TIMEOUT_MS.most);
     if (code !== 0) {
       const delay = Math.min(every, before === null ? FIRST_RETRY : 2 * before.delay);
       this.#failure = { why: text, delay };

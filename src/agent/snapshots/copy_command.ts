@@ -8,7 +8,7 @@ import { selfCommand } from "../self.ts";
 import { BY_AGENT, VERIFYING } from "./backup_record.ts";
 
 /** A verification shows no progress, and may take this many milliseconds. */
-const VERIFY_PATIENCE = 86_400_000;
+const VERIFY_TIMEOUT_MS = 86_400_000;
 
 /** One attempt. */
 export interface CopyOrder {
@@ -52,7 +52,7 @@ export async function runCopy(order: CopyOrder, signal: AbortSignal): Promise<Co
       else error = line;
       stopWatching();
       if (over.signal.aborted) return;
-      stopWatching = watch(line.endsWith(VERIFYING) ? patience + VERIFY_PATIENCE : patience);
+      stopWatching = watch(line.endsWith(VERIFYING) ? patience + VERIFY_TIMEOUT_MS : patience);
     },
   }, AbortSignal.any([signal, over.signal])).then(
     ({ code, text }) => ({

@@ -7,7 +7,7 @@ import { runCopy } from "./copy_command.ts";
 
 /** Milliseconds between two looks at the key file, and that one check may take. */
 const INTERVAL = 2000;
-const PATIENCE = 120_000;
+const TIMEOUT_MS = 120_000;
 /** The delay between two checks doubles within these bounds while the key is not confirmed. */
 const DELAY = { least: 60_000, most: 3_600_000 } as const;
 
@@ -49,7 +49,7 @@ export class KeyWatch {
     const waited = version === this.#last.version ? this.#last.delay : 0;
     if (signal.aborted || boottimeMs() < this.#last.at + waited) return;
     const { code } = await runCopy(
-      { config, node, volume, kind: "backup", words: ["check", volume], patience: PATIENCE },
+      { config, node, volume, kind: "backup", words: ["check", volume], patience: TIMEOUT_MS },
       signal,
     );
     // An unreachable repository does not change the verdict on the same file.

@@ -2,7 +2,7 @@
 import { belongs, type Copy, type History } from "../../wire/copy_origin.ts";
 import { count, name, object, optional, text } from "../../wire/shape.ts";
 
-const LONGEST_FAILURE = 500;
+const MAX_FAILURE_LENGTH = 500;
 
 const shape = object({
   /** When a test last passed, in milliseconds since 1970, and which backup it has restored. */
@@ -11,7 +11,7 @@ const shape = object({
   /** The origin of that backup. */
   origin: optional(object({ lineage: name, snapshot: object({ name }, "drop") }, "drop")),
   /** Why the last test failed. */
-  failure: optional(text(0, 4 * LONGEST_FAILURE)),
+  failure: optional(text(0, 4 * MAX_FAILURE_LENGTH)),
 }, "drop");
 
 /** The results of the restore tests of one volume on this node. */
@@ -47,7 +47,7 @@ export class RestoreRecordFile {
 
   /** Records a failure, and keeps the time of the last success. */
   async failed(why: string): Promise<void> {
-    await this.#write({ ...await this.read(), failure: why.slice(0, LONGEST_FAILURE) });
+    await this.#write({ ...await this.read(), failure: why.slice(0, MAX_FAILURE_LENGTH) });
   }
 
   async #write(record: RestoreRecord): Promise<void> {

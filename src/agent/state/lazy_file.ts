@@ -6,7 +6,7 @@ import { waitAtMost } from "../../os/process/timers.ts";
 /**
  * Milliseconds to wait for a pending write, so that a hung disk cannot keep the agent from exiting.
  */
-const PATIENCE = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** Replaces a file atomically, without making the caller wait. */
 export class LazyFile {
@@ -29,7 +29,7 @@ export class LazyFile {
 
   /** Resolves when the pending writes have finished, failed or timed out. */
   async written(): Promise<void> {
-    await waitAtMost(PATIENCE, this.#writing);
+    await waitAtMost(TIMEOUT_MS, this.#writing);
   }
 
   async #write(): Promise<void> {

@@ -20,7 +20,7 @@ export class StateWatch {
   readonly #directory: string;
   readonly #note: StateNote;
   readonly #timer: ReturnType<typeof setInterval>;
-  #looking: Promise<void> | null = null;
+  #checking: Promise<void> | null = null;
   #closed = false;
   #problem: string | null = null;
 
@@ -40,15 +40,15 @@ export class StateWatch {
   async close(): Promise<void> {
     this.#closed = true;
     clearInterval(this.#timer);
-    await this.#looking;
+    await this.#checking;
   }
 
   /** Starts a check unless one is in progress, so that checks do not pile up on a hung disk. */
   #begin(): void {
-    this.#looking ??= this.#look().finally(() => this.#looking = null);
+    this.#checking ??= this.#check().finally(() => this.#checking = null);
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const found = await this.#find();
     if (this.#closed || found === this.#problem) return;
     this.#problem = found;

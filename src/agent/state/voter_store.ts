@@ -281,11 +281,11 @@ function openLocked(
       `${dir}/${LOG}: ${reading.detail}. Use the version of bascule that wrote this file`,
     );
   }
-  if (reading.verdict === "lost") return startAnew(dir, create, reading.detail);
+  if (reading.verdict === "lost") return startWithEmptyState(dir, create, reading.detail);
   const records = compactRecords(reading.records);
   const copied = foreign(records);
-  if (copied !== null) return startAnew(dir, create, copied);
-  if (bytes!.length > reading.validLength) cut(`${dir}/${LOG}`, reading.validLength);
+  if (copied !== null) return startWithEmptyState(dir, create, copied);
+  if (bytes!.length > reading.validLength) truncateLog(`${dir}/${LOG}`, reading.validLength);
   const identity = records.find((record) => record.kind === "identity");
   return {
     store: create(reading.state!.generation + 1, records),
@@ -295,13 +295,13 @@ function openLocked(
   };
 }
 
-function startAnew(dir: string, create: Create, reason: string): VoterStoreOpening {
+function startWithEmptyState(dir: string, create: Create, reason: string): VoterStoreOpening {
   const kept = moveAside(dir);
   return { store: create(1, []), records: [], voterId: null, lost: { reason, kept } };
 }
 
 /** Truncates the old log, which frees its preallocated space for the new log. */
-function cut(path: string, length: number): void {
+function truncateLog(path: string, length: number): void {
   const log = Deno.openSync(path, { write: true });
   try {
     log.truncateSync(length);

@@ -25,7 +25,7 @@ import type { Rule } from "../../journal/rules.ts";
 export type RelayNote = (level: Note["level"], rule: Rule, text: string) => void;
 
 /** Milliseconds after which a Worker that was told to exit is terminated. */
-const CLOSE_PATIENCE = 2000;
+const CLOSE_TIMEOUT_MS = 2000;
 
 /** The running Worker, and the pipe that carries its orders. */
 interface Running {
@@ -67,7 +67,7 @@ export class TlsRelay {
     const running = this.#running;
     if (running === null) return;
     running.pipe.close();
-    const timer = setTimeout(running.ended.resolve, CLOSE_PATIENCE);
+    const timer = setTimeout(running.ended.resolve, CLOSE_TIMEOUT_MS);
     await running.ended.promise;
     clearTimeout(timer);
     this.#end(running);
@@ -82,7 +82,8 @@ export class TlsRelay {
       loaded: Promise.withResolvers(),
       ended: Promise.withResolvers(),
     };
-    running.worker.onmessage = (event) => this.#heard(running, event.data as TlsRelayMessage);
+    running.worker.onmessage = (event) =>
+      this.#handleMessage(running, event.data as TlsRelayMessage);
     running.worker.onerror = (event) => {
       event.preventDefault();
       this.#broken(running, event.message);
@@ -91,7 +92,7 @@ export class TlsRelay {
     return running;
   }
 
-  #heard(running: Running, message: TlsRelayMessage): void {
+  #handleMessage(running: Running, message: TlsRelayMessage): void {
     const { worker, pipe, loaded, ended } = running;
     switch (message.type) {
       case "loaded": {

@@ -8,7 +8,7 @@ import { TLS_AGAIN, TLS_END, type TlsStream } from "../../os/crypto/tls.ts";
 const BUFFER_BYTES = 64 * 1024;
 
 /** Holds the bytes that have been read from one side but not yet written to the other. */
-class Passage {
+class RelayBuffer {
   readonly bytes = new Uint8Array(BUFFER_BYTES);
   start = 0;
   end = 0;
@@ -56,8 +56,8 @@ export class RelayConnection {
   readonly plain: number;
   readonly #host: RelayHost;
   readonly #stream: TlsStream;
-  #inward: Passage | null = new Passage();
-  #outward: Passage | null = new Passage();
+  #inward: RelayBuffer | null = new RelayBuffer();
+  #outward: RelayBuffer | null = new RelayBuffer();
   #state: "handshake" | "open" | "parted" | "closed" = "handshake";
   #clientEnded = false;
   #awaitsRoom = false;
@@ -77,7 +77,7 @@ export class RelayConnection {
   /**
    * Whether the connection is only waiting for the client to disconnect, which it might never do.
    */
-  get leaving(): boolean {
+  get isLingering(): boolean {
     return this.#plainEnding || this.#state === "parted";
   }
 
@@ -105,13 +105,13 @@ export class RelayConnection {
   step(): boolean {
     try {
       if (this.#state === "handshake") this.#shakeHands();
-      if (this.#state !== "open") return this.#state === "parted" && this.#listen();
+      if (this.#state !== "open") return this.#state === "parted" && this.#discardInput();
       const inward = this.#moveInward();
       return this.#moveOutward() || inward;
     } catch (error) {
       if (!(error instanceof Error)) throw error;
       if (this.#state === "handshake") this.#host.refused(error.message);
-      this.#part();
+      this.#shutDown();
       return true;
     }
   }
@@ -119,7 +119,7 @@ export class RelayConnection {
   /** Closes the connection immediately. */
   close(): void {
     if (this.#state === "closed") return;
-    this.#part();
+    this.#shutDown();
     this.#state = "closed";
     this.#host.forget(this.fd);
     closeQuietly(this.fd);
@@ -136,19 +136,19 @@ export class RelayConnection {
 
   /** Transfers data from the client to the volume's Worker. */
   #moveInward(): boolean {
-    const passage = this.#inward!;
-    if (passage.empty) {
+    const buffer = this.#inward!;
+    if (buffer.empty) {
       if (!this.#clientReady) return false;
-      this.#readRecords(passage);
+      this.#readRecords(buffer);
     }
-    while (!passage.empty) {
-      const { waiting } = passage;
+    while (!buffer.empty) {
+      const { waiting } = buffer;
       const sent = negErrno(libc.write(this.plain, waiting, waiting.length));
       if (sent === -ERRNO.EINTR) continue;
       if (sent === -ERRNO.EAGAIN) return this.#awaitRoom(true);
       // The Worker has closed its socket, but its earlier replies must still be read.
       if (sent < 0) return false;
-      passage.passed(sent);
+      buffer.passed(sent);
     }
     this.#awaitRoom(false);
     if (this.#clientEnded) endSending(this.plain);
@@ -156,34 +156,34 @@ export class RelayConnection {
   }
 
   /** Reads TLS records until none is available or the buffer is full. */
-  #readRecords(passage: Passage): void {
-    while (!passage.full) {
-      const count = this.#stream.read(passage.room);
+  #readRecords(buffer: RelayBuffer): void {
+    while (!buffer.full) {
+      const count = this.#stream.read(buffer.room);
       if (count <= 0) {
         this.#clientReady = false;
         this.#clientEnded = count === TLS_END;
         return;
       }
-      passage.end += count;
+      buffer.end += count;
     }
   }
 
   /** Transfers data from the volume's Worker to the client. */
   #moveOutward(): boolean {
-    const passage = this.#outward!;
-    if (passage.empty) {
+    const buffer = this.#outward!;
+    if (buffer.empty) {
       if (!this.#plainReady) return false;
-      const count = this.#read(passage);
+      const count = this.#read(buffer);
       if (count < 0) return false;
       if (count === 0) {
         if (!this.#stream.end()) return false;
-        this.#part();
+        this.#shutDown();
         return true;
       }
     }
-    const { waiting } = passage;
+    const { waiting } = buffer;
     if (this.#stream.write(waiting) === TLS_AGAIN) return false;
-    passage.passed(waiting.length);
+    buffer.passed(waiting.length);
     return this.#plainReady;
   }
 
@@ -192,10 +192,10 @@ export class RelayConnection {
    * if no data is available. The buffer must not be full, because an empty read looks like the end
    * of the stream.
    */
-  #read(passage: Passage): number {
-    const { room } = passage;
+  #read(buffer: RelayBuffer): number {
+    const { room } = buffer;
     const count = negErrno(libc.read(this.plain, room, room.length));
-    if (count === -ERRNO.EINTR) return this.#read(passage);
+    if (count === -ERRNO.EINTR) return this.#read(buffer);
     if (count === -ERRNO.EAGAIN) {
       this.#plainReady = false;
       return -1;
@@ -203,12 +203,12 @@ export class RelayConnection {
     if (count <= 0) return 0;
     // A short read has drained the socket. epoll reports further data or the end of the stream.
     if (count < room.length && !this.#plainEnding) this.#plainReady = false;
-    passage.end += count;
+    buffer.end += count;
     return count;
   }
 
   /** Stops relaying, and shuts down the sending side of the client's socket. */
-  #part(): void {
+  #shutDown(): void {
     if (this.#state === "parted" || this.#state === "closed") return;
     this.#state = "parted";
     this.#host.forget(this.plain);
@@ -219,7 +219,7 @@ export class RelayConnection {
   }
 
   /** Discards the client's remaining input, and closes the connection at its end. */
-  #listen(): boolean {
+  #discardInput(): boolean {
     const count = negErrno(libc.read(this.fd, IGNORED, IGNORED.length));
     if (count === -ERRNO.EAGAIN) return false;
     if (count > 0 || count === -ERRNO.EINTR) return true;

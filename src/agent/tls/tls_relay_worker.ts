@@ -13,12 +13,12 @@ import type { TlsRelayInit, TlsRelayMessage, TlsRelayOrder } from "./tls_relay_m
 import type { Rule } from "../../journal/rules.ts";
 
 /** Milliseconds for which a client may keep reading after the server has ended its connection. */
-const LEAVING_PATIENCE = 10_000;
+const LINGER_TIMEOUT_MS = 10_000;
 /**
  * The maximum number of such lingering connections. This bounds the cost of clients that keep
  * reconnecting.
  */
-const MOST_LEAVING = 64;
+const MAX_LINGERING = 64;
 
 const CLIENT_EVENTS = EPOLL.IN | EPOLL.OUT | EPOLL.RDHUP | EPOLL.ET;
 const PLAIN_EVENTS = EPOLL.IN | EPOLL.RDHUP | EPOLL.ET;
@@ -52,7 +52,7 @@ class Relay {
   /** The connections that have pending work. */
   readonly #ready = new Set<RelayConnection>();
   /** The deadline of each lingering connection, oldest first. */
-  readonly #leaving = new Map<RelayConnection, number>();
+  readonly #lingering = new Map<RelayConnection, number>();
   #ended = false;
   readonly #strangers = new EventRateLimiter();
 
@@ -77,7 +77,7 @@ class Relay {
   }
 
   #turn(): void {
-    const count = this.#epoll.wait(this.#ready.size > 0 ? 0 : this.#untilNextFarewell());
+    const count = this.#epoll.wait(this.#ready.size > 0 ? 0 : this.#untilNextExpiry());
     if (count < 0 && count !== -ERRNO.EINTR) throw new OsError("epoll_wait", count);
     for (let index = 0; index < count; index++) {
       const fd = this.#epoll.descriptor(index);
@@ -90,10 +90,10 @@ class Relay {
     }
     for (const connection of this.#ready) {
       if (!connection.step()) this.#ready.delete(connection);
-      if (connection.closed) this.#leaving.delete(connection);
-      else if (connection.leaving) this.#bound(connection);
+      if (connection.closed) this.#lingering.delete(connection);
+      else if (connection.isLingering) this.#startLingering(connection);
     }
-    for (const [connection, until] of this.#leaving) {
+    for (const [connection, until] of this.#lingering) {
       if (monotonicMs() < until) break;
       this.#close(connection);
     }
@@ -147,21 +147,21 @@ class Relay {
   }
 
   /** Milliseconds until the next lingering connection expires, or -1 if there is none. */
-  #untilNextFarewell(): number {
-    for (const until of this.#leaving.values()) return Math.max(0, until - monotonicMs());
+  #untilNextExpiry(): number {
+    for (const until of this.#lingering.values()) return Math.max(0, until - monotonicMs());
     return -1;
   }
 
-  #bound(connection: RelayConnection): void {
-    if (this.#leaving.has(connection)) return;
-    this.#leaving.set(connection, monotonicMs() + LEAVING_PATIENCE);
-    if (this.#leaving.size <= MOST_LEAVING) return;
-    for (const first of this.#leaving.keys()) return this.#close(first);
+  #startLingering(connection: RelayConnection): void {
+    if (this.#lingering.has(connection)) return;
+    this.#lingering.set(connection, monotonicMs() + LINGER_TIMEOUT_MS);
+    if (this.#lingering.size <= MAX_LINGERING) return;
+    for (const first of this.#lingering.keys()) return this.#close(first);
   }
 
   #close(connection: RelayConnection): void {
     connection.close();
-    this.#leaving.delete(connection);
+    this.#lingering.delete(connection);
     this.#ready.delete(connection);
   }
 

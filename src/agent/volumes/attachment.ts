@@ -14,14 +14,14 @@ import { addressesOf, keysOrder, LOOPBACK } from "../../dataplane/control/handle
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
-import type { Managed } from "./managed.ts";
+import type { ManagedVolume } from "./managed.ts";
 
 /** What an attachment needs from the agent. */
 export interface AttachmentParts extends VolumesInit {
   readonly device: KernelDevice | null;
   readonly events: VolumeEvents;
   /** The local replica, if there is one. */
-  readonly replica: Pick<Managed, "isDirect" | "worker"> | undefined;
+  readonly replica: Pick<ManagedVolume, "isDirect" | "worker"> | undefined;
 }
 
 /** Controls the Worker of the relay and the kernel's device. */

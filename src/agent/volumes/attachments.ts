@@ -1,6 +1,6 @@
 /** The shared volumes of this node: its own attachments, and those that its Primaries serve. */
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
-import { createDevice, type Managed } from "./managed.ts";
+import { createDevice, type ManagedVolume } from "./managed.ts";
 import { Attachment } from "./attachment.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import type { Config } from "../../config/types.ts";
@@ -12,11 +12,15 @@ import type { AttachmentStatus } from "../../attachment/types.ts";
 export class Attachments {
   readonly #init: VolumesInit;
   readonly #events: VolumeEvents;
-  readonly #replicas: ReadonlyMap<string, Managed>;
+  readonly #replicas: ReadonlyMap<string, ManagedVolume>;
   readonly #own = new Map<string, { readonly group: string; readonly attachment: Attachment }>();
 
   /** A volume has one device on a node, so an attachment uses that of a local replica. */
-  constructor(init: VolumesInit, events: VolumeEvents, replicas: ReadonlyMap<string, Managed>) {
+  constructor(
+    init: VolumesInit,
+    events: VolumeEvents,
+    replicas: ReadonlyMap<string, ManagedVolume>,
+  ) {
     this.#init = init;
     this.#events = events;
     this.#replicas = replicas;

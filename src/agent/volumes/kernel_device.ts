@@ -31,14 +31,14 @@ import { runningMs } from "../../os/process/running_time.ts";
 /** The kernel's smallest sector size, in bytes. */
 const SECTOR = 512;
 /** The maximum size of the kernel's requests, in KiB. The kernel's default is 128. */
-const LARGEST_REQUEST = 1024;
+const MAX_REQUEST_KIB = 1024;
 /** The send buffer size of each end of the socket pair, in bytes. */
 const SEND_BYTES = 1 << 20;
 const RETRY = 100;
 /** Milliseconds for which an exiting agent waits for the device to disconnect. */
-const CLOSE_PATIENCE = 10_000;
+const CLOSE_TIMEOUT_MS = 10_000;
 /** The interval at which the connection is checked, in milliseconds. */
-const LOOK = 1_000;
+const POLL_MS = 1_000;
 /**
  * The kernel's request timeout, in milliseconds. A request that was in flight when the agent exited
  * is resent only after this time. The default is 30 s. The kernel logs a line for each request that
@@ -111,7 +111,7 @@ export class KernelDevice {
     if (this.#socket < 0 || entry?.size === before) return;
     const done = entry === null ? this.detach(true) : this.#do(() => this.#resize(entry.size));
     done.catch((error) =>
-      this.#complain("device", `could not be resized or detached: ${error.message}`)
+      this.#warn("device", `could not be resized or detached: ${error.message}`)
     );
   }
 
@@ -192,14 +192,14 @@ export class KernelDevice {
    * timeout.
    */
   async close(): Promise<void> {
-    await waitAtMost(CLOSE_PATIENCE, this.fail());
+    await waitAtMost(CLOSE_TIMEOUT_MS, this.fail());
     clearInterval(this.#timer);
   }
 
   /** Makes all pending and future requests to the device fail. Never rejects. */
   fail(): Promise<void> {
     return this.detach(true).catch((error) =>
-      this.#complain("device", `could not be disconnected: ${error.message}`)
+      this.#warn("device", `could not be disconnected: ${error.message}`)
     );
   }
 
@@ -220,7 +220,7 @@ export class KernelDevice {
     // device.
     const sources = (await mountTable()).map(({ source }) => source);
     this.#index = left.find((index) => sources.includes(`/dev/nbd${index}`)) ?? left[0] ?? -1;
-    this.#keepLink();
+    this.#updateLink();
   }
 
   async #resize(size: number): Promise<void> {
@@ -255,7 +255,7 @@ export class KernelDevice {
         await pause(RETRY);
       }
     }
-    this.#keepLink();
+    this.#updateLink();
     const size = () => Number(readAttribute(this.#sysfs, "size")) * SECTOR;
     while (size() !== this.#served?.entry.size) {
       if (!this.#wanted || runningMs() > end) {
@@ -294,7 +294,7 @@ export class KernelDevice {
     // Do not wait for these settings. The kernel first drains pending requests, and a frozen volume
     // completes none.
     void this.#setQueue("io_timeout", RESEND.ordinary);
-    void this.#setQueue("max_sectors_kb", LARGEST_REQUEST);
+    void this.#setQueue("max_sectors_kb", MAX_REQUEST_KIB);
   }
 
   async #reconnect(): Promise<void> {
@@ -340,17 +340,17 @@ export class KernelDevice {
   }
 
   async #detach(): Promise<void> {
-    if (this.#socket < 0 && !this.#inherited) return this.#keepLink();
+    if (this.#socket < 0 && !this.#inherited) return this.#updateLink();
     this.#inherited = false;
     try {
       // Another program may have disconnected the device and reused it.
       if (this.#owner() === "us") await disconnectNbd(this.#device);
     } finally {
       this.#close();
-      this.#keepLink();
+      this.#updateLink();
     }
     if (this.#owner() !== "us") return;
-    this.#complain("device-open", `was disconnected while it was open: ${await this.#openedBy()}`);
+    this.#warn("device-open", `was disconnected while it was open: ${await this.#openedBy()}`);
   }
 
   #close(): void {
@@ -359,23 +359,21 @@ export class KernelDevice {
   }
 
   /** Replaces the connection if it has broken. The kernel queues requests in the meantime. */
-  #look(): void {
+  #checkConnection(): void {
     if (!this.#wanted && this.path === null) return void this.fail();
     if (this.#socket < 0 || this.#served === null || !hasHungUp(this.#socket)) return;
     void this.#do(async () => {
       if (this.#socket < 0 || this.#served === null || !hasHungUp(this.#socket)) return;
       if (this.#owner() !== "us") {
-        this.#keepLink();
-        return this.#complain("device-lost", "was disconnected by another program");
+        this.#updateLink();
+        return this.#warn("device-lost", "was disconnected by another program");
       }
       // Give the kernel time to notice the broken connection. Otherwise it silently ignores the new
       // one.
       await pause(RETRY);
       await this.#handOver((fd) => changeNbd({ ...this.#device, fd }));
-      this.#complain("device-reconnected", "lost its connection and was reconnected");
-    }).catch((error) =>
-      this.#complain("device-reconnect", `cannot be reconnected: ${error.message}`)
-    );
+      this.#warn("device-reconnected", "lost its connection and was reconnected");
+    }).catch((error) => this.#warn("device-reconnect", `cannot be reconnected: ${error.message}`));
   }
 
   #expectServed() {
@@ -405,7 +403,7 @@ export class KernelDevice {
    * Updates or removes the symbolic link. A stale link would point to the device after another
    * owner has taken it.
    */
-  #keepLink(): void {
+  #updateLink(): void {
     const { path } = this;
     const { link } = this.#settings;
     clearInterval(this.#timer);
@@ -416,7 +414,7 @@ export class KernelDevice {
     }
     if (path === null) return;
     Deno.symlinkSync(path, link);
-    this.#timer = setInterval(() => this.#look(), LOOK);
+    this.#timer = setInterval(() => this.#checkConnection(), POLL_MS);
   }
 
   #openedBy(): Promise<string> {
@@ -425,7 +423,7 @@ export class KernelDevice {
 
   readonly #complainOfUsers = (text: string) => this.#note("warning", "device-users", text);
 
-  #complain(rule: Rule, text: string): void {
+  #warn(rule: Rule, text: string): void {
     this.#note("warning", rule, `${this.#path} ${text}`);
   }
 }

@@ -8,7 +8,7 @@ import type { Note } from "../../protocol/messages.ts";
 import { deviceSettings } from "./device_settings.ts";
 
 /** A volume with its data plane, which is null while the disk is not open. */
-export interface Managed {
+export interface ManagedVolume {
   config: VolumeConfig;
   readonly device: KernelDevice | null;
   /** The replica itself serves the export and the device. A shared one does so only while stopped. */
@@ -34,7 +34,10 @@ interface Waiter<T> {
 export const REATTACH_FIRST = 5000;
 
 /** A replica whose disk is not open yet. */
-export function createManaged(config: VolumeConfig, device: KernelDevice | null): Managed {
+export function createManagedVolume(
+  config: VolumeConfig,
+  device: KernelDevice | null,
+): ManagedVolume {
   return {
     config,
     device,

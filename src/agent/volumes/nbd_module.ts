@@ -10,12 +10,12 @@ const FIX =
   "connect another NBD client to its export";
 const UNSUPPORTED = `the kernel has no NBD support. ${FIX}`;
 /** The timeout for loading the module, in milliseconds. */
-const PATIENCE = 20_000;
+const TIMEOUT_MS = 20_000;
 
 /** Loads the module, unless the kernel has it. The error includes the fix. */
 export async function loadNbdModule(): Promise<void> {
   if (isLoaded()) return;
-  const signal = runningTimeout(PATIENCE);
+  const signal = runningTimeout(TIMEOUT_MS);
   let why: string;
   try {
     const { text } = await runCommand({
@@ -31,7 +31,7 @@ export async function loadNbdModule(): Promise<void> {
   if (isLoaded()) return;
   throw new Error(
     signal.aborted
-      ? `"modprobe nbd" did not finish within ${PATIENCE / 1000} s. To load the module at ` +
+      ? `"modprobe nbd" did not finish within ${TIMEOUT_MS / 1000} s. To load the module at ` +
         'boot, add the line "nbd" to /etc/modules-load.d/nbd.conf'
       : `the kernel has no NBD support (${why}). ${FIX}`,
   );
@@ -51,7 +51,7 @@ export function whyNoNbdModule(): string | null {
 }
 
 /** Like {@linkcode whyNoNbdModule}, for the agent, whose heartbeats must not wait for a program. */
-export async function lackOfNbdModule(): Promise<string | null> {
+export async function whyNoNbdModuleAsync(): Promise<string | null> {
   try {
     return isLoaded() ? null : resultOf(await dryRun().output());
   } catch {

@@ -3,7 +3,7 @@ import { lineageOf } from "../../cluster/groups/facts.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";
-import { againstPromotion } from "./rollback_guard.ts";
+import { promotionObstacle } from "./rollback_guard.ts";
 import type { Volumes } from "./volumes.ts";
 
 /** Passes each volume its part of a record that is known to be chosen. */
@@ -25,7 +25,7 @@ export function promote(
   const entry = record.volumes[volume];
   const refusal = entry === undefined
     ? `volume ${volume} is missing from the group's cluster state`
-    : againstPromotion(volumes, volume, record);
+    : promotionObstacle(volumes, volume, record);
   if (refusal !== null) return Promise.reject(new Error(refusal));
   return volumes.promote(volume, record, lineageOf(state, record), entry!);
 }

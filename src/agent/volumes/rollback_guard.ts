@@ -10,7 +10,7 @@ import { writtenName } from "../../config/constraints/instances.ts";
 import { usersOf } from "../../config/constraints/shared.ts";
 
 /** Why a volume cannot be rolled back now, or null. */
-export async function againstRollback(
+export async function rollbackObstacle(
   state: ClusterState,
   volumes: Volumes,
   volume: string,
@@ -33,7 +33,7 @@ export async function againstRollback(
 }
 
 /** Why a group must not be started, or null. Other nodes know of a rollback from the heartbeats. */
-export function againstStart(state: ClusterState, volumes: Volumes, name: string): string | null {
+export function startObstacle(state: ClusterState, volumes: Volumes, name: string): string | null {
   const findings = [...state.membership.peers.values()].filter(isAlive)
     .flatMap(({ heartbeat }) => heartbeat?.findings ?? []);
   const group = state.config.groups.find((each) => each.name === name);
@@ -52,7 +52,7 @@ export function againstStart(state: ClusterState, volumes: Volumes, name: string
  * Why a volume must not be promoted under this record, or null. A node that has not yet heard of a
  * rollback accepts `start`, so the replica itself has to keep the services off its data.
  */
-export function againstPromotion(
+export function promotionObstacle(
   volumes: Volumes,
   volume: string,
   { stopped, bare }: GroupRecord,

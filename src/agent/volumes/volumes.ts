@@ -24,7 +24,12 @@ import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
 import type { KernelDevice } from "./kernel_device.ts";
-import { createDevice, createManaged, type Managed, REATTACH_FIRST } from "./managed.ts";
+import {
+  createDevice,
+  createManagedVolume,
+  type ManagedVolume,
+  REATTACH_FIRST,
+} from "./managed.ts";
 import { movedPeer } from "./moved_peer.ts";
 import { ResyncShare } from "./resync_share.ts";
 import { type Operation, VolumeOperations } from "./volume_operations.ts";
@@ -42,13 +47,13 @@ export class Volumes {
   readonly attachments: Attachments;
   readonly #init: VolumesInit;
   readonly #events: VolumeEvents;
-  readonly #managed = new Map<string, Managed>();
+  readonly #managed = new Map<string, ManagedVolume>();
   readonly #operations = new VolumeOperations();
   readonly #share: ResyncShare;
   readonly #sockets: ExportSockets;
   readonly #tls: TlsRelay;
   readonly #threads: SharedThreads | undefined;
-  readonly #strangers = new EventRateLimiter();
+  readonly #rateLimit = new EventRateLimiter();
   #closing = false;
 
   /** Starts a data plane for each volume that has a replica on this node. */
@@ -62,7 +67,7 @@ export class Volumes {
     const note = (level: Note["level"], rule: Note["rule"], text: string): Note => (
       { level, rule, node: init.node, text, known: {} }
     );
-    this.#sockets = new ExportSockets(own, (...said) => this.#tell(note(...said)));
+    this.#sockets = new ExportSockets(own, (...said) => this.#logRateLimited(note(...said)));
     // The relay rate-limits its events in its own Worker, because each one would wake the main
     // thread.
     this.#tls = new TlsRelay((...said) => events.note(note(...said)));
@@ -73,7 +78,10 @@ export class Volumes {
     });
     this.#threads = threadsFor(own);
     for (const config of own) {
-      const managed = createManaged(config, createDevice(init, config, (it) => this.#tell(it)));
+      const managed = createManagedVolume(
+        config,
+        createDevice(init, config, (it) => this.#logRateLimited(it)),
+      );
       this.#managed.set(config.name, managed);
       this.#open(managed);
     }
@@ -308,16 +316,16 @@ export class Volumes {
     await this.#tls.close();
   }
 
-  #whyClosed(managed: Managed | undefined): string {
+  #whyClosed(managed: ManagedVolume | undefined): string {
     return managed?.failure ?? `${this.#init.node} has no open replica`;
   }
 
-  #keysOf({ config: { replicas } }: Managed): ClusterKeys {
+  #keysOf({ config: { replicas } }: ManagedVolume): ClusterKeys {
     const { node, keys } = this.#init;
     return keys(replicas.find((replica) => replica.node !== node)?.node ?? node);
   }
 
-  #open(managed: Managed): void {
+  #open(managed: ManagedVolume): void {
     managed.timer = null;
     const { config, node, bootId } = this.#init;
     const { name, export: { tcp } } = managed.config;
@@ -356,7 +364,7 @@ export class Volumes {
       this.#reattach(managed, worker, report);
     };
     worker.onAsk = (ask) => this.#asked(managed, ask);
-    worker.onNote = (note) => this.#tell(note);
+    worker.onNote = (note) => this.#logRateLimited(note);
     worker.onFatal = (reason) => this.#failed(managed, reason);
     if (managed.record) worker.order(managed.record);
   }
@@ -365,7 +373,7 @@ export class Volumes {
    * Reopens and resyncs the failed disk of a Secondary, since the cause may be temporary, such as a
    * lack of space or a loose cable. The delay doubles with each failure.
    */
-  #reattach(managed: Managed, worker: VolumeWorker, report: VolumeReport): void {
+  #reattach(managed: ManagedVolume, worker: VolumeWorker, report: VolumeReport): void {
     if (report.disk === "UpToDate") managed.reattachAfter = REATTACH_FIRST;
     const failed = report.disk === "Diskless" && report.role === "Secondary";
     if (!failed || managed.timer !== null || this.#closing) return;
@@ -384,7 +392,7 @@ export class Volumes {
     }, delay);
   }
 
-  #asked(managed: Managed, ask: VolumeAsk): void {
+  #asked(managed: ManagedVolume, ask: VolumeAsk): void {
     if (ask.type === "operated") return this.#operations.answered(ask);
     if (ask.type === "snapshotWanted") return void this.snapshots.wanted(managed.config.name, ask);
     if (ask.type === "promoted") {
@@ -400,7 +408,7 @@ export class Volumes {
     this.#events.ask(managed.config.name, ask);
   }
 
-  #failed(managed: Managed, reason: string): void {
+  #failed(managed: ManagedVolume, reason: string): void {
     if (managed.worker !== null && managed.isDirect) {
       this.#sockets.serving(managed.config.name, managed.worker, null);
       managed.device?.serving(managed.worker, null);
@@ -423,11 +431,11 @@ export class Volumes {
     managed.timer = setTimeout(() => this.#open(managed), REOPEN_INTERVAL);
   }
 
-  #tell(note: Note): void {
-    this.#events.note(this.#strangers.limit(note, boottimeMs()));
+  #logRateLimited(note: Note): void {
+    this.#events.note(this.#rateLimit.limit(note, boottimeMs()));
   }
 
-  #note(managed: Managed, level: Note["level"], rule: Note["rule"], text: string): void {
+  #note(managed: ManagedVolume, level: Note["level"], rule: Note["rule"], text: string): void {
     const [{ node }, volume] = [this.#init, managed.config.name];
     this.#events.note({ level, rule, node, text: `volume ${volume}: ${text}`, known: { volume } });
   }

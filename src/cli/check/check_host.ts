@@ -1,5 +1,5 @@
 /** Finds the prerequisites of a configuration that are missing on the local machine. */
-import { whyNoLine } from "../../agent/links/serial_link.ts";
+import { serialDeviceProblem } from "../../agent/links/serial_link.ts";
 import { targetOf } from "../../agent/notify/http.ts";
 import { takenExport, takenPorts } from "../../agent/network/taken_ports.ts";
 import { unknownOwners } from "../../agent/volumes/export_access.ts";
@@ -14,7 +14,7 @@ import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
 import { runsHook } from "../../config/hook_types.ts";
 import { checksOn } from "../../config/constraints/check_results.ts";
 import { findAccount } from "../../resource/process/account.ts";
-import { lackOfCheck } from "../../resource/host/check_needs.ts";
+import { missingCheckPrerequisite } from "../../resource/host/check_needs.ts";
 import { volumesServedOn } from "../../config/constraints/shared.ts";
 import { request } from "../../api/client.ts";
 import { isPortTaken } from "../../status/health/causes.ts";
@@ -124,7 +124,7 @@ function isMissing(path: string): boolean {
 async function services(config: Config, node: string): Promise<string[]> {
   const found: string[] = [];
   for (const check of checksOn(config, node)) {
-    const lack = await lackOfCheck(check, node);
+    const lack = await missingCheckPrerequisite(check, node);
     if (lack !== null) found.push(`checks.${check.name}: on ${node}, ${lack}`);
   }
   for (const hook of config.hooks ?? []) {
@@ -156,7 +156,7 @@ function kernelDevices(config: Config, node: string): string[] {
 /** Reports the node's serial links whose devices cannot be used for heartbeats. */
 function serialLines({ links }: NodeConfig): string[] {
   return links.flatMap((link) => {
-    const reason = "device" in link ? whyNoLine(link.device) : null;
+    const reason = "device" in link ? serialDeviceProblem(link.device) : null;
     return reason === null ? [] : [`link ${link.address}: ${reason}`];
   });
 }

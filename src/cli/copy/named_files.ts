@@ -3,10 +3,10 @@ import { dirname, resolve } from "node:path";
 import { readAt } from "../../disk/disk_content.ts";
 import type { Config } from "../../config/types.ts";
 import {
-  comesByItself,
-  furtherFiles,
+  isSystemOrVolumeFile,
   MAX_BYTES,
   type NamedFile,
+  referencedFiles,
 } from "../../resource/host/named_files.ts";
 import { CommandError } from "../base/exit.ts";
 import { reasonOf, statIfExists } from "../base/file_errors.ts";
@@ -19,7 +19,7 @@ import type { FileTransfer } from "./messages.ts";
 export function namedFiles(config: Config): NamedFile[] {
   const nodes = config.nodes.map(({ name }) => name);
   return [
-    ...furtherFiles(config).filter(({ path }) => !belongsToPackage(path, config)),
+    ...referencedFiles(config).filter(({ path }) => !belongsToPackage(path, config)),
     { path: resolve(config.cluster.keyFile), kind: "key", nodes },
     { path: resolve(config.file), kind: "configuration", nodes },
   ];
@@ -58,7 +58,7 @@ export function readForTransfer({ path, kind }: NamedFile): FileTransfer | strin
 
 function belongsToPackage(named: string, config: Config): boolean {
   const path = statIfExists(named) === undefined ? named : Deno.realPathSync(named);
-  return comesByItself(path, config) ||
+  return isSystemOrVolumeFile(path, config) ||
     (outputOf("dpkg-query", "-S", path.replace(/[*?[\\]/g, "\\$&")) ??
         outputOf("rpm", "-qf", path)) !== undefined;
 }

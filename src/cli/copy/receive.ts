@@ -10,7 +10,7 @@ import { parseConfig } from "../../config/parse.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import type { Config, TlsConfig } from "../../config/types.ts";
-import { lackOf } from "../../resource/host/prerequisites.ts";
+import { missingPrerequisite } from "../../resource/host/prerequisites.ts";
 import { refuseOtherKey } from "../check/backup_secrets.ts";
 import { hostFindings } from "../check/check_host.ts";
 import type { Command } from "../base/command.ts";
@@ -96,7 +96,7 @@ class Receiver {
       case "lack": {
         const group = this.#config!.groups.find(({ name }) => name === request.group);
         const providers = providersOf(this.#config!.groups, request.group, this.#node);
-        const lack = await lackOf(group?.resources ?? [], this.#node, { providers });
+        const lack = await missingPrerequisite(group?.resources ?? [], this.#node, { providers });
         return lack === null ? [] : [lack];
       }
     }

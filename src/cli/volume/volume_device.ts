@@ -156,7 +156,7 @@ async function awaitDevice(
       if (group.owner !== node) throw new CommandError(whyVolumeBusy(name, { node, group }, mount));
       if (device !== undefined) return { device, group };
     }
-    if (device !== undefined && (mount ? hold.isHeeded() : runs)) return { device, group };
+    if (device !== undefined && (mount ? hold.isStartWaiting() : runs)) return { device, group };
     if (!runs || group.failed?.[group.owner ?? ""] !== undefined) idle = performance.now();
     else if (group.owner === node || performance.now() - idle > FAILS_WITHIN) {
       throw new CommandError(whyVolumeBusy(name, { node, group }, mount));

@@ -19,8 +19,8 @@ import { formatSize } from "../../config/syntax/units.ts";
 import { pause } from "../../os/process/timers.ts";
 import {
   FILE_SYSTEMS,
+  maxSuccessCodeOf,
   probeCommand,
-  soundCodeOf,
   toolsOf,
 } from "../../resource/mount/file_systems.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
@@ -148,7 +148,7 @@ async function runVolumeFsck(
     await using _locks = await clusterLocks(config, name, device);
     const [program] = options.program;
     if (program !== undefined) {
-      return await runTool([...options.program, device], "it", soundCodeOf(program));
+      return await runTool([...options.program, device], "it", maxSuccessCodeOf(program));
     }
     // Fall back to the configured type, because the first superblock may be damaged.
     const type = await typeOn(device) || mountOf(config.groups, name)?.type;
@@ -160,7 +160,7 @@ async function runVolumeFsck(
       );
     }
     const answers = options.yes === true && tools.yes !== undefined ? [tools.yes] : [];
-    await runTool([...tools.repair, ...answers, device], tools.package, tools.sound);
+    await runTool([...tools.repair, ...answers, device], tools.package, tools.maxSuccessCode);
     printLine(`volume ${name}: the file system is clean`);
   });
   return EXIT.done;

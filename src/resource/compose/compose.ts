@@ -20,8 +20,8 @@ import { findEngine } from "../kinds/container_engine.ts";
 import { guardContainers, prepareScopes, releaseScopes } from "../kinds/container_scopes.ts";
 import { announceStarts, withdrawStarts } from "../kinds/pending_starts.ts";
 import type { Earlier } from "../preflight.ts";
-import { EndWatch } from "../process/end_watch.ts";
-import { Lacking } from "../process/lacking.ts";
+import { ExitWatch } from "../process/end_watch.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 import { call, type Container, describePolicy, listContainers, removePolicies } from "./engine.ts";
 import { checkObjects, checkPassive, providesEngine } from "./needs.ts";
 import { type Attempts, describe, nextStep } from "./order.ts";
@@ -38,7 +38,7 @@ const ENGINE_SHARE = 0.7;
 export class ComposeKind implements ResourceKind {
   readonly #config: ComposeResource;
   readonly #context: ResourceContext;
-  readonly #watch: EndWatch;
+  readonly #watch: ExitWatch;
   readonly #record: StartRecord;
   readonly #overridePath: string;
   /** In milliseconds of CLOCK_BOOTTIME. */
@@ -48,7 +48,7 @@ export class ComposeKind implements ResourceKind {
     const path = resolve(context.runtimeDir ?? "/run/bascule", `compose.${config.name}`);
     this.#config = config;
     this.#context = context;
-    this.#watch = new EndWatch(this, config, context);
+    this.#watch = new ExitWatch(this, config, context);
     this.#record = new StartRecord(path);
     this.#overridePath = `${path}.override.yaml`;
   }
@@ -126,7 +126,7 @@ export class ComposeKind implements ResourceKind {
       await checkObjects(this.#config, project, signal);
       return project;
     } catch (error) {
-      throw signal.aborted ? error : new Lacking(errorMessage(error));
+      throw signal.aborted ? error : new MissingPrerequisite(errorMessage(error));
     }
   }
 

@@ -14,7 +14,7 @@ import { unmap } from "../../os/memory.ts";
 const VERSION = 1;
 const BYTES = 65536;
 const PLAN_AT = 128;
-const LONGEST_ENTRY = 1024;
+const MAX_ENTRY_BYTES = 1024;
 const WORDS = [
   "version",
   "until",
@@ -109,7 +109,7 @@ export class Cell {
    * A path by which a child process can open the cell, even if the runtime directory has been
    * emptied.
    */
-  get reachedBy(): string {
+  get openablePath(): string {
     try {
       return Deno.realPathSync(this.#path);
     } catch {
@@ -136,7 +136,7 @@ export class Cell {
   }
 
   /** Stores a value for the next agent process. */
-  bequeath(word: "kept" | "epoch" | "deaths", value: number): void {
+  storeForSuccessor(word: "kept" | "epoch" | "deaths", value: number): void {
     this.#set(word, value);
   }
 
@@ -181,7 +181,7 @@ export class Cell {
 
   /** Whether the next entry may not fit. */
   get isFull(): boolean {
-    return this.#plan.length - this.get("planSize") < LONGEST_ENTRY;
+    return this.#plan.length - this.get("planSize") < MAX_ENTRY_BYTES;
   }
 
   /**

@@ -6,4 +6,4 @@
  */
 export const CRASH_LOOP = 4;
 /** The crash count is reset once an agent process has run the group for this many milliseconds. */
-export const PROVEN = 10_000;
+export const STABLE_AFTER_MS = 10_000;

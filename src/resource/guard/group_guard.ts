@@ -19,10 +19,10 @@ import { every } from "../../os/process/periodic.ts";
 import { identityOf } from "../../os/process/process.ts";
 import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
-import { LOOK_INTERVAL } from "../process/process_group.ts";
+import { POLL_MS } from "../process/process_group.ts";
 import type { KeptAddress } from "../service_address.ts";
 import { Cell, DISMISSED, FIRED, hexOf, NEVER } from "./cell.ts";
-import { PROVEN } from "./crash_loop.ts";
+import { STABLE_AFTER_MS } from "./crash_loop.ts";
 import { GuardProcess } from "./guard_process.ts";
 import {
   cellPath,
@@ -31,9 +31,9 @@ import {
   leftCells,
   sweepGuarded,
 } from "./left_cells.ts";
-import type { Enclosure, Reach, UnitPlace } from "../reach.ts";
+import type { Enclosure, ResourceGuard, UnitPlace } from "../reach.ts";
 import { type GuardNote, noRoomFor, reportOf, takeFreezes } from "./report.ts";
-import { claimCgroup, claimUnit, refugeDirectory, standIn } from "./unit_cgroups.ts";
+import { claimCgroup, claimUnit, refugeDirectory, setFrozenWithoutGuard } from "./unit_cgroups.ts";
 import type { Life } from "./life.ts";
 
 /**
@@ -45,7 +45,7 @@ const SOLE = { deadtimes: 10, least: 30_000 } as const;
  * The milliseconds within which a group must be adopted, unless its lease is longer. After that,
  * kernel devices fail their queued requests.
  */
-const KEPT_MOST = 8_000;
+const ADOPTION_WINDOW_MS = 8_000;
 /** The minimum interval between two starts of a guard that keeps exiting, in milliseconds. */
 const RESPAWN_PAUSE = 1_000;
 
@@ -61,7 +61,7 @@ export interface GuardOptions {
 }
 
 /** Manages the successive guards of one group for the lifetime of this agent process. */
-export class GroupGuard implements Reach {
+export class GroupGuard implements ResourceGuard {
   /** Called when a guard has killed the group. */
   onFired: () => void = () => {};
   readonly #options: GuardOptions;
@@ -75,11 +75,11 @@ export class GroupGuard implements Reach {
   /**
    * After this time, a crash of this agent process no longer adds to the count of earlier crashes.
    */
-  #provenAt = Infinity;
+  #stableAt = Infinity;
   #lapsedAt = 0;
-  #held = false;
-  #saidLimit = false;
-  #saidAbsent = false;
+  #inMaintenance = false;
+  #loggedLimit = false;
+  #loggedAbsent = false;
   #stopping = false;
 
   constructor(options: GuardOptions) {
@@ -88,7 +88,7 @@ export class GroupGuard implements Reach {
     for (const cell of this.#left) {
       cell.cutToKept();
       if (cell.get("until") <= boottimeMs() && cell.get("end") > DISMISSED) {
-        standIn(cell, true);
+        setFrozenWithoutGuard(cell, true);
       }
       // Start a new guard, because the cell's guard may have been killed together with the agent.
       if (inheritanceOf(cell) !== null) new GuardProcess(options.program, cell, true);
@@ -113,35 +113,35 @@ export class GroupGuard implements Reach {
     const cell = this.#left.find((each) => inheritanceOf(each) !== null);
     if (cell === undefined) return false;
     this.#left.splice(this.#left.indexOf(cell), 1);
-    cell.bequeath("deaths", cell.get("deaths") + 1);
-    this.#provenAt = boottimeMs() + PROVEN;
-    this.#life = this.#tend(cell, true);
+    cell.storeForSuccessor("deaths", cell.get("deaths") + 1);
+    this.#stableAt = boottimeMs() + STABLE_AFTER_MS;
+    this.#life = this.#startGuarding(cell, true);
     return true;
   }
 
   /** Marks the leftover resources so that no agent process adopts them. */
-  disinherit(): void {
-    for (const cell of this.#left) cell.bequeath("epoch", 0);
+  forbidAdoption(): void {
+    for (const cell of this.#left) cell.storeForSuccessor("epoch", 0);
   }
 
   /**
    * Records that the whole group is running in `epoch`, so that the next agent process may adopt
    * it. 0 forbids adoption.
    */
-  bequeath(epoch: number): void {
-    if (epoch > 0 && !this.#saidAbsent) this.#life ??= this.#begin();
-    this.#life?.cell.bequeath("epoch", epoch);
+  setAdoptableEpoch(epoch: number): void {
+    if (epoch > 0 && !this.#loggedAbsent) this.#life ??= this.#begin();
+    this.#life?.cell.storeForSuccessor("epoch", epoch);
   }
 
   /** Whether the next agent process could adopt the group. */
-  get isBequeathed(): boolean {
+  get isAdoptable(): boolean {
     return this.#life !== null && this.#life.cell.get("epoch") > 0 && !this.#hasFired &&
-      !this.#life.cell.reachedBy.startsWith("/proc/");
+      !this.#life.cell.openablePath.startsWith("/proc/");
   }
 
   /** Records that this agent process is exiting deliberately, so that no crash is counted. */
   leave(): void {
-    this.#life?.cell.bequeath("deaths", 0);
+    this.#life?.cell.storeForSuccessor("deaths", 0);
   }
 
   /**
@@ -159,8 +159,8 @@ export class GroupGuard implements Reach {
    * Turns maintenance mode on or off. While it is on, the group may outlive its agent, because no
    * other node starts it.
    */
-  hold(on: boolean): void {
-    this.#held = on;
+  setMaintenance(on: boolean): void {
+    this.#inMaintenance = on;
     this.#renew();
   }
 
@@ -173,7 +173,7 @@ export class GroupGuard implements Reach {
   async sweep<T>(sweep: () => Promise<T>): Promise<T> {
     const cells = this.#left.splice(0);
     const swept = await sweepGuarded(this.#options.program, cells, sweep);
-    for (const cell of cells) this.#bury(cell);
+    for (const cell of cells) this.#reportAndRemove(cell);
     return swept;
   }
 
@@ -183,7 +183,7 @@ export class GroupGuard implements Reach {
    */
   async admit(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && (!this.#isLeased || this.#hasFired)) {
-      await pause(LOOK_INTERVAL, signal);
+      await pause(POLL_MS, signal);
     }
     if (signal.aborted) throw new Error("it was not started because the group has no lease");
     this.#life ??= this.#begin();
@@ -201,7 +201,7 @@ export class GroupGuard implements Reach {
     return {
       command: (
         reaped,
-      ) => [this.#options.program, reaped ? "--reaped" : "--guarded", cell.reachedBy],
+      ) => [this.#options.program, reaped ? "--reaped" : "--guarded", cell.openablePath],
       environment: { BASCULE_GUARD: id, ...(cgroup !== undefined && { BASCULE_CGROUP: cgroup }) },
       started: (pid) => {
         const identity = identityOf(pid);
@@ -276,8 +276,8 @@ export class GroupGuard implements Reach {
 
   /** True once for each time that the guard has fired. */
   takeFired(): boolean {
-    if (this.#life === null || this.#life.told || !this.#hasFired) return false;
-    return this.#life.told = true;
+    if (this.#life === null || this.#life.isFiringReported || !this.#hasFired) return false;
+    return this.#life.isFiringReported = true;
   }
 
   /**
@@ -297,7 +297,7 @@ export class GroupGuard implements Reach {
   async settled(signal: AbortSignal, forced: boolean): Promise<void> {
     const isDoomed = () => this.#stopping && !this.#isLeased && this.#life?.process != null;
     if (forced && isDoomed()) this.#fire();
-    while (!signal.aborted && (this.#hasFired || isDoomed())) await pause(LOOK_INTERVAL, signal);
+    while (!signal.aborted && (this.#hasFired || isDoomed())) await pause(POLL_MS, signal);
   }
 
   /** The group has stopped. The guard kills every process that is still in its cgroup. */
@@ -306,7 +306,7 @@ export class GroupGuard implements Reach {
     this.#stopping = false;
     this.#addresses.clear();
     if (life === null) return;
-    life.told = true;
+    life.isFiringReported = true;
     const left = life.cell.entries("cgroup").filter(isPopulated);
     // Another node may start the group before the guard has woken up.
     for (const directory of left) freezeCgroup(directory, true);
@@ -349,21 +349,21 @@ export class GroupGuard implements Reach {
       const why = errorMessage(error);
       const text = `${group} has no guard and would keep running if the agent died: ${why}`;
       this.#note("warning", "guard-absent", text);
-      this.#saidAbsent = true;
+      this.#loggedAbsent = true;
       return null;
     }
     const refuge = refugeDirectory();
     if (refuge !== null) cell.add("refuge", refuge);
     for (const [resource, entry] of this.#addresses) cell.claim(resource, ...entry);
-    cell.bequeath("deaths", 1);
-    return this.#tend(cell);
+    cell.storeForSuccessor("deaths", 1);
+    return this.#startGuarding(cell);
   }
 
-  #tend(cell: Cell, isAdopted = false): Life {
+  #startGuarding(cell: Cell, isAdopted = false): Life {
     const [{ id }, freezes] = [cell, cell.get("freezes")];
-    const life: Life = { id, cell, process: null, told: false, freezes, frozen: false };
+    const life: Life = { id, cell, process: null, isFiringReported: false, freezes, frozen: false };
     this.#renew(life);
-    this.#kept = Promise.all([this.#kept, this.#keep(life, isAdopted)]).then(() => {});
+    this.#kept = Promise.all([this.#kept, this.#supervise(life, isAdopted)]).then(() => {});
     return life;
   }
 
@@ -377,13 +377,13 @@ export class GroupGuard implements Reach {
     } catch (error) {
       const text = `Cannot create a cgroup for ${group} (${errorMessage(error)}), so its guard ` +
         "finds processes only by their environment and their parents, and freezes them with SIGSTOP";
-      if (!this.#saidLimit) this.#note("info", "guard-limited", text);
-      this.#saidLimit = true;
+      if (!this.#loggedLimit) this.#note("info", "guard-limited", text);
+      this.#loggedLimit = true;
     }
   }
 
   /** Keeps a guard process running on the cell until it fires or is dismissed. */
-  async #keep(life: Life, isAdopted: boolean): Promise<void> {
+  async #supervise(life: Life, isAdopted: boolean): Promise<void> {
     const { program, group, deadtime } = this.#options;
     const { cell } = life;
     const stopRenewing = every(deadtime / 4, () => this.#renew(life));
@@ -392,7 +392,7 @@ export class GroupGuard implements Reach {
       // Except in maintenance mode, the previous agent's guard stays until the new one has started.
       const start = () => (life.process = new GuardProcess(program, cell)).ended;
       const lost =
-        await (isAdopted && !this.#held && lostAt === -Infinity ? inTurn(start) : start());
+        await (isAdopted && !this.#inMaintenance && lostAt === -Infinity ? inTurn(start) : start());
       life.process = null;
       if (lost === null || wasFired) break;
       const text = `The guard of ${group} ${lost} and is being restarted`;
@@ -401,12 +401,12 @@ export class GroupGuard implements Reach {
     }
     stopRenewing();
     if (this.#life !== life) return;
-    this.#bury(cell);
+    this.#reportAndRemove(cell);
     this.onFired();
     this.#life = this.#addresses.size > 0 && !this.#stopping ? this.#begin() : null;
   }
 
-  #bury(cell: Cell): void {
+  #reportAndRemove(cell: Cell): void {
     const report = reportOf(this.#options.group, cell, this.#stopping);
     if (report !== null) this.#options.note(report);
     cell.remove();
@@ -423,13 +423,16 @@ export class GroupGuard implements Reach {
     const now = boottimeMs();
     const before = cell.get("until");
     const most = now + Math.max(SOLE.deadtimes * deadtime, SOLE.least);
-    const until = this.#held && this.#lease > now ? NEVER : Math.min(this.#lease, most);
-    cell.bequeath("kept", Math.min(this.#keptUntil, now + Math.max(KEPT_MOST, 0.8 * deadtime)));
-    if (now > this.#provenAt) cell.bequeath("deaths", 1);
+    const until = this.#inMaintenance && this.#lease > now ? NEVER : Math.min(this.#lease, most);
+    cell.storeForSuccessor(
+      "kept",
+      Math.min(this.#keptUntil, now + Math.max(ADOPTION_WINDOW_MS, 0.8 * deadtime)),
+    );
+    if (now > this.#stableAt) cell.storeForSuccessor("deaths", 1);
     cell.renew(until, Math.max(until, this.#stopping ? 0 : now) + deadtime);
     // Wake the guard if it may still be acting on the previous deadline.
     if (until < before || (before <= boottimeMs() && until > now)) process?.wake();
-    if (process === null) standIn(cell, until <= now);
+    if (process === null) setFrozenWithoutGuard(cell, until <= now);
     for (const note of takeFreezes(this.#options.group, life)) this.#options.note(note);
   }
 

@@ -30,7 +30,7 @@ export class GuardProcess {
 
   async #run(program: string, cell: Cell, orphan: boolean): Promise<string | null> {
     const child = this.#child = spawnLauncher(program, {
-      args: ["--guard", cell.reachedBy],
+      args: ["--guard", cell.openablePath],
       clearEnv: true,
       stdin: orphan ? "null" : "piped",
       stdout: "null",

@@ -8,7 +8,7 @@ export interface Life {
   readonly cell: Cell;
   process: GuardProcess | null;
   /** Whether the runner has been told that the guard fired. */
-  told: boolean;
+  isFiringReported: boolean;
   /** The number of freezes and the frozen state, as last written to the event log. */
   freezes: number;
   frozen: boolean;

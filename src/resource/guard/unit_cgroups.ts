@@ -35,7 +35,7 @@ export function claimCgroup(cell: Cell, resource: string, name: string): void {
 }
 
 /** Freezes or thaws the cgroups of a group while no guard is running. */
-export function standIn(cell: Cell, frozen: boolean): void {
+export function setFrozenWithoutGuard(cell: Cell, frozen: boolean): void {
   if (frozen) cell.markFrozen(boottimeMs());
   for (const directory of cell.entries("cgroup")) freezeCgroup(directory, frozen);
   for (const directory of cell.entries("unitCgroupName").map(cgroupDirectory)) {

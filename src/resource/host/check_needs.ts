@@ -6,7 +6,10 @@ import { findAccount } from "../process/account.ts";
 import { checkPresence } from "../process/program.ts";
 
 /** Why a check cannot succeed on this machine, which is `node`, or null if nothing is missing. */
-export async function lackOfCheck(check: CheckConfig, node: string): Promise<string | null> {
+export async function missingCheckPrerequisite(
+  check: CheckConfig,
+  node: string,
+): Promise<string | null> {
   if ("instance" in check) return null;
   try {
     if ("interface" in check) {

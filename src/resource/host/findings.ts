@@ -37,16 +37,16 @@ import {
 } from "../kinds/ocf_metadata.ts";
 import { idleContext, refusalOf } from "./prerequisites.ts";
 import { findProgram } from "../process/program.ts";
-import { strangePlaces } from "../service_address.ts";
+import { interfacesConfiguredWith } from "../service_address.ts";
 import { showUnit, unitsIn, whyNoUnit } from "../systemd/systemctl.ts";
 import { mayBringAnything } from "../preflight.ts";
 import { missingPrograms } from "../process/program_needs.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
 
 /** How long a program may take to answer, in milliseconds. */
-const PATIENCE = 10_000;
+const TIMEOUT_MS = 10_000;
 /** An address with a lifetime of more than this many seconds was not added by an agent. */
-const BY_NO_AGENT = 3600;
+const MAX_AGENT_LIFETIME = 3600;
 
 /**
  * Lists the problems that would keep a resource from running on this machine, or let it run when it
@@ -79,33 +79,33 @@ async function furtherFindings(
   try {
     switch (resource.kind) {
       case "systemd":
-        return await ofUnit(resource);
+        return await unitFindings(resource);
       case "compose":
         return await withTimeout(
-          6 * PATIENCE,
+          6 * TIMEOUT_MS,
           (signal) => composeFindings(resource, before, signal),
         );
       case "lsb":
-        return ofInitScript(resource);
+        return initScriptFindings(resource);
       case "heartbeat":
         return findHeartbeatScript(resource).startsWith("/etc/init.d/")
-          ? ofRunlevels(resource.script)
+          ? runlevelFindings(resource.script)
           : [];
       case "ocf":
-        return await ofAgent(resource, before.length === 0, node);
+        return await ocfFindings(resource, before.length === 0, node);
       case "container": {
         const why = whyUnfit(
           resource,
-          await withTimeout(PATIENCE, (signal) => inspect(resource, signal)),
+          await withTimeout(TIMEOUT_MS, (signal) => inspect(resource, signal)),
         );
         return why === null ? [] : [why];
       }
       case "vm":
-        return await ofVm(resource, before, storage);
+        return await vmFindings(resource, before, storage);
       case "mount":
-        return await ofMount(resource, before);
+        return await mountFindings(resource, before);
       case "ip":
-        return ofAddress(resource, node);
+        return addressFindings(resource, node);
       case "process":
         return await missingPrograms([resource.command, resource.health], before, resource);
       case "command":
@@ -129,7 +129,10 @@ export function missingAddresses(hosts: readonly string[]): string[] {
 }
 
 /** A path on another mount can be checked only while that is mounted. */
-async function ofMount(mount: MountResource, before: readonly ResourceConfig[]): Promise<string[]> {
+async function mountFindings(
+  mount: MountResource,
+  before: readonly ResourceConfig[],
+): Promise<string[]> {
   const { path, device } = mount;
   const isLocal = (each: string) =>
     !before.some((one) => one.kind === "mount" && isWithin(each, one.path));
@@ -146,18 +149,18 @@ async function ofMount(mount: MountResource, before: readonly ResourceConfig[]):
   return why === null ? [] : [why];
 }
 
-async function ofVm(
+async function vmFindings(
   vm: VmResource,
   before: readonly ResourceConfig[],
   storage: Storage | undefined,
 ): Promise<string[]> {
   const flaws = storage && hasLocalFile(vm, before)
     ? await withTimeout(
-      PATIENCE,
+      TIMEOUT_MS,
       async (signal) => flawsOf(await readDefinition(vm), { vm, before, storage }, signal),
     )
     : [];
-  await withTimeout(PATIENCE, (signal) => checkLibvirt(vm, signal))
+  await withTimeout(TIMEOUT_MS, (signal) => checkLibvirt(vm, signal))
     .catch(({ message }) => flaws.push(message));
   return flaws;
 }
@@ -166,7 +169,7 @@ async function ofVm(
  * Checks which interface a virtual IP address would use, and whether the operating system has
  * already configured it.
  */
-function ofAddress(resource: IpResource, node: string): string[] {
+function addressFindings(resource: IpResource, node: string): string[] {
   const { address } = resource;
   if (interfaceOf(resource, node).loopback && resource.interface === undefined) {
     return [
@@ -174,15 +177,15 @@ function ofAddress(resource: IpResource, node: string): string[] {
       "Choose a different address",
     ];
   }
-  return strangePlaces(address, BY_NO_AGENT, zoneOf(resource, node)).map((name) =>
+  return interfacesConfiguredWith(address, MAX_AGENT_LIFETIME, zoneOf(resource, node)).map((name) =>
     `the operating system's network configuration has put ${address} on ${name}, so every ` +
     "boot adds it, even while the group runs on another node. Remove it from that " +
     "configuration"
   );
 }
 
-async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
-  const show = (name: string) => withTimeout(PATIENCE, (signal) => showUnit(name, signal));
+async function unitFindings({ unit }: SystemdResource): Promise<string[]> {
+  const show = (name: string) => withTimeout(TIMEOUT_MS, (signal) => showUnit(name, signal));
   const { Id, LoadState, UnitFileState, ExecStart, ConsistsOf, TriggeredBy } = await show(unit);
   const why = whyNoUnit(unit, LoadState);
   if (why !== null) return [why];
@@ -195,7 +198,7 @@ async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
   }
   if (UnitFileState === "generated") {
     // The unit was generated from an init script, so that script's runlevel links start it at boot.
-    findings.push(...ofRunlevels(unit.replace(/\.service$/, "")));
+    findings.push(...runlevelFindings(unit.replace(/\.service$/, "")));
   } else if (UnitFileState.startsWith("enabled")) {
     findings.push(
       `${unit} is enabled, so it starts at boot even while the group runs on another node. ` +
@@ -220,15 +223,15 @@ async function ofUnit({ unit }: SystemdResource): Promise<string[]> {
   return findings;
 }
 
-function ofInitScript({ script }: LsbResource): string[] {
+function initScriptFindings({ script }: LsbResource): string[] {
   if (!isProgram(script)) {
     return [`cannot find the executable ${script}. Install the package that provides it`];
   }
-  return ofRunlevels(script.slice(script.lastIndexOf("/") + 1));
+  return runlevelFindings(script.slice(script.lastIndexOf("/") + 1));
 }
 
 /** Reports an init script that is started at boot. */
-function ofRunlevels(name: string): string[] {
+function runlevelFindings(name: string): string[] {
   const link = findLink(name);
   if (link === undefined) return [];
   return [
@@ -256,12 +259,16 @@ function findLink(name: string): string | undefined {
  * Checks an OCF resource agent. validate-all runs only if `isFirst`, because earlier resources
  * might otherwise provide what it looks for.
  */
-async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): Promise<string[]> {
+async function ocfFindings(
+  resource: OcfResource,
+  isFirst: boolean,
+  node: string,
+): Promise<string[]> {
   const path = agentPath(resource);
   if (!isProgram(path)) {
     return [`cannot find the resource agent ${path}. Install the package that provides it`];
   }
-  const metadata = await withTimeout(PATIENCE, (signal) => readMetadata(resource, signal));
+  const metadata = await withTimeout(TIMEOUT_MS, (signal) => readMetadata(resource, signal));
   const promotable = whyPromotable(resource, metadata);
   if (promotable !== null) return [promotable];
   if (needsPacemaker(resource)) {
@@ -293,7 +300,7 @@ async function ofAgent(resource: OcfResource, isFirst: boolean, node: string): P
 
 async function validate(resource: OcfResource, node: string): Promise<string[]> {
   const kind = new OcfKind(resource, idleContext(node));
-  const why = await withTimeout(PATIENCE, (signal) => kind.whyInvalid(signal));
+  const why = await withTimeout(TIMEOUT_MS, (signal) => kind.whyInvalid(signal));
   return why === null ? [] : [why];
 }
 

@@ -24,10 +24,10 @@ const INTERPRETER = /^((ba|da|k|z)?sh|perl|python|ruby|php|node)[\d.]*$/;
  * Matches the paths that belong to the distribution. /usr/lib/ocf is excluded because custom
  * resource agents are installed there too.
  */
-const OF_SYSTEM = /^\/(s?bin|lib|usr(?!\/local\/|\/lib\/ocf\/))\//;
+const SYSTEM_PATH = /^\/(s?bin|lib|usr(?!\/local\/|\/lib\/ocf\/))\//;
 
 /** Lists each file that the configuration refers to once, except those on a volume. */
-export function furtherFiles(config: Config): NamedFile[] {
+export function referencedFiles(config: Config): NamedFile[] {
   const { cluster, groups, volumes } = config;
   const all = config.nodes.map(({ name }) => name);
   const devices = config.nodes.flatMap(({ fence }) => fence.flatMap(devicesOf));
@@ -71,8 +71,8 @@ export function furtherFiles(config: Config): NamedFile[] {
  * Whether a file needs no copying between nodes, because it belongs to the operating system or is
  * on a group's mount.
  */
-export function comesByItself(path: string, config: Config): boolean {
-  return OF_SYSTEM.test(path) || isOnVolume(path, config);
+export function isSystemOrVolumeFile(path: string, config: Config): boolean {
+  return SYSTEM_PATH.test(path) || isOnVolume(path, config);
 }
 
 function isOnVolume(path: string, { groups }: Config): boolean {

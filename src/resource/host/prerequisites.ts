@@ -8,7 +8,7 @@ import type { Earlier } from "../preflight.ts";
 import { createResource } from "../runner/resource.ts";
 
 /** How long the checks of one resource may take, in milliseconds. */
-const PATIENCE = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** The parts of a resource's context that the caller knows, and that allow more checks. */
 export type Known =
@@ -19,7 +19,7 @@ export type Known =
   };
 
 /** The first reason why `node`, this machine, would refuse to start these resources, or null. */
-export async function lackOf(
+export async function missingPrerequisite(
   resources: readonly ResourceConfig[],
   node: string,
   known: Known = {},
@@ -44,7 +44,7 @@ export function refusalOf(
   const before = ["ip", "route"].includes(resource.kind) ? own : [...providers, ...own];
   const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
   const context = { ...idleContext(node), ...known, mounts };
-  return withTimeout(PATIENCE, async (signal) => {
+  return withTimeout(TIMEOUT_MS, async (signal) => {
     try {
       if (providesVolume(resource.kind)) return null;
       await createResource(resource, context).preflight(before, signal);

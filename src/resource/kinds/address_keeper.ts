@@ -15,9 +15,9 @@ import {
   type AddressRecord,
   type Before,
   type KeptAddress,
-  putAddress,
+  putVirtualIp,
+  removeVirtualIp,
   RESTART_LIFETIME,
-  takeAddress,
 } from "../service_address.ts";
 import type { VirtualMac } from "../virtual_mac.ts";
 import { Carriers } from "../../os/net/carrier.ts";
@@ -61,7 +61,7 @@ export class AddressKeeper {
   /** The time of the last attempt to add or renew the address, or null while it is not held. */
   #attemptedAt: number | null = null;
   /** The MAC address that was last announced to the neighbours. */
-  #toldMac = "";
+  #announcedMac = "";
 
   /**
    * @param lifetime whole seconds, at least 2, for which the address survives without a renewal
@@ -104,14 +104,14 @@ export class AddressKeeper {
    */
   leave(): void {
     this.#clearTimers();
-    if (this.#mayServe()) putAddress(this.#kept, Math.max(this.#lifetime, RESTART_LIFETIME));
+    if (this.#mayServe()) putVirtualIp(this.#kept, Math.max(this.#lifetime, RESTART_LIFETIME));
   }
 
   /** Removes the address synchronously. Throws an OsError on failure. */
   drop(): void {
     this.#clearTimers();
     this.#attemptedAt = null;
-    takeAddress(this.#kept, this.#lifetime);
+    removeVirtualIp(this.#kept, this.#lifetime);
     this.#kept.link?.lower();
   }
 
@@ -134,8 +134,8 @@ export class AddressKeeper {
     this.#attemptedAt = boottimeMs();
     if (this.#record?.has(address) === false) this.#record.add(address);
     // While the interface was down, the switches may have learned a different port.
-    if (this.#kept.link?.raise()) this.#toldMac = "";
-    const before = putAddress(this.#kept, this.#lifetime);
+    if (this.#kept.link?.raise()) this.#announcedMac = "";
+    const before = putVirtualIp(this.#kept, this.#lifetime);
     this.#renewedAt = boottimeMs();
     if (before.adopted.length > 0) {
       const where = before.adopted.join(", ");
@@ -173,8 +173,8 @@ export class AddressKeeper {
       }
       const now = this.#interfaceNow();
       // Announcements without a carrier are lost, so they are repeated when it returns.
-      if (!now.running) this.#toldMac = "";
-      else if (!present || macOf(now) !== this.#toldMac) {
+      if (!now.running) this.#announcedMac = "";
+      else if (!present || macOf(now) !== this.#announcedMac) {
         clearTimeout(this.#announcement);
         this.#announce(0);
       }
@@ -197,10 +197,12 @@ export class AddressKeeper {
     try {
       if (time === 0 || this.#mayServe()) {
         const now = this.#interfaceNow();
-        this.#toldMac = macOf(now);
+        this.#announcedMac = macOf(now);
         if (!announceAddress(now, address)) return;
       }
-      if (time === 0) this.#log("info", `announced ${address} on ${on.name} (${this.#toldMac})`);
+      if (time === 0) {
+        this.#log("info", `announced ${address} on ${on.name} (${this.#announcedMac})`);
+      }
     } catch (error) {
       const why = `cannot announce ${address} on ${on.name}: ${errorMessage(error)}`;
       this.#log(time === 0 ? "warning" : "debug", why);

@@ -1,7 +1,7 @@
 /** The base class for scripts whose status is checked before they are started. */
 
 import type { ResourceBase } from "../../config/types.ts";
-import { AskFirst } from "../process/ask_first.ts";
+import { ProbedStart } from "../process/ask_first.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { startWithAddress } from "../guard/script_address.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
@@ -9,9 +9,9 @@ import { ScriptKind } from "./script.ts";
 import { hasSystemd, showUnit } from "../systemd/systemctl.ts";
 
 /** A script resource whose start action is skipped if the service is already running. */
-export abstract class AskingScriptKind extends ScriptKind {
+export abstract class ProbingScriptKind extends ScriptKind {
   readonly #id: string;
-  readonly #starts: AskFirst;
+  readonly #starts: ProbedStart;
   readonly #units: ManagedUnits;
   /** The IP address that the script adds, if it is known to add one. */
   protected readonly address: string | undefined = undefined;
@@ -19,12 +19,12 @@ export abstract class AskingScriptKind extends ScriptKind {
    * Whether the script's status is trusted before a start. If not, the agent relies on its own
    * record of starts and stops.
    */
-  protected readonly asks: boolean = true;
+  protected readonly trustsStatus: boolean = true;
 
   constructor(config: ResourceBase, context: ResourceContext) {
     super(config, context);
     this.#id = config.id;
-    this.#starts = new AskFirst(config, context);
+    this.#starts = new ProbedStart(config, context);
     this.#units = new ManagedUnits(config, context);
   }
 
@@ -37,7 +37,7 @@ export abstract class AskingScriptKind extends ScriptKind {
     if (unit !== undefined) await this.#units.claim(await showUnit(unit, signal), signal);
     await startWithAddress(this.#id, this.address, this.context, async () => {
       const adopted = await this.#starts.start({
-        look: this.asks ? (limit) => this.leftover(limit) : undefined,
+        checkStatus: this.trustsStatus ? (limit) => this.leftover(limit) : undefined,
         clear: () => super.stop(signal, false),
         start: () => super.start(signal),
       }, signal);
@@ -69,7 +69,7 @@ export abstract class AskingScriptKind extends ScriptKind {
    */
   override async leftover(signal: AbortSignal): Promise<Health> {
     const health = await super.leftover(signal);
-    if (health.state !== "stopped" || this.asks || !this.#starts.isOpen) return health;
+    if (health.state !== "stopped" || this.trustsStatus || !this.#starts.isOpen) return health;
     return { state: "failed", reason: "the previous agent process started it and did not stop it" };
   }
 

@@ -5,12 +5,12 @@
 import { signalText } from "../../config/values/signals.ts";
 import type { CommandResource } from "../../config/types.ts";
 import { findAccount } from "../process/account.ts";
-import { AskFirst } from "../process/ask_first.ts";
+import { ProbedStart } from "../process/ask_first.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { childEnvironment, DEAD, operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { Lacking } from "../process/lacking.ts";
-import { askMarked, endLeftovers, endMarked, stopOrKill } from "../process/marked.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
+import { endLeftovers, killMarked, signalMarked, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { OwnProcesses } from "../process/own_processes.ts";
 import { checkPresence, isAbsence } from "../process/program.ts";
@@ -35,14 +35,14 @@ export class CommandKind implements ResourceKind {
    * Whether the last stop failed. Repeating it before a start would only use up the start's
    * timeout.
    */
-  #withstood = false;
-  readonly #starts: AskFirst;
+  #lastStopFailed = false;
+  readonly #starts: ProbedStart;
 
   constructor(config: CommandResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
     this.#processes = new OwnProcesses(config.id, context);
-    this.#starts = new AskFirst(config, context);
+    this.#starts = new ProbedStart(config, context);
   }
 
   async preflight(before: Earlier): Promise<void> {
@@ -53,12 +53,12 @@ export class CommandKind implements ResourceKind {
 
   async start(signal: AbortSignal): Promise<void> {
     const adopted = await this.#starts.start({
-      look: this.#config.status && ((limit) => this.#probe(limit)),
+      checkStatus: this.#config.status && ((limit) => this.#probe(limit)),
       clear: async (own) => {
         if (own) await this.#end(signal, false);
         // Ignore errors. Commands follow no standard, so status and stop may both fail merely
         // because nothing is running.
-        else if (!this.#withstood) await this.#end(signal, false).catch(() => {});
+        else if (!this.#lastStopFailed) await this.#end(signal, false).catch(() => {});
       },
       start: () => this.#start(signal),
     }, signal);
@@ -112,7 +112,7 @@ export class CommandKind implements ResourceKind {
    * it was killed.
    */
   async #end(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    this.#withstood = true;
+    this.#lastStopFailed = true;
     if (!forced) await this.#stop(signal, forced);
     else {
       const killed = await stopOrKill(this.#config, this.#context, signal, async (each) => {
@@ -123,7 +123,7 @@ export class CommandKind implements ResourceKind {
     }
     await this.#endRest(signal, forced);
     this.#processes.stopped();
-    this.#withstood = false;
+    this.#lastStopFailed = false;
     this.#begun = false;
     return { clean: true };
   }
@@ -171,8 +171,8 @@ export class CommandKind implements ResourceKind {
     const { instance } = this.#context;
     if (stopSignal === undefined) return await endLeftovers(id, this.#context, signal, forced);
     if (instance === undefined) return;
-    if (forced) return void await endMarked(id, instance);
-    const left = await askMarked(id, instance, stopSignal, signal);
+    if (forced) return void await killMarked(id, instance);
+    const left = await signalMarked(id, instance, stopSignal, signal);
     if (left.length === 0) return;
     throw new Error(`still running after ${signalText(stopSignal)}: pid ${left.join(", ")}`);
   }
@@ -228,5 +228,5 @@ export class CommandKind implements ResourceKind {
 
 /** Whether a command could not be run because its program, directory or user is missing. */
 function wasNotRun(error: unknown): boolean {
-  return isAbsence(error) || error instanceof Lacking;
+  return isAbsence(error) || error instanceof MissingPrerequisite;
 }

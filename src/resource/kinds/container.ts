@@ -21,10 +21,10 @@ import {
   sparingHelpers,
   whyUnfit,
 } from "./container_engine.ts";
-import { EndWatch } from "../process/end_watch.ts";
+import { ExitWatch } from "../process/end_watch.ts";
 import { operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { Lacking } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 import { isAbsence } from "../process/program.ts";
 import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./container_scopes.ts";
 import { announceStarts, withdrawStarts } from "./pending_starts.ts";
@@ -32,7 +32,7 @@ import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 
 /** The interval at which a starting or stopping container is polled, in milliseconds. */
-const ASK_INTERVAL = 250;
+const POLL_MS = 250;
 /**
  * Fractions of the stop timeout: after `container`, the engine kills the container, and after
  * `engine`, a forced stop bypasses the engine.
@@ -46,9 +46,9 @@ const SHARES = { container: 0.8, engine: 0.5 } as const;
 export class ContainerKind implements ResourceKind {
   readonly #config: ContainerResource;
   readonly #context: ResourceContext;
-  readonly #watch: EndWatch;
+  readonly #watch: ExitWatch;
   /** The container's init process. When it exits, all other processes of the container end too. */
-  #first: ProcessIdentity | undefined;
+  #initProcess: ProcessIdentity | undefined;
   /** The most recently seen init process. It is remembered after a stop. */
   #seen: ProcessIdentity | undefined;
   /** Whether the last start failed before it sent a start command to the engine. */
@@ -58,7 +58,7 @@ export class ContainerKind implements ResourceKind {
   constructor(config: ContainerResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
-    this.#watch = new EndWatch(this, config, context);
+    this.#watch = new ExitWatch(this, config, context);
   }
 
   async preflight(before: Earlier, signal: AbortSignal): Promise<void> {
@@ -80,12 +80,12 @@ export class ContainerKind implements ResourceKind {
       ? startTimeout + await healthCheckTime(this.#config, signal)
       : Infinity;
     while (isStarting()) {
-      await pause(ASK_INTERVAL, signal);
+      await pause(POLL_MS, signal);
       if (signal.aborted) throw new Error("its health check has not passed yet");
       if (runningMs() - began > limit) {
         throw new Error(`its health check has given no result within ${limit / 1000} s`);
       }
-      state = await this.#fit(signal);
+      state = await this.#inspectUsable(signal);
     }
     const { reason } = this.#healthOf(state);
     if (reason !== undefined) throw new Error(reason);
@@ -95,8 +95,8 @@ export class ContainerKind implements ResourceKind {
   /** Has the engine start the container, unless it is running. */
   async #launch(signal: AbortSignal): Promise<ContainerState> {
     const { guard, log } = this.#context;
-    this.#refused = this.#first === undefined;
-    let state = await this.#fit(signal);
+    this.#refused = this.#initProcess === undefined;
+    let state = await this.#inspectUsable(signal);
     this.#refused = false;
     await guard?.admit(signal);
     guardContainers(this.#context, this.#config.id, this.#places);
@@ -104,12 +104,12 @@ export class ContainerKind implements ResourceKind {
       log("info", `${this.#config.id} is already running and is not started again`);
     } else {
       if (!isDown(state)) await this.stop(signal, true);
-      this.#first = undefined;
+      this.#initProcess = undefined;
       await prepareScopes(this.#context, this.#config.id, this.#places, signal);
       announceStarts(this.#context, this.#config.id, this.#places);
-      const why = await this.#tell(["start"], signal);
+      const why = await this.#runEngine(["start"], signal);
       if (why !== null) throw new Error(why);
-      state = await this.#fit(signal);
+      state = await this.#inspectUsable(signal);
     }
     this.#enclose(state);
     withdrawStarts(this.#context, this.#config.id);
@@ -117,32 +117,32 @@ export class ContainerKind implements ResourceKind {
   }
 
   async ready(signal: AbortSignal): Promise<void> {
-    await this.#fit(signal);
+    await this.#inspectUsable(signal);
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     this.#watch.end();
     // An unavailable engine must not block the stop if it never started the container.
-    const isOver = this.#refused && isDown(await this.#look(signal).catch(() => null));
+    const isOver = this.#refused && isDown(await this.#inspect(signal).catch(() => null));
     if (!isOver) await (forced ? this.#kill(signal) : this.#stop(signal));
-    this.#first = undefined;
+    this.#initProcess = undefined;
     this.#release();
     return { clean: true };
   }
 
   async monitor(signal: AbortSignal): Promise<Health> {
-    const state = await this.#look(signal);
+    const state = await this.#inspect(signal);
     if (state?.status === "running") {
       // An administrator may have restarted the container in maintenance mode.
       this.#enclose(state);
-      this.#watch.follow(localPid(state) || (this.#first?.pid ?? 0));
+      this.#watch.follow(localPid(state) || (this.#initProcess?.pid ?? 0));
     }
     return this.#healthOf(state);
   }
 
   async leftover(signal: AbortSignal): Promise<Health> {
     try {
-      const state = await this.#look(signal);
+      const state = await this.#inspect(signal);
       if (isDown(state)) this.#release();
       return this.#healthOf(state);
     } catch (error) {
@@ -156,12 +156,12 @@ export class ContainerKind implements ResourceKind {
     withdrawStarts(this.#context, this.#config.id);
   }
 
-  async #look(signal: AbortSignal): Promise<ContainerState | null> {
+  async #inspect(signal: AbortSignal): Promise<ContainerState | null> {
     const state = await inspect(this.#config, signal);
     if (state === null) return null;
     this.#places = placesOf(state);
-    this.#first = identityOf(localPid(state)) ?? this.#first;
-    this.#seen = this.#first ?? this.#seen;
+    this.#initProcess = identityOf(localPid(state)) ?? this.#initProcess;
+    this.#seen = this.#initProcess ?? this.#seen;
     // Podman learns of an exit only from conmon. If conmon has died, it reports "running" forever.
     const isOver = this.#seen?.pid === state.pid && !isRunning(this.#seen);
     return isOver && !isDown(state) ? { ...state, status: "dead" } : state;
@@ -171,12 +171,12 @@ export class ContainerKind implements ResourceKind {
    * Returns the container's state, or rejects if the container is unusable. Engine errors count as
    * a missing prerequisite, because the engine's daemon may start after the agent at boot.
    */
-  async #fit(signal: AbortSignal): Promise<ContainerState> {
-    const state = await this.#look(signal).catch((error) => {
-      throw signal.aborted ? error : new Lacking(error.message);
+  async #inspectUsable(signal: AbortSignal): Promise<ContainerState> {
+    const state = await this.#inspect(signal).catch((error) => {
+      throw signal.aborted ? error : new MissingPrerequisite(error.message);
     });
     const why = whyUnfit(this.#config, state);
-    if (why !== null) throw new Lacking(why);
+    if (why !== null) throw new MissingPrerequisite(why);
     return state!;
   }
 
@@ -205,8 +205,8 @@ export class ContainerKind implements ResourceKind {
 
   async #stop(signal: AbortSignal): Promise<void> {
     const seconds = Math.floor(SHARES.container * this.#config.stopTimeout / 1000);
-    const why = await this.#tell(["stop", "-t", String(seconds)], signal);
-    if (!isDown(await this.#look(signal))) {
+    const why = await this.#runEngine(["stop", "-t", String(seconds)], signal);
+    if (!isDown(await this.#inspect(signal))) {
       throw new Error(why ?? "the container is still running after the stop command");
     }
   }
@@ -220,17 +220,17 @@ export class ContainerKind implements ResourceKind {
     try {
       await withTimeout(SHARES.engine * stopTimeout, async (limit) => {
         const either = AbortSignal.any([signal, limit]);
-        const why = await this.#tell(["kill"], either);
-        while (!isDown(await this.#look(either))) {
+        const why = await this.#runEngine(["kill"], either);
+        while (!isDown(await this.#inspect(either))) {
           if (why !== null) throw new Error(why);
-          await pause(ASK_INTERVAL, either);
+          await pause(POLL_MS, either);
         }
       });
     } catch (error) {
-      const first = this.#first;
+      const first = this.#initProcess;
       if (first === undefined) throw error;
       killProcess(first, "SIGKILL");
-      while (isRunning(first) && !signal.aborted) await pause(ASK_INTERVAL, signal);
+      while (isRunning(first) && !signal.aborted) await pause(POLL_MS, signal);
       if (isRunning(first)) throw error;
       this.#context.log(
         "warning",
@@ -240,7 +240,7 @@ export class ContainerKind implements ResourceKind {
   }
 
   /** Runs an engine command on the container. Returns null on success, or the engine's error. */
-  async #tell(words: readonly string[], signal: AbortSignal): Promise<string | null> {
+  async #runEngine(words: readonly string[], signal: AbortSignal): Promise<string | null> {
     const { id, name } = this.#config;
     const command = [findEngine(this.#config), ...words, name];
     const say = operationOutput(this.#context, id);

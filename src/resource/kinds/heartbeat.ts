@@ -5,7 +5,7 @@
 
 import type { HeartbeatResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
-import { AskingScriptKind } from "./asking_script.ts";
+import { ProbingScriptKind } from "./asking_script.ts";
 import { addressOfScript } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { findProgram } from "../process/program.ts";
@@ -27,11 +27,11 @@ const ENVIRONMENT = {
 };
 
 /** `"heartbeat:SCRIPT::ARG::ARG"`: runs `SCRIPT ARG ARG start`. */
-export class HeartbeatKind extends AskingScriptKind {
+export class HeartbeatKind extends ProbingScriptKind {
   readonly #config: HeartbeatResource;
   protected override readonly address: string | undefined;
   protected readonly confirms: boolean;
-  protected override readonly asks: boolean;
+  protected override readonly trustsStatus: boolean;
   /**
    * Whether the script's status has ever exited with a nonzero code, under this or a previous agent
    * process.
@@ -43,7 +43,7 @@ export class HeartbeatKind extends AskingScriptKind {
     super(config, context);
     this.#config = config;
     this.address = addressOfScript(config.script, config.args);
-    this.confirms = this.asks = config.monitorInterval > 0;
+    this.confirms = this.trustsStatus = config.monitorInterval > 0;
     this.#codesMark = new StartMark(`codes.${config.id}`, context.runtimeDir);
     this.#knowsCodes = this.#codesMark.read() !== null;
   }
@@ -65,7 +65,7 @@ export class HeartbeatKind extends AskingScriptKind {
     }
   }
 
-  protected async look(signal: AbortSignal, _probe: boolean): Promise<Health> {
+  protected async checkStatus(signal: AbortSignal, _probe: boolean): Promise<Health> {
     const said: string[] = [];
     // Force English output, because the status is recognized by its wording.
     const { code, text } = await this.#script("status", { LC_ALL: "C" }, signal, (line, from) => {

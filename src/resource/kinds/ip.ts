@@ -15,7 +15,7 @@ import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { AddressKeeper } from "./address_keeper.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { Lacking } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 import { addressPresent, lifetimeOf } from "../service_address.ts";
 import { MAX_LABEL_LENGTH, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";
@@ -159,7 +159,7 @@ export class IpKind implements ResourceKind {
 
   monitor(_signal: AbortSignal): Promise<Health> {
     // If this waited for a turn, a suspension during an adoption would look like a failure.
-    return Promise.resolve(this.#look());
+    return Promise.resolve(this.#health());
   }
 
   suspend(): void {
@@ -174,7 +174,7 @@ export class IpKind implements ResourceKind {
     else this.#keeper?.hold();
   }
 
-  #look(): Health {
+  #health(): Health {
     const { address } = this.#config;
     const known = this.#interface;
     if (this.#keeper === null || known === null) {
@@ -248,8 +248,8 @@ export class IpKind implements ResourceKind {
     return isOwn ? undefined : holder;
   }
 
-  #conflict(holder: string, on: NetworkInterface): Lacking {
-    return new Lacking(
+  #conflict(holder: string, on: NetworkInterface): MissingPrerequisite {
+    return new MissingPrerequisite(
       `${this.#config.address} is in use by ${holder} on the network of ${on.name}. Remove ` +
         "the address from that machine",
     );
@@ -271,7 +271,7 @@ export function interfaceOf(resource: IpResource, node: string): NetworkInterfac
   const found = namedInterface(resource, node) ??
     findInterfaceFor(address, prefix, ownInterfaces());
   if (found !== undefined) return found;
-  throw new Lacking(
+  throw new MissingPrerequisite(
     `no interface of ${node} has an address in the network of ${address}/${prefix}. ` +
       'Specify an interface with { kind = "ip", address = …, interface = … }',
   );
@@ -286,7 +286,7 @@ export function namedInterface(
   if (name === undefined) return undefined;
   const found = interfaceByName(name);
   if (found !== undefined) return found;
-  throw new Lacking(
+  throw new MissingPrerequisite(
     `interface ${name} does not exist on ${node}. To list the interfaces, run "ip link"`,
   );
 }
@@ -305,7 +305,7 @@ function labelOf({ label }: IpResource, { name }: NetworkInterface): string | un
 export function usableInterface(resource: IpResource, node: string): NetworkInterface {
   const found = interfaceOf(resource, node);
   if (!found.up) {
-    throw new Lacking(
+    throw new MissingPrerequisite(
       `interface ${found.name} is down. Run "ip link set ${found.name} up" on ${node}`,
     );
   }

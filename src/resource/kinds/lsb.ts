@@ -1,7 +1,7 @@
 /** The `lsb` resource: an init script that follows the Linux Standard Base. */
 
 import type { LsbResource } from "../../config/types.ts";
-import { AskingScriptKind } from "./asking_script.ts";
+import { ProbingScriptKind } from "./asking_script.ts";
 import { DEAD, type Health, type ResourceContext, type StopResult } from "../kind.ts";
 import { OwnProcesses } from "../process/own_processes.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";
@@ -28,17 +28,17 @@ const FAILURE: Readonly<Record<number, string>> = {
 };
 
 /** `"lsb:NAME"`: `start`, `stop` and `status` of an init script. */
-export class LsbKind extends AskingScriptKind {
+export class LsbKind extends ProbingScriptKind {
   readonly #config: LsbResource;
   readonly #processes: OwnProcesses;
   protected readonly confirms: boolean;
-  protected override readonly asks: boolean;
+  protected override readonly trustsStatus: boolean;
 
   constructor(config: LsbResource, context: ResourceContext) {
     super(config, context);
     this.#config = config;
     this.#processes = new OwnProcesses(config.id, context);
-    this.confirms = this.asks = config.monitorInterval > 0;
+    this.confirms = this.trustsStatus = config.monitorInterval > 0;
   }
 
   override async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
@@ -68,7 +68,7 @@ export class LsbKind extends AskingScriptKind {
     return outcomeOf(code, withMeaning(text, FAILURE[code]));
   }
 
-  protected async look(signal: AbortSignal, _probe: boolean): Promise<Health> {
+  protected async checkStatus(signal: AbortSignal, _probe: boolean): Promise<Health> {
     const { code, text } = await this.run("status", {}, signal);
     if (code === 0) {
       this.#processes.runs();

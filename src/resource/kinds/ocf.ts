@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { times } from "../../config/groups/resource_context.ts";
 import type { OcfResource } from "../../config/types.ts";
 import { withTimeout } from "../../os/process/timers.ts";
-import { AskingScriptKind } from "./asking_script.ts";
+import { ProbingScriptKind } from "./asking_script.ts";
 import { addressOfAgent } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import {
@@ -62,7 +62,7 @@ const RUNNING: readonly number[] = [0, 8, 190, 191];
  * Implements `"ocf:PROVIDER:AGENT"` with the actions `start`, `stop` and `monitor`. The resource is
  * never promoted.
  */
-export class OcfKind extends AskingScriptKind {
+export class OcfKind extends ProbingScriptKind {
   readonly #config: OcfResource;
   protected override readonly address: string | undefined;
   /**
@@ -122,7 +122,7 @@ export class OcfKind extends AskingScriptKind {
     return outcomeOf(code, invalid === null ? text : `${text}; ${invalid}`);
   }
 
-  protected async look(signal: AbortSignal, probe: boolean): Promise<Health> {
+  protected async checkStatus(signal: AbortSignal, probe: boolean): Promise<Health> {
     const interval = probe ? 0 : this.#config.monitorInterval;
     const { code, text } = await this.#agent("monitor", interval, signal);
     if (code === NOT_RUNNING) return { state: "stopped", reason: text };

@@ -8,11 +8,11 @@ import { pause } from "../../os/process/timers.ts";
 import { findAccount } from "../process/account.ts";
 import { checkPresence } from "../process/program.ts";
 import { Child, runCommand } from "../process/child.ts";
-import { askMarked, endMarked } from "../process/marked.ts";
+import { killMarked, signalMarked } from "../process/marked.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { outletsOf, readOn } from "../process/output/outlet.ts";
-import { PidNote } from "../process/pid_note.ts";
+import { outletsOf, resumeReading } from "../process/output/outlet.ts";
+import { PidFile } from "../process/pid_note.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
 
@@ -34,7 +34,7 @@ const HEALTH_INTERVAL = 250;
 export class ProcessKind implements ResourceKind {
   readonly #config: ProcessResource;
   readonly #context: ResourceContext;
-  readonly #note: PidNote;
+  readonly #pidFile: PidFile;
   /** Whether any process of the resource may be running, even if `#child` is null. */
   #begun = false;
   #child: Child | null = null;
@@ -45,7 +45,7 @@ export class ProcessKind implements ResourceKind {
   constructor(config: ProcessResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
-    this.#note = new PidNote(config.id, context);
+    this.#pidFile = new PidFile(config.id, context);
   }
 
   async preflight(before: Earlier): Promise<void> {
@@ -84,7 +84,7 @@ export class ProcessKind implements ResourceKind {
     if (!this.#begun) return { clean: true };
     if (!forced) {
       const { stopSignal = SIGNAL.SIGTERM } = this.#config;
-      const left = await this.#ask(stopSignal, signal);
+      const left = await this.#signalAndWait(stopSignal, signal);
       if (left.length > 0) {
         throw new Error(`still running after ${signalText(stopSignal)}: pid ${left.join(", ")}`);
       }
@@ -97,15 +97,15 @@ export class ProcessKind implements ResourceKind {
     this.#adopt();
     if (this.#child === null) return { state: "stopped", reason: "it was not started" };
     if (this.#end !== null) return { state: "stopped", reason: this.#end };
-    const why = await this.#askHealth(signal);
+    const why = await this.#checkHealth(signal);
     return why === null ? { state: "running" } : { state: "failed", reason: why };
   }
 
   #adopt(): void {
-    const left = this.#begun ? null : this.#note.read();
+    const left = this.#begun ? null : this.#pidFile.read();
     if (left === null) return;
     this.#begun = true;
-    const outlets = readOn(this.#context, this.#config.id);
+    const outlets = resumeReading(this.#context, this.#config.id);
     const child = left === "unknown" ? null : Child.adopt(left, outlets);
     if (child === null) return;
     void this.#watch(child);
@@ -115,7 +115,7 @@ export class ProcessKind implements ResourceKind {
   async #spawn(): Promise<void> {
     const { id, command, environment, directory, user } = this.#config;
     this.#begun = true;
-    this.#note.write("unknown");
+    this.#pidFile.write("unknown");
     const child = await Child.spawn({
       command,
       environment: { ...childEnvironment(this.#context, id), ...environment },
@@ -125,7 +125,7 @@ export class ProcessKind implements ResourceKind {
       outlets: outletsOf(this.#context, id),
       onLine: (line) => this.#context.output(`${id}: ${line}`, id),
     });
-    this.#note.write(child.identity ?? "unknown");
+    this.#pidFile.write(child.identity ?? "unknown");
     void this.#watch(child);
   }
 
@@ -154,7 +154,7 @@ export class ProcessKind implements ResourceKind {
       return;
     }
     for (;;) {
-      const why = await this.#askHealth(signal);
+      const why = await this.#checkHealth(signal);
       if (this.#end !== null) throw new Error(this.#end);
       if (signal.aborted) throw new Error(`its health check did not pass: ${why ?? signal.reason}`);
       if (why === null) return;
@@ -163,7 +163,7 @@ export class ProcessKind implements ResourceKind {
   }
 
   /** Runs the health command. Returns null on success, or the reason for the failure. */
-  async #askHealth(signal: AbortSignal): Promise<string | null> {
+  async #checkHealth(signal: AbortSignal): Promise<string | null> {
     const { id, health, directory, user, environment } = this.#config;
     if (health === undefined) return null;
     try {
@@ -189,13 +189,13 @@ export class ProcessKind implements ResourceKind {
    * Sends the stop signal, and returns the pids that survive it, including descendants in their own
    * sessions.
    */
-  async #ask(stopSignal: number, signal: AbortSignal): Promise<readonly number[]> {
+  async #signalAndWait(stopSignal: number, signal: AbortSignal): Promise<readonly number[]> {
     const child = this.#child;
     child?.signal(stopSignal);
     if (child !== null && !await child.ended(signal)) return child.members();
     const { instance } = this.#context;
     if (instance === undefined || !this.#needsSearch) return [];
-    return await askMarked(this.#config.id, instance, stopSignal, signal);
+    return await signalMarked(this.#config.id, instance, stopSignal, signal);
   }
 
   /** Kills the rest of the process group, and the descendants that started their own sessions. */
@@ -203,10 +203,10 @@ export class ProcessKind implements ResourceKind {
     const child = this.#child;
     await child?.kill();
     const { instance } = this.#context;
-    if (instance !== undefined && this.#needsSearch) await endMarked(this.#config.id, instance);
+    if (instance !== undefined && this.#needsSearch) await killMarked(this.#config.id, instance);
     if (this.#child !== child) return;
     this.#child = null;
     this.#begun = false;
-    this.#note.write(null);
+    this.#pidFile.write(null);
   }
 }

@@ -14,12 +14,12 @@ import { checkPresence, isAbsence } from "../process/program.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
 /** The interval at which the status is polled after a start or stop, in milliseconds. */
-const ASK_INTERVAL = 250;
+const POLL_MS = 250;
 /**
  * The fraction of the start timeout after which a service that is still not running fails with the
  * reason from its status.
  */
-const START_PATIENCE = 0.9;
+const START_TIMEOUT_SHARE = 0.9;
 
 export type ScriptAction = "start" | "stop";
 
@@ -80,7 +80,7 @@ export abstract class ScriptKind implements ResourceKind {
    * Runs the status action. `probe` means that this is a one-off check, in which a stopped resource
    * is not a failure.
    */
-  protected abstract look(signal: AbortSignal, probe: boolean): Promise<Health>;
+  protected abstract checkStatus(signal: AbortSignal, probe: boolean): Promise<Health>;
 
   /**
    * After a failed stop, decides whether the service has ended although its status is not
@@ -91,7 +91,7 @@ export abstract class ScriptKind implements ResourceKind {
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const limit = runningMs() + START_PATIENCE * this.#startTimeout;
+    const limit = runningMs() + START_TIMEOUT_SHARE * this.#startTimeout;
     const begun = this.#begun;
     this.#begun = true;
     const { why, refused, absence } = await this.#try("start", signal);
@@ -125,13 +125,13 @@ export abstract class ScriptKind implements ResourceKind {
   }
 
   monitor(signal: AbortSignal): Promise<Health> {
-    return this.look(signal, false);
+    return this.checkStatus(signal, false);
   }
 
   /** Reports `stopped` if the script is not installed on this node. */
   async leftover(signal: AbortSignal): Promise<Health> {
     try {
-      return await this.look(signal, true);
+      return await this.checkStatus(signal, true);
     } catch (error) {
       if (isAbsence(error)) return { state: "stopped" };
       throw error;
@@ -180,7 +180,7 @@ export abstract class ScriptKind implements ResourceKind {
     // failed.
     if (refused && !this.#begun && (await this.leftover(signal)).state !== "running") return;
     if (why !== null) {
-      const health = await this.look(signal, true);
+      const health = await this.checkStatus(signal, true);
       const isStopped = health.state === "stopped";
       if (!isStopped && !await this.isOver(health)) throw new Error(why);
       this.#warn(`${why}, but its status reports that it is ${isStopped ? "stopped" : "dead"}`);
@@ -189,7 +189,7 @@ export abstract class ScriptKind implements ResourceKind {
         "the stop action succeeded, but the status still reports that it is running. Waiting " +
           `for it to stop. ${FIX}`,
       );
-      do await pause(ASK_INTERVAL, signal); while (await this.#runs(signal));
+      do await pause(POLL_MS, signal); while (await this.#runs(signal));
     }
   }
 
@@ -198,12 +198,12 @@ export abstract class ScriptKind implements ResourceKind {
    */
   async #untilRunning(signal: AbortSignal, limit: number): Promise<void> {
     for (;;) {
-      const { state, reason } = await this.look(signal, true);
+      const { state, reason } = await this.checkStatus(signal, true);
       if (state === "running") return;
       if (runningMs() > limit) {
         throw new Error(`the start action succeeded, but ${reason}. ${FIX}`);
       }
-      await pause(ASK_INTERVAL, signal);
+      await pause(POLL_MS, signal);
     }
   }
 
@@ -218,11 +218,11 @@ export abstract class ScriptKind implements ResourceKind {
   }
 
   async #runs(signal: AbortSignal): Promise<boolean> {
-    return (await this.look(signal, true)).state === "running";
+    return (await this.checkStatus(signal, true)).state === "running";
   }
 
   async #isStopped(signal: AbortSignal): Promise<boolean> {
-    return (await this.look(signal, true)).state === "stopped";
+    return (await this.checkStatus(signal, true)).state === "stopped";
   }
 
   #warn(text: string): void {

@@ -2,14 +2,14 @@
 
 import type { SystemdResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
-import { EndWatch } from "../process/end_watch.ts";
+import { ExitWatch } from "../process/end_watch.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
 import {
   cancelJob,
   hasSystemd,
   isDown,
-  lastWords,
+  lastJournalLine,
   showParts,
   showUnit,
   systemctl,
@@ -29,7 +29,7 @@ const DOWN_INTERVAL = 200;
  * The maximum time for which systemd may keep restarting a unit, even with a longer start timeout,
  * in milliseconds.
  */
-const RESTART_PATIENCE = 30_000;
+const MAX_RESTARTING_MS = 30_000;
 
 const UP: readonly string[] = ["active", "reloading", "refreshing"];
 
@@ -44,13 +44,13 @@ export class SystemdKind implements ResourceKind {
    */
   #unsteady: { readonly since: number; readonly last: number } | null = null;
   #restarts = "0";
-  readonly #watch: EndWatch;
+  readonly #watch: ExitWatch;
   readonly #units: ManagedUnits;
 
   constructor(config: SystemdResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
-    this.#watch = new EndWatch(this, config, context);
+    this.#watch = new ExitWatch(this, config, context);
     this.#units = new ManagedUnits(config, context);
   }
 
@@ -124,12 +124,12 @@ export class SystemdKind implements ResourceKind {
   }
 
   monitor(signal: AbortSignal): Promise<Health> {
-    return this.#units.check((limit) => this.#look(limit), signal);
+    return this.#units.check((limit) => this.#checkUnit(limit), signal);
   }
 
-  async #look(signal: AbortSignal): Promise<Health> {
+  async #checkUnit(signal: AbortSignal): Promise<Health> {
     const { unit, startTimeout } = this.#config;
-    const patience = Math.min(startTimeout, RESTART_PATIENCE);
+    const patience = Math.min(startTimeout, MAX_RESTARTING_MS);
     const state = await showUnit(unit, signal);
     const now = runningMs();
     const isUp = UP.includes(state.ActiveState);
@@ -214,6 +214,6 @@ async function describe(unit: string, state: UnitState): Promise<string> {
   if (ActiveState === "inactive" && state.Type === "oneshot" && state.RemainAfterExit === "no") {
     parts.push("a oneshot unit needs RemainAfterExit=yes to count as running");
   }
-  const words = await lastWords(state);
+  const words = await lastJournalLine(state);
   return parts.join(", ") + (words === "" ? "" : `; last output: ${words}`);
 }

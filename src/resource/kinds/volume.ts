@@ -4,7 +4,7 @@
  */
 import type { AttachmentResource, VolumeResource } from "../../config/types.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeControl } from "../kind.ts";
-import { Lacking } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 
 /** Implements `"volume:NAME"` and attachments to shared volumes. */
 export class VolumeKind implements ResourceKind {
@@ -30,7 +30,7 @@ export class VolumeKind implements ResourceKind {
 
   async ready(): Promise<void> {
     const taken = await this.#control.takenPort?.();
-    if (taken) throw new Lacking(taken);
+    if (taken) throw new MissingPrerequisite(taken);
   }
 
   stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {

@@ -9,14 +9,14 @@ import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.
 import { runCommand } from "../process/child.ts";
 import { type FileUser, nameUsers } from "./file_users.ts";
 import { checkBindPath, whyNotBindable, whyOccupied } from "./mount_needs.ts";
-import { isWithin, type Mount, mountTable, withBelow } from "./mount_table.ts";
+import { isWithin, type Mount, mountTable, withSubmounts } from "./mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightBind } from "./mount_preflight.ts";
 
 /** How long a busy mount is retried in an ordinary stop, and after each signal, in milliseconds. */
-const PATIENCE = { busy: 2_000, signalled: 3_000 } as const;
+const TIMEOUTS_MS = { busy: 2_000, signalled: 3_000 } as const;
 /** The pause between two attempts to unmount, in milliseconds. */
 const RETRY = 100;
 /** The kernel appends this to the root of a mount whose source was removed or replaced. */
@@ -79,7 +79,7 @@ export class BindMountKind implements ResourceKind {
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
     if (forced) await this.#force(signal);
     else {
-      const why = await this.#unmount(signal, PATIENCE.busy);
+      const why = await this.#unmount(signal, TIMEOUTS_MS.busy);
       if (why !== null) {
         const users = await this.#users();
         throw new Error(users.length === 0 ? why : `${why}; it is in use by ${nameUsers(users)}`);
@@ -132,7 +132,7 @@ export class BindMountKind implements ResourceKind {
   async #mounts(): Promise<Mount[]> {
     const table = await mountTable();
     const own = table.find((one) => one.path === this.#config.path && this.#isOurs(one, table));
-    return withBelow(table, (mount) => mount === own);
+    return withSubmounts(table, (mount) => mount === own);
   }
 
   /** Returns null when it is unmounted, or the reason why it is not after `patience` ms. */
@@ -158,7 +158,7 @@ export class BindMountKind implements ResourceKind {
       if (users.length === 0) break;
       this.#context.log("warning", `${id} is busy: sending ${how} to ${nameUsers(users)}`);
       for (const user of users) if (user.pid !== 1) killProcess(user, how);
-      if (await this.#unmount(signal, PATIENCE.signalled) === null) return;
+      if (await this.#unmount(signal, TIMEOUTS_MS.signalled) === null) return;
     }
     if (await this.#unmount(signal, 0) === null) return;
     const why = await this.#unmount(signal, 0, true);

@@ -32,7 +32,7 @@ export interface FileSystemTools {
   /**
    * The highest exit code of `preen`, `check` and `repair` that means the file system is intact.
    */
-  readonly sound: number;
+  readonly maxSuccessCode: number;
   /** Grows the mounted file system to the size of its device. */
   grow(device: string, path: string): readonly string[];
 }
@@ -45,7 +45,7 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     check: ["e2fsck", "-p", "-f", "-C", "1"],
     repair: ["e2fsck", "-f"],
     yes: "-y",
-    sound: 3,
+    maxSuccessCode: 3,
     grow: (device) => ["resize2fs", device],
   },
   xfs: {
@@ -53,7 +53,7 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     make: ["mkfs.xfs", "-q", "-f", "-s", "size=4096"],
     check: ["xfs_repair", "-n"],
     repair: ["xfs_repair"],
-    sound: 0,
+    maxSuccessCode: 0,
     grow: (_device, path) => ["xfs_growfs", "-d", path],
   },
   btrfs: {
@@ -62,7 +62,7 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     check: ["btrfs", "check", "--readonly"],
     // The btrfs developers warn against using --repair without their advice.
     repair: ["btrfs", "check"],
-    sound: 0,
+    maxSuccessCode: 0,
     grow: (_device, path) => ["btrfs", "filesystem", "resize", "max", path],
   },
   ocfs2: {
@@ -72,7 +72,7 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
     check: ["fsck.ocfs2", "-f", "-n"],
     repair: ["fsck.ocfs2", "-f"],
     yes: "-y",
-    sound: 1,
+    maxSuccessCode: 1,
     grow: (device) => ["tunefs.ocfs2", "-S", device],
   },
 };
@@ -84,9 +84,9 @@ export function toolsOf(type: string | undefined): FileSystemTools | undefined {
 }
 
 /** The highest exit code of a user-specified checker that means the file system is intact. */
-export function soundCodeOf(program: string): number {
+export function maxSuccessCodeOf(program: string): number {
   // These programs exit with 1 or 2 after correcting errors; see fsck(8).
-  return /(^|\/)(e2fsck|fsck(\.ext[234]|\.ocfs2)?)$/.test(program) ? TOOLS.ext4.sound : 0;
+  return /(^|\/)(e2fsck|fsck(\.ext[234]|\.ocfs2)?)$/.test(program) ? TOOLS.ext4.maxSuccessCode : 0;
 }
 
 /** The command that prints the type of a device's file system, or nothing if there is none. */

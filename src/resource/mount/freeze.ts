@@ -8,7 +8,7 @@ import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
 
 /** Milliseconds for writing the cached data back and freezing. */
-const PATIENCE = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** The working directory keeps the file system from being unmounted while it is frozen. */
 const HOLDER = `
@@ -51,11 +51,11 @@ export async function whileFrozen(
   try {
     const first = await Promise.race([
       output.read(),
-      pause(PATIENCE, timer.signal).then(() => null),
+      pause(TIMEOUT_MS, timer.signal).then(() => null),
     ]);
     if (first === null) {
       child.kill("SIGTERM");
-      throw new Error(`${path} could not be frozen within ${PATIENCE / 1000} s`);
+      throw new Error(`${path} could not be frozen within ${TIMEOUT_MS / 1000} s`);
     }
     if (first.done) {
       await ended;

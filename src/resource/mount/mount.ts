@@ -17,16 +17,16 @@ import {
   deviceOf,
   type ForeignMount,
   foreignMounts,
-  homeElsewhere,
-  isKeptIn,
+  isOverlayOn,
   type Mount,
   mountTable,
-  withBelow,
+  systemMountPoint,
+  withSubmounts,
 } from "./mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
-import { question } from "../process/question.ts";
-import { patienceWith, whileWorking } from "./while_working.ts";
+import { boundedQuery } from "../process/question.ts";
+import { stallTimeoutOf, withStallTimeout } from "./while_working.ts";
 import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightMount } from "./mount_preflight.ts";
@@ -35,19 +35,19 @@ import { preflightMount } from "./mount_preflight.ts";
  * Milliseconds for which a busy mount is retried, to outlast brief accesses such as those of
  * monitoring tools.
  */
-const BUSY_PATIENCE = 2_000;
+const BUSY_TIMEOUT_MS = 2_000;
 /**
  * Milliseconds for the processes that use a file system to exit after SIGTERM, and again after
  * SIGKILL.
  */
-const END_PATIENCE = 3_000;
+const EXIT_TIMEOUT_MS = 3_000;
 /** Pause between two attempts to unmount, in milliseconds. */
 const RETRY = 100;
 /**
  * The time limit in milliseconds for unmounting without a lease, when the volume is frozen and
  * accepts no writes.
  */
-const FROZEN_PATIENCE = 2_000;
+const FROZEN_TIMEOUT_MS = 2_000;
 
 /**
  * Implements `"mount:/PATH"` with mount(8) and umount(8). The state is read from the kernel's mount
@@ -66,13 +66,13 @@ export class MountKind implements ResourceKind {
    */
   #taken = false;
   /** The virtual device number that the files of a mounted btrfs report. */
-  #shown: number | undefined;
+  #virtualDevice: number | undefined;
   #health: MountHealth;
   /**
    * Whether the kernel holds the device, even for a file system that is still being mounted or
    * written back, or was unmounted lazily.
    */
-  readonly #isHeld = question(async () => {
+  readonly #isHeld = boundedQuery(async () => {
     const device = this.#source;
     return device !== null && await blockDeviceNumber(device) !== null && await isClaimed(device);
   }, true);
@@ -108,7 +108,7 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device();
     const table = await mountTable();
     const there = table.findLast((mount) => mount.path === path);
-    const home = this.#homeElsewhere(table, isOurs);
+    const home = this.#systemMountPoint(table, isOurs);
     if (home !== undefined) {
       const fix = "Correct the device setting, or unmount it";
       throw new Error(`${device} is already mounted on ${home} outside the cluster. ${fix}`);
@@ -135,16 +135,19 @@ export class MountKind implements ResourceKind {
   #mounted(mount: Mount | undefined): void {
     this.#taken = true;
     this.#health = new MountHealth(this.#config, mount);
-    this.#shown = undefined;
+    this.#virtualDevice = undefined;
     if (mount?.type !== "btrfs") return;
     // Do not await this, because the file system may be frozen.
-    Deno.stat(mount.path).then(({ dev }) => this.#shown = dev, () => {});
+    Deno.stat(mount.path).then(({ dev }) => this.#virtualDevice = dev, () => {});
   }
 
-  #homeElsewhere(table: readonly Mount[], isOurs: (mount: Mount) => boolean): string | undefined {
+  #systemMountPoint(
+    table: readonly Mount[],
+    isOurs: (mount: Mount) => boolean,
+  ): string | undefined {
     const { path, volume } = this.#config;
     const paths = table.filter(isOurs).map((mount) => mount.path);
-    return homeElsewhere(paths, path, volume !== undefined || this.#taken);
+    return systemMountPoint(paths, path, volume !== undefined || this.#taken);
   }
 
   async ready(): Promise<void> {
@@ -152,14 +155,14 @@ export class MountKind implements ResourceKind {
   }
 
   async stop(signal: AbortSignal, forced: boolean): Promise<StopResult> {
-    const { clean } = await whileWorking(this.#config.device, signal, async (patience) => {
+    const { clean } = await withStallTimeout(this.#config.device, signal, async (patience) => {
       if (forced) return await this.#force(patience);
       await whenThawed(this.#config.path, patience);
-      const why = await this.#unmount(patience, BUSY_PATIENCE);
+      const why = await this.#unmount(patience, BUSY_TIMEOUT_MS);
       if (why === null) return { clean: true };
       const hint = signal.aborted ? "increase stop_timeout" : "the disk has stopped responding";
       throw new Error(`${why}; ${this.#unmounting === null ? await this.#users() : hint}`);
-    }, forced ? undefined : patienceWith(this.#config, this.#context));
+    }, forced ? undefined : stallTimeoutOf(this.#config, this.#context));
     return { clean: clean && !await isStillShared(this.#config, this.#context, this.#isHeld) };
   }
 
@@ -173,7 +176,7 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device();
     const paths = [...await mountTable(), ...await this.#foreign()].filter(isOurs)
       .map((mount) => mount.path);
-    const isOwn = this.#homeElsewhere(await mountTable(), isOurs) !== undefined;
+    const isOwn = this.#systemMountPoint(await mountTable(), isOurs) !== undefined;
     this.#taken = volume !== undefined || paths.includes(path) && !isOwn;
     this.#taken &&= (await this.#mounts()).length > 0 || (await this.#foreign()).length > 0;
     return { state: this.#taken ? "running" : "stopped" };
@@ -223,7 +226,7 @@ export class MountKind implements ResourceKind {
     // If the device is not held, any overlay layers in the directory belong to a different file
     // system.
     const isHeld = await this.#isHeld();
-    return (mount) => isOurs(mount) || isHeld && isKeptIn(this.#config.path, mount);
+    return (mount) => isOurs(mount) || isHeld && isOverlayOn(this.#config.path, mount);
   }
 
   /** Retries for `patience` ms, and returns null or the error. `all` includes its other mounts. */
@@ -288,8 +291,8 @@ export class MountKind implements ResourceKind {
     const isOurs = await this.#device();
     const table = await mountTable();
     const own = table.findLast((mount) => mount.path === path && isOurs(mount));
-    if (own === undefined && !this.#taken || this.#homeElsewhere(table, isOurs)) return [];
-    const all = withBelow(table, await this.#belongs());
+    if (own === undefined && !this.#taken || this.#systemMountPoint(table, isOurs)) return [];
+    const all = withSubmounts(table, await this.#belongs());
     return own === undefined ? all : [own, ...all.filter((mount) => mount !== own)];
   }
 
@@ -311,7 +314,7 @@ export class MountKind implements ResourceKind {
     // Limit the wait for other devices. They may be stacked on a frozen volume, and this resource
     // cannot fail their requests.
     const cancel = isFrozen && device === undefined
-      ? afterRunning(FROZEN_PATIENCE, () => limit.abort("it is frozen"))
+      ? afterRunning(FROZEN_TIMEOUT_MS, () => limit.abort("it is frozen"))
       : undefined;
     const patience = AbortSignal.any([signal, limit.signal]);
     try {
@@ -319,8 +322,9 @@ export class MountKind implements ResourceKind {
         // After a lazy unmount, there is nothing to unmount, so go straight to signalling the
         // users.
         if (how === null && this.#taken && (await this.#mounts()).length === 0) continue;
-        const ends = how !== null && await this.#timed("searching for processes", this.#end(how));
-        const unmount = this.#unmount(patience, ends ? END_PATIENCE : 0, how !== null);
+        const ends = how !== null &&
+          await this.#timed("searching for processes", this.#signalUsers(how));
+        const unmount = this.#unmount(patience, ends ? EXIT_TIMEOUT_MS : 0, how !== null);
         if (await this.#timed("umount", unmount) === null) return { clean: !fails };
       }
       if (!isFrozen) await this.#timed("sync", this.#sync(patience));
@@ -361,7 +365,7 @@ export class MountKind implements ResourceKind {
    * Signals the processes that use the file system, and lazily unmounts other file systems below
    * it. Returns whether there were any such processes.
    */
-  async #end(how: keyof typeof SIGNAL): Promise<boolean> {
+  async #signalUsers(how: keyof typeof SIGNAL): Promise<boolean> {
     const { id } = this.#config;
     const belongs = await this.#belongs();
     const [, ...others] = await this.#mounts();
@@ -396,7 +400,7 @@ export class MountKind implements ResourceKind {
     });
     // If there are no users, even a lazy unmount writes the data back immediately, and may block
     // forever.
-    await waitAtMost(END_PATIENCE, child.exited);
+    await waitAtMost(EXIT_TIMEOUT_MS, child.exited);
   }
 
   async #users(): Promise<string> {
@@ -421,7 +425,11 @@ export class MountKind implements ResourceKind {
     const device = this.#source;
     if (users.length > 0 || device === null) return users;
     // Once the file system is gone, its virtual device number may be reused by another.
-    return await holdersOf(device, complain, await this.#isHeld() ? this.#shown : undefined);
+    return await holdersOf(
+      device,
+      complain,
+      await this.#isHeld() ? this.#virtualDevice : undefined,
+    );
   }
 }
 

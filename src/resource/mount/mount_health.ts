@@ -6,7 +6,7 @@ import { hasErrorCode } from "../../base/errors.ts";
 import type { MountResource } from "../../config/types.ts";
 import { Child } from "../process/child.ts";
 import type { Mount } from "./mount_table.ts";
-import { question } from "../process/question.ts";
+import { boundedQuery } from "../process/question.ts";
 import type { Health } from "../kind.ts";
 
 /** The mount options with which the kernel marks a file system that it has shut down. */
@@ -31,7 +31,7 @@ export class MountHealth {
    * An XFS that has shut down looks healthy in the mount table, but a stat of its mount point
    * fails. That needs no disk access.
    */
-  readonly #givesErrors = question<boolean | null>(
+  readonly #givesErrors = boundedQuery<boolean | null>(
     () => Deno.stat(this.#config.path).then(() => false, hasIoError),
     null,
   );
@@ -39,7 +39,7 @@ export class MountHealth {
    * Writes from a child process, because an agent whose thread is blocked on its own device could
    * never exit.
    */
-  readonly #tryWrite = question(async () => {
+  readonly #tryWrite = boundedQuery(async () => {
     const counted = this.#counted;
     const command = ["sh", "-c", WRITE, "sh", this.#config.path];
     const child = await Child.spawn({ command, environment: { LC_ALL: "C" }, onLine: () => {} });

@@ -6,12 +6,12 @@
 import { pause } from "../../os/process/timers.ts";
 
 /** The interval at which the lock is polled, in milliseconds. */
-const LOOK = 100;
+const POLL_MS = 100;
 
 /** The lock with which a command keeps a volume from being mounted. */
 export interface MountHold extends Disposable {
   /** Whether the group's start has reached the mount and is waiting for this lock. */
-  isHeeded(): boolean;
+  isStartWaiting(): boolean;
 }
 
 function fileOf(runtime: string, volume: string): string {
@@ -28,7 +28,7 @@ export function holdMount(runtime: string, volume: string): MountHold | null {
     return null;
   }
   file.truncateSync(0);
-  return { isHeeded: () => file.statSync().size > 0, [Symbol.dispose]: () => file.close() };
+  return { isStartWaiting: () => file.statSync().size > 0, [Symbol.dispose]: () => file.close() };
 }
 
 /** Resolves when no command holds the mount of a volume. `waits` is called once if one does. */
@@ -48,6 +48,6 @@ export async function whenNotHeld(
     if (signal.aborted) {
       throw new Error('"bascule volume format" or "bascule volume fsck" is still running');
     }
-    await pause(LOOK, signal);
+    await pause(POLL_MS, signal);
   }
 }

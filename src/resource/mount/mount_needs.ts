@@ -3,7 +3,7 @@ import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
 import type { ResourceContext } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
-import { Lacking } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 
 /** Rejects if the path cannot be used as a mount point. The error includes the fix. */
 export async function checkMountPoint(path: string): Promise<void> {
@@ -13,7 +13,9 @@ export async function checkMountPoint(path: string): Promise<void> {
     if (!(await Deno.stat(path)).isDirectory) throw new Error(`${path} is not a directory`);
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new Lacking(`directory ${path} does not exist. Create it with "mkdir -p ${path}"`);
+    throw new MissingPrerequisite(
+      `directory ${path} does not exist. Create it with "mkdir -p ${path}"`,
+    );
   }
 }
 
@@ -29,7 +31,7 @@ export async function checkBlockDevice(device: string, node: string): Promise<vo
     if (!info.isBlockDevice) throw new Error(whyNoBlockDevice(device, info));
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new Lacking(
+    throw new MissingPrerequisite(
       `device ${device} does not exist on ${node}. Check with "lsblk", and correct the ` +
         "device setting",
     );
@@ -48,7 +50,7 @@ export async function checkMountNeeds(
   // Mounting a device that is still claimed would reuse the kernel's stale cache, ignoring anything
   // written since.
   if (!await isClaimed(device)) return;
-  throw new Lacking(
+  throw new MissingPrerequisite(
     `${device} is still in use on ${node}, for example by a file system that was unmounted ` +
       "lazily or is mounted in a container. Stop the processes that use it",
   );
@@ -84,7 +86,7 @@ export async function checkBindPath(path: string, role: "mount point" | "source"
     if (real !== path) throw new Error(whyNotReal(path, real, role));
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new Lacking(whyNotReal(path, undefined, role));
+    throw new MissingPrerequisite(whyNotReal(path, undefined, role));
   }
 }
 

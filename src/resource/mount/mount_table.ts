@@ -57,7 +57,7 @@ export async function foreignMounts(meant: (mount: Mount) => boolean): Promise<F
       if (await Deno.readLink(`/proc/${pid}/root`) !== "/") continue;
       const table = await mountTable(pid);
       known.add(namespace);
-      found.push(...withBelow(table, meant).map((mount) => ({ ...mount, pid, namespace })));
+      found.push(...withSubmounts(table, meant).map((mount) => ({ ...mount, pid, namespace })));
     } catch {
       // The process has exited.
     }
@@ -66,7 +66,7 @@ export async function foreignMounts(meant: (mount: Mount) => boolean): Promise<F
 }
 
 /** Returns the mounts that match `meant` and the later mounts below them, in table order. */
-export function withBelow(table: readonly Mount[], meant: (mount: Mount) => boolean): Mount[] {
+export function withSubmounts(table: readonly Mount[], meant: (mount: Mount) => boolean): Mount[] {
   const paths: string[] = [];
   return table.filter((mount) => {
     const isMeant = meant(mount);
@@ -82,7 +82,7 @@ export function withBelow(table: readonly Mount[], meant: (mount: Mount) => bool
  *
  * @param isGroups whether all mounts of the device are known to belong to a group
  */
-export function homeElsewhere(
+export function systemMountPoint(
   paths: readonly string[],
   path: string,
   isGroups: boolean,
@@ -92,7 +92,7 @@ export function homeElsewhere(
 }
 
 /** Whether a mount is an overlay, such as a container's root, with a layer inside `directory`. */
-export function isKeptIn(directory: string, { type, options }: Mount): boolean {
+export function isOverlayOn(directory: string, { type, options }: Mount): boolean {
   return type === "overlay" && options.some((option) => {
     const [key = "", layers = ""] = option.split("=");
     return /^(upper|lower)dir/.test(key) &&

@@ -8,7 +8,7 @@ import {
   type Mount,
   mountTable,
   ownNamespace,
-  withBelow,
+  withSubmounts,
 } from "./mount_table.ts";
 
 /**
@@ -40,7 +40,7 @@ async function devicesBeside(
 ): Promise<Set<string>> {
   const table = await mountTable();
   const devices = new Set(table.map(({ device }) => device));
-  for (const { device } of withBelow(table, meant)) devices.delete(device);
+  for (const { device } of withSubmounts(table, meant)) devices.delete(device);
   // Add the device of the parent directory too, because btrfs files report a different number than
   // the mount table.
   const covered = await Deno.stat(dirname(path)).catch(() => undefined);

@@ -6,14 +6,14 @@ import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./fi
 import { childEnvironment, operationOutput, type ResourceContext } from "../kind.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { isAbsence } from "../process/program.ts";
-import { patienceWith, whileWorking } from "./while_working.ts";
+import { stallTimeoutOf, withStallTimeout } from "./while_working.ts";
 
 /**
  * The interval between progress messages during a long check or journal replay, in milliseconds.
  */
 const PROGRESS = 10_000;
 /** A mount is abandoned if its disk has made no progress for this many milliseconds. */
-const STALL_PATIENCE = 120_000;
+const STALL_TIMEOUT_MS = 120_000;
 /** The exit code of fsck(8) for an operational error, which does not mean that damage was found. */
 const NOT_CHECKED = 8;
 
@@ -99,7 +99,7 @@ export class Mounting {
     }
     const isTooOld = ended.text.includes("newer version");
     if (ended.code === NOT_CHECKED || isTooOld) return this.#unchecked(ended.text);
-    if (ended.code <= tools.sound) return;
+    if (ended.code <= tools.maxSuccessCode) return;
     throw new Error(
       `its file system is damaged (${command[0]} exited with code ${ended.code}). To repair ` +
         "it, " +
@@ -163,8 +163,8 @@ export class Mounting {
   #runOnDisk(command: readonly string[], onLine: (line: string) => void): Promise<CommandResult> {
     const run = (signal: AbortSignal) => this.#run(command, signal, onLine);
     const isFrozen = () => this.#context.leaseHolds?.() === false;
-    const patience = patienceWith(this.#config, this.#context, STALL_PATIENCE);
-    return whileWorking(this.#config.device, this.#signal, run, patience, isFrozen);
+    const patience = stallTimeoutOf(this.#config, this.#context, STALL_TIMEOUT_MS);
+    return withStallTimeout(this.#config.device, this.#signal, run, patience, isFrozen);
   }
 
   async #run(

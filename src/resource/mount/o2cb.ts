@@ -4,7 +4,7 @@
  */
 import { HIGHEST_O2CB_NUMBER, O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
 import { runCommand } from "../process/child.ts";
-import { Lacking } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 import { locateProgram } from "../process/program.ts";
 import { mountTable } from "./mount_table.ts";
 
@@ -44,18 +44,18 @@ export function attributesOf(
 /** Rejects if this machine lacks the software for OCFS2, or uses it for another cluster. */
 export async function checkO2cb(signal: AbortSignal): Promise<void> {
   await locateProgram("mount.ocfs2", PATH).catch(() => {
-    throw new Lacking("cannot find mount.ocfs2. Install ocfs2-tools");
+    throw new MissingPrerequisite("cannot find mount.ocfs2. Install ocfs2-tools");
   });
   if (!await isLoaded()) {
     await run(["modprobe", "--dry-run", "--all", ...MODULES], signal).catch((error) => {
-      throw new Lacking(
+      throw new MissingPrerequisite(
         `the kernel has no OCFS2 support (${error.message}). Install a kernel that has the ocfs2 module`,
       );
     });
   }
   const foreign = (await foldersIn(`${CONFIGFS}/cluster`)).find((name) => name !== NAME);
   if (foreign === undefined) return;
-  throw new Lacking(
+  throw new MissingPrerequisite(
     `the o2cb cluster ${foreign} is active, and the kernel supports only one. Unmount its file ` +
       'systems, and run "systemctl disable --now o2cb"',
   );
@@ -65,7 +65,7 @@ export async function checkO2cb(signal: AbortSignal): Promise<void> {
 export async function checkO2cbFree(config: O2cbConfig, self: string): Promise<void> {
   const regions = await heartbeats();
   if (regions.length === 0 || await hasAttributes(attributesOf(config, self))) return;
-  throw new Lacking(
+  throw new MissingPrerequisite(
     `${regions[0]!.device} is mounted with different [ocfs2] settings. Stop all groups that ` +
       `mount OCFS2 on ${self}, and start them again`,
   );
@@ -87,7 +87,9 @@ async function configure(config: O2cbConfig, self: string, signal: AbortSignal):
   if (!await isLoaded()) await run(["modprobe", "--all", ...MODULES], signal);
   await mountOnce("configfs", CONFIGFS, signal);
   await Deno.writeTextFile(STACK, "o2cb").catch(() => {
-    throw new Lacking("an OCFS2 file system is mounted with a different cluster stack. Unmount it");
+    throw new MissingPrerequisite(
+      "an OCFS2 file system is mounted with a different cluster stack. Unmount it",
+    );
   });
   await checkO2cbFree(config, self);
   const attributes = attributesOf(config, self);

@@ -3,13 +3,13 @@ import { O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
 import type { MountResource } from "../../config/types.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
-import { Lacking } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 import { MountKind } from "./mount.ts";
 import { checkO2cb, checkO2cbFree, configureO2cb, heartbeatsOf, stopHeartbeats } from "./o2cb.ts";
 import type { Earlier } from "../preflight.ts";
 
 /** How long a helper program may take, in milliseconds. */
-const PATIENCE = 20_000;
+const TIMEOUT_MS = 20_000;
 
 /** An ordinary mount that configures o2cb first, and leaves no disk heartbeat running afterwards. */
 export class Ocfs2MountKind extends MountKind {
@@ -45,12 +45,12 @@ export class Ocfs2MountKind extends MountKind {
 
   override async ready(): Promise<void> {
     await super.ready();
-    await withTimeout(PATIENCE, checkO2cb);
+    await withTimeout(TIMEOUT_MS, checkO2cb);
     await checkO2cbFree(this.#settings, this.#node);
     // A new mount would share the old heartbeat, which the other nodes cannot see.
     const [old] = await heartbeatsOf(this.#volume, this.#device());
     if (old === undefined) return;
-    throw new Lacking(
+    throw new MissingPrerequisite(
       `an earlier OCFS2 mount is still using ${old.device}. If that device is disconnected, ` +
         `o2cb is about to reset ${this.#node}`,
     );
@@ -68,13 +68,16 @@ export class Ocfs2MountKind extends MountKind {
   }
 
   #stopHeartbeats(): Promise<void> {
-    return withTimeout(PATIENCE, (signal) => stopHeartbeats(this.#volume, this.#device(), signal));
+    return withTimeout(
+      TIMEOUT_MS,
+      (signal) => stopHeartbeats(this.#volume, this.#device(), signal),
+    );
   }
 }
 
 /** The findings of `check --host` for a mount of OCFS2. */
 export async function ocfs2Findings(): Promise<string[]> {
-  await withTimeout(PATIENCE, checkO2cb);
+  await withTimeout(TIMEOUT_MS, checkO2cb);
   const isOff = async (name: string) =>
     (await Deno.readTextFile(`/proc/sys/kernel/${name}`)).trim() === "0";
   return !await isOff("panic") && !await isOff("panic_on_oops") ? [] : [

@@ -6,18 +6,18 @@ import { deviceNumber } from "./mount_table.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
 /** A disk counts as stalled after this many milliseconds without progress. */
-const STALL_PATIENCE = 30_000;
+const STALL_TIMEOUT_MS = 30_000;
 /** The number of times that progress is sampled within the stall timeout. */
-const LOOKS = 10;
+const SAMPLES = 10;
 
 /**
  * The stall timeout for a mount's disk. A volume may need longer, because it pauses while waiting
  * for an unresponsive replica.
  */
-export function patienceWith(
+export function stallTimeoutOf(
   { volume, ocfs2 }: Pick<MountResource, "volume" | "ocfs2">,
   context: Pick<ResourceContext, "volumes">,
-  least = STALL_PATIENCE,
+  least = STALL_TIMEOUT_MS,
 ): number {
   if (volume === undefined) return least;
   return Math.max(least, context.volumes(volume).replicaWait ?? 0, ocfs2?.deadAfter ?? 0);
@@ -27,11 +27,11 @@ export function patienceWith(
  * Runs `action` with a signal that is also aborted if the block device makes no progress for
  * `patience` milliseconds. The timer restarts whenever `isExcused` is true.
  */
-export async function whileWorking<T>(
+export async function withStallTimeout<T>(
   device: string,
   signal: AbortSignal,
   action: (signal: AbortSignal) => Promise<T>,
-  patience = STALL_PATIENCE,
+  patience = STALL_TIMEOUT_MS,
   isExcused = () => false,
 ): Promise<T> {
   const statistics = await Deno.stat(device)
@@ -44,7 +44,7 @@ export async function whileWorking<T>(
     if (now !== moved || isExcused()) since = runningMs();
     moved = now;
     if (runningMs() - since >= patience) stalled.abort("its disk is making no progress");
-  }, patience / LOOKS);
+  }, patience / SAMPLES);
   try {
     return await action(AbortSignal.any([signal, stalled.signal]));
   } finally {

@@ -1,7 +1,7 @@
 /** Looks up the account that a process runs under. */
 
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
-import { Lacking } from "./lacking.ts";
+import { MissingPrerequisite } from "./lacking.ts";
 import { locateProgram } from "./program.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 
@@ -21,7 +21,9 @@ export async function findAccount(user: string): Promise<Account> {
   if (local !== undefined) return local;
   const named = parsePasswd(await ask("getent", "passwd", user), user);
   if (named !== undefined) return named;
-  throw new Lacking(`user ${user} does not exist. Create the user or change the user setting`);
+  throw new MissingPrerequisite(
+    `user ${user} does not exist. Create the user or change the user setting`,
+  );
 }
 
 /**
@@ -49,7 +51,9 @@ export async function findGroup(group: string): Promise<number> {
   const gid = numberIn(await Deno.readTextFile("/etc/group")) ??
     numberIn(await ask("getent", "group", group));
   if (gid !== undefined && /^\d+$/.test(gid)) return Number(gid);
-  throw new Lacking(`group ${group} does not exist. Create the group or change the group setting`);
+  throw new MissingPrerequisite(
+    `group ${group} does not exist. Create the group or change the group setting`,
+  );
 }
 
 /**

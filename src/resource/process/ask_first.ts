@@ -7,13 +7,13 @@ import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext } from "../kind.ts";
-import { endMarked } from "./marked.ts";
+import { killMarked } from "./marked.ts";
 import { StartMark } from "./start_mark.ts";
 
 /** The operations with which a service is checked, cleaned up and started. */
 export interface Steps {
   /** Checks the service's status. Undefined if it has no trustworthy status. */
-  readonly look: ((signal: AbortSignal) => Promise<Health>) | undefined;
+  readonly checkStatus: ((signal: AbortSignal) => Promise<Health>) | undefined;
   /**
    * Stops any remains of the service. `own` means that this or a previous agent process started it.
    */
@@ -22,7 +22,7 @@ export interface Steps {
 }
 
 /** Tracks the starts and stops of one service across all agent processes since the boot. */
-export class AskFirst {
+export class ProbedStart {
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
   readonly #begun: StartMark;
@@ -53,34 +53,34 @@ export class AskFirst {
   async start(steps: Steps, signal: AbortSignal): Promise<boolean> {
     const { id } = this.#config;
     const { log, instance } = this.#context;
-    const { state, dead, reason } = await this.#ask(steps, signal);
+    const { state, dead, reason } = await this.#probe(steps, signal);
     const own = this.isOpen;
     // Do not trust "dead" for a service that no agent started, because test and pgrep also exit
     // with 1 for "no".
     if (state === "failed" && (own || dead !== true)) {
       log("info", `${id} may be running and is stopped before it is started: ${reason}`);
       // The script of the interrupted start or stop may still be running.
-      if (this.#last === "cut" && instance !== undefined) await endMarked(id, instance);
+      if (this.#last === "cut" && instance !== undefined) await killMarked(id, instance);
       await steps.clear(own);
     }
     if (state === "running") log("info", `${id} is already running and is not started again`);
     else {
-      this.#note("begun");
+      this.#record("begun");
       await steps.start();
     }
-    this.#note("done");
+    this.#record("done");
     return state === "running";
   }
 
   /** Runs `stop`, and records that the service is stopped if it succeeds. */
   async stop<T>(stop: () => Promise<T>): Promise<T> {
-    if (this.#last === "done") this.#note("begun");
+    if (this.#last === "done") this.#record("begun");
     const result = await stop();
-    this.#note("none");
+    this.#record("none");
     return result;
   }
 
-  async #ask({ look }: Steps, signal: AbortSignal): Promise<Health> {
+  async #probe({ checkStatus: look }: Steps, signal: AbortSignal): Promise<Health> {
     if (this.#last === "cut" || this.#last === "begun" && look === undefined) {
       return { state: "failed", reason: "an earlier start or stop did not finish" };
     }
@@ -94,7 +94,7 @@ export class AskFirst {
     }
   }
 
-  #note(last: "none" | "begun" | "done"): void {
+  #record(last: "none" | "begun" | "done"): void {
     const started = { epoch: this.#context.epoch?.() ?? 0, seen: [] };
     this.#last = last;
     this.#done.write(last === "done" ? started : null);

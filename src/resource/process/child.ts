@@ -21,14 +21,14 @@ import type { Enclosure } from "../reach.ts";
 import { launcherProgram } from "./launcher.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
-import { endGroup, LOOK_INTERVAL } from "./process_group.ts";
+import { endGroup, POLL_MS } from "./process_group.ts";
 import { Missing } from "./program.ts";
 import { programOf, type Reaped } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
 /** How long output is waited for after the child ended, in milliseconds. */
-const OUTPUT_PATIENCE = 200;
+const OUTPUT_TIMEOUT_MS = 200;
 
 /**
  * Keeps pam_systemd from opening a login session when a start runs "su -" or "runuser -". logind
@@ -74,7 +74,7 @@ export interface ChildOptions {
 export type Output = "stdout" | "stderr";
 
 /** A source of a child's output. */
-type Voice = Pick<Outlet, "lastLine" | "drained">;
+type OutputSource = Pick<Outlet, "lastLine" | "drained">;
 
 /** The running children of this agent process, by pid. Only the runtime may reap them. */
 const started = new Map<number, Child>();
@@ -87,16 +87,16 @@ export class Child {
   readonly pid: number;
   /** Undefined if the child exited before its identity could be read. */
   readonly identity: ProcessIdentity | undefined;
-  readonly #voices: readonly Voice[];
+  readonly #sources: readonly OutputSource[];
   /** Whether the process group is empty. From then on, its id may be reused. */
   #gone = false;
   #leftNothing = false;
 
   /** Use {@linkcode Child.spawn} or {@linkcode Child.adopt}. */
-  private constructor(pid: number, end: Promise<CommandResult>, voices: readonly Voice[]) {
+  private constructor(pid: number, end: Promise<CommandResult>, sources: readonly OutputSource[]) {
     this.pid = pid;
     this.identity = identityOf(pid);
-    this.#voices = voices;
+    this.#sources = sources;
     this.exited = end.finally(() => {
       if (started.get(pid) === this) started.delete(pid);
       this.#gone ||= isGroupGone(pid);
@@ -133,7 +133,7 @@ export class Child {
 
   /** The last line of the child's output. */
   get lastLine(): string {
-    return this.#voices.find(({ lastLine }) => lastLine !== "")?.lastLine ?? "";
+    return this.#sources.find(({ lastLine }) => lastLine !== "")?.lastLine ?? "";
   }
 
   /** Whether its reaper has reported that it and all of its descendants have exited. */
@@ -170,7 +170,7 @@ export class Child {
       // The child's own exit is notified, but its descendants must be polled. Listing them takes
       // milliseconds, so it is skipped while the leader is running.
       const look = new AbortController();
-      const waits = [pause(LOOK_INTERVAL, AbortSignal.any([signal, look.signal]))];
+      const waits = [pause(POLL_MS, AbortSignal.any([signal, look.signal]))];
       if (told !== null) waits.push(told.then(() => void (told = null)));
       await Promise.race(waits);
       look.abort();
@@ -191,7 +191,7 @@ export class Child {
 
   /** Resolves when all of its output has been read. */
   async drained(): Promise<void> {
-    await Promise.all(this.#voices.map((voice) => voice.drained()));
+    await Promise.all(this.#sources.map((source) => source.drained()));
   }
 
   /**
@@ -199,7 +199,7 @@ export class Child {
    * pipes open indefinitely.
    */
   async outputEnded(): Promise<void> {
-    await waitAtMost(OUTPUT_PATIENCE, this.drained());
+    await waitAtMost(OUTPUT_TIMEOUT_MS, this.drained());
   }
 }
 
@@ -297,13 +297,13 @@ function resultOf(end: ProcessEnd): CommandResult {
   return { code: 128 + end.signal, text: `was terminated by ${name}` };
 }
 
-function listenTo(process: Deno.ChildProcess, { onLine, longestLine }: ChildOptions): Voice {
-  const voice = { lastLine: "", drained: async () => void await ended };
+function listenTo(process: Deno.ChildProcess, { onLine, longestLine }: ChildOptions): OutputSource {
+  const source = { lastLine: "", drained: async () => void await ended };
   const read = (from: Output) =>
-    forEachLine(process[from], (line) => onLine(voice.lastLine = line, from), longestLine);
+    forEachLine(process[from], (line) => onLine(source.lastLine = line, from), longestLine);
   const ended: Promise<unknown> = Promise.all([read("stdout"), read("stderr")])
     .catch((error) => onLine(`cannot read its output any more: ${error}`, "stderr"));
-  return voice;
+  return source;
 }
 
 /** How a command ended. */

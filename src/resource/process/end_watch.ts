@@ -14,17 +14,17 @@ const INTERVAL = 200;
  * The maximum number of consecutive extra health checks that report "running" but name no live
  * process.
  */
-const DOUBTS = 10;
+const MAX_EXTRA_CHECKS = 10;
 
 /** Runs a health check as soon as a resource's main process exits, and reports a failure. */
-export class EndWatch {
+export class ExitWatch {
   readonly #kind: ResourceKind;
   readonly #config: ResourceBase;
   readonly #context: ResourceContext;
   /** Exists from a start until the next stop, which aborts it. */
   #life: AbortController | null = null;
   #timer: ReturnType<typeof setInterval> | undefined;
-  #doubts = 0;
+  #extraChecks = 0;
 
   constructor(kind: ResourceKind, config: ResourceBase, context: ResourceContext) {
     this.#kind = kind;
@@ -39,7 +39,7 @@ export class EndWatch {
     this.end();
     if (this.#config.monitorInterval === 0) return;
     this.#life = new AbortController();
-    this.#doubts = 0;
+    this.#extraChecks = 0;
     this.follow(...pids);
   }
 
@@ -53,9 +53,9 @@ export class EndWatch {
     if (life === undefined || !pids.some((pid) => pid > 0)) return;
     const mains = pids.map((pid) => identityOf(pid));
     const lives = () => mains.every((main) => main !== undefined && isRunning(main));
-    this.#doubts = lives() ? 0 : this.#doubts + 1;
-    if (this.#doubts > DOUBTS) return;
-    this.#timer = setInterval(() => lives() || this.#ask(life), INTERVAL);
+    this.#extraChecks = lives() ? 0 : this.#extraChecks + 1;
+    if (this.#extraChecks > MAX_EXTRA_CHECKS) return;
+    this.#timer = setInterval(() => lives() || this.#check(life), INTERVAL);
     Deno.unrefTimer(this.#timer);
   }
 
@@ -67,7 +67,7 @@ export class EndWatch {
   }
 
   /** Runs an extra health check. If it throws or times out, the next regular check decides. */
-  async #ask(life: AbortSignal): Promise<void> {
+  async #check(life: AbortSignal): Promise<void> {
     clearInterval(this.#timer);
     const monitor = (limit: AbortSignal) => this.#kind.monitor(AbortSignal.any([life, limit]));
     const health = await withTimeout(this.#config.monitorTimeout, monitor).catch(() => null);

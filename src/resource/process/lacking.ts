@@ -11,8 +11,8 @@ import { isAbsence } from "./program.ts";
  * The error of a start that is missing a prerequisite, such as an interface, a device or an answer
  * from the name service.
  */
-export class Lacking extends Error {
-  override readonly name = "Lacking";
+export class MissingPrerequisite extends Error {
+  override readonly name = "MissingPrerequisite";
 }
 
 /**
@@ -21,17 +21,17 @@ export class Lacking extends Error {
  */
 const PAUSES = { first: 1_000, looks: 60, later: 10_000 } as const;
 /** The timeout of one check, in milliseconds. */
-const PATIENCE = 5_000;
+const TIMEOUT_MS = 5_000;
 
 /** Tracks the resources of a group whose last start failed because of a missing prerequisite. */
-export class Lacks {
+export class PrerequisiteWatch {
   readonly #lacking = new Set<ResourceKind>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #watch = 0;
 
   /** Records the result of a start. `error` is null on success. */
   started(resource: ResourceKind, error: unknown): void {
-    const lacks = error instanceof Lacking || isAbsence(error);
+    const lacks = error instanceof MissingPrerequisite || isAbsence(error);
     if (lacks && resource.ready !== undefined) this.#lacking.add(resource);
     else this.#lacking.delete(resource);
   }
@@ -77,7 +77,7 @@ export class Lacks {
   async #isThere(): Promise<boolean> {
     try {
       for (const resource of this.#lacking) {
-        await withTimeout(PATIENCE, (signal) => resource.ready!(signal));
+        await withTimeout(TIMEOUT_MS, (signal) => resource.ready!(signal));
       }
       return true;
     } catch {

@@ -9,7 +9,7 @@ import { pause, withTimeout } from "../../os/process/timers.ts";
 import { inTurn, shared } from "../../os/process/turns.ts";
 import type { ResourceContext } from "../kind.ts";
 import { launcherProgram } from "./launcher.ts";
-import { endAll, LOOK_INTERVAL } from "./process_group.ts";
+import { endAll, POLL_MS } from "./process_group.ts";
 import { isReaper } from "./reaper.ts";
 import { type Surveyed, surveyProcesses } from "./survey.ts";
 
@@ -25,7 +25,7 @@ const EXIT_GRACE = 1_000;
  */
 const SCRIPT_SHARE = 0.5;
 /** The number of surveys in one search is limited, because a reaper may be keeping only a zombie. */
-const MOST_SURVEYS = 3;
+const MAX_SURVEYS = 3;
 
 /**
  * Returns an id for an agent, based on its state directory. It includes the inode, because an agent
@@ -91,7 +91,7 @@ export async function serviceProcesses(
       return { found, services: found.filter((each) => !isReaper(each.pid) && isRunning(each)) };
     });
     // If only a reaper is left, a process may have forked and exited since the survey.
-    if (services.length > 0 || round === MOST_SURVEYS || !found.some(isRunning)) return services;
+    if (services.length > 0 || round === MAX_SURVEYS || !found.some(isRunning)) return services;
   }
 }
 
@@ -99,7 +99,7 @@ export async function serviceProcesses(
  * Kills the marked processes of a resource and their descendants, and returns their pids. Rejects
  * if one survives.
  */
-export function endMarked(
+export function killMarked(
   id: string,
   instance: string,
 ): Promise<number[]> {
@@ -124,7 +124,7 @@ async function killFound(find: Find): Promise<number[]> {
  * Sends `stopSignal` to a resource's processes and waits for them to exit. Returns the pids that
  * are still running when `signal` is aborted.
  */
-export async function askMarked(
+export async function signalMarked(
   id: string,
   instance: string,
   stopSignal: number,
@@ -182,7 +182,7 @@ async function survivorsOf(
 ): Promise<ProcessIdentity[]> {
   let left = processes.filter(isRunning);
   while (left.length > 0 && !signal.aborted) {
-    await pause(LOOK_INTERVAL, signal);
+    await pause(POLL_MS, signal);
     left = left.filter(isRunning);
   }
   return left;
@@ -206,7 +206,7 @@ export async function stopOrKill(
     );
     return false;
   } catch (error) {
-    const pids = instance === undefined ? [] : await endMarked(id, instance);
+    const pids = instance === undefined ? [] : await killMarked(id, instance);
     if (pids.length === 0) throw error;
     const why = errorMessage(error);
     log("warning", `${id}: ${why}. Sent SIGKILL to pid ${pids.join(", ")}`);

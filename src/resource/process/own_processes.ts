@@ -61,7 +61,7 @@ export class OwnProcesses {
   started(): void {
     this.#isSettled = false;
     this.#seen = this.#seen.then((earlier) => earlier.filter(isRunning));
-    this.#look();
+    this.#scan();
   }
 
   /**
@@ -71,7 +71,7 @@ export class OwnProcesses {
   runs(): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
-    this.#look();
+    this.#scan();
   }
 
   /** Whether processes of the service were seen, and all of them have exited. */
@@ -80,7 +80,7 @@ export class OwnProcesses {
     return seen.length > 0 && !seen.some(isRunning) && (await this.#find("any")).length === 0;
   }
 
-  #look(): void {
+  #scan(): void {
     const found = this.#find(this.#origin).catch(() => []);
     this.#seen = Promise.all([this.#seen, found]).then((all) => {
       const seen = all.flat();

@@ -9,7 +9,7 @@ import { fileNameOf } from "./output/file_name.ts";
  * exited. Even an empty file shows that something may be running, in case the agent died before it
  * knew the pid or the disk was full.
  */
-export class PidNote {
+export class PidFile {
   readonly #path: string | undefined;
 
   constructor(id: string, { runtimeDir, group }: ResourceContext) {

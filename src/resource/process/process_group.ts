@@ -5,11 +5,11 @@ import { runningMs } from "../../os/process/running_time.ts";
 import { pause } from "../../os/process/timers.ts";
 
 /** The interval at which exiting processes are polled, in milliseconds. */
-export const LOOK_INTERVAL = 20;
+export const POLL_MS = 20;
 /**
  * Milliseconds for SIGKILL to take effect. A process that takes longer is in uninterruptible I/O.
  */
-export const KILL_PATIENCE = 4_000;
+export const KILL_TIMEOUT_MS = 4_000;
 
 /** Sends SIGKILL to a process group, and waits until it is empty. Rejects if a process survives. */
 export function endGroup(group: number): Promise<void> {
@@ -24,7 +24,7 @@ export async function endAll<T>(
   left: () => readonly T[] | Promise<readonly T[]>,
   kill: (members: readonly T[]) => void,
   pidOf: (member: T) => number,
-  patience = KILL_PATIENCE,
+  patience = KILL_TIMEOUT_MS,
 ): Promise<void> {
   let end = Infinity;
   for (let members = await left(); members.length > 0; members = await left()) {
@@ -37,6 +37,6 @@ export async function endAll<T>(
     kill(members);
     // The time counts from the first signal, because the search before it may have been slow.
     end = Math.min(end, runningMs() + patience);
-    await pause(LOOK_INTERVAL);
+    await pause(POLL_MS);
   }
 }

@@ -21,7 +21,7 @@ const LEAD_INTERVALS = { first: 1, most: 64 } as const;
  * Milliseconds for a program to become the leader of its process group, which is slow on a busy
  * machine.
  */
-const LEAD_PATIENCE = 30_000;
+const LEAD_TIMEOUT_MS = 30_000;
 
 /** Path of setsid(1); null: this system has none. */
 export const SETSID = (() => {
@@ -54,11 +54,13 @@ export async function startSession(
   const command = { ...options, args: [...before, program, ...args] };
   const process = await inTurn(() => spawn(setsid, command));
   endAsAnyOther(process.pid);
-  const limit = runningMs() + LEAD_PATIENCE;
+  const limit = runningMs() + LEAD_TIMEOUT_MS;
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {
     if (runningMs() > limit) {
       process.kill("SIGKILL");
-      throw new Error(`${setsid} did not create a process group within ${LEAD_PATIENCE / 1000} s`);
+      throw new Error(
+        `${setsid} did not create a process group within ${LEAD_TIMEOUT_MS / 1000} s`,
+      );
     }
     await pause(interval);
     interval = Math.min(2 * interval, LEAD_INTERVALS.most);

@@ -6,7 +6,7 @@ import type { GroupRecord, Note } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { runsPrograms } from "../guard/guarded_start.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
-import { Lacks } from "../process/lacking.ts";
+import { PrerequisiteWatch } from "../process/lacking.ts";
 import { createResource, forRunner } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {
@@ -19,7 +19,7 @@ import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
-import { readOn } from "../process/output/outlet.ts";
+import { resumeReading } from "../process/output/outlet.ts";
 import { perform, type Performer } from "./perform.ts";
 import { StopRetry } from "./stop_retry.ts";
 import { providesVolume } from "../../config/constraints/shared.ts";
@@ -49,7 +49,7 @@ export class GroupRunner {
   #adopts = false;
   readonly #runner: Runner;
   readonly #running = new Map<number, Running>();
-  readonly #lacks = new Lacks();
+  readonly #prerequisites = new PrerequisiteWatch();
   readonly #queue: RunnerEvent[] = [];
   #handling = false;
   #closed = false;
@@ -62,7 +62,7 @@ export class GroupRunner {
    */
   #sweeping: Promise<boolean> | null = null;
   /** Whether the cluster is in maintenance mode. */
-  #held = false;
+  #inMaintenance = false;
   /** Other nodes are searching for stray copies of the group. */
   #deferred = false;
   /** Whether the group has been started and not stopped since. */
@@ -93,7 +93,7 @@ export class GroupRunner {
    */
   start(record: GroupRecord, options: StartOptions = {}): void {
     this.#wanted = true;
-    this.#lacks.forget();
+    this.#prerequisites.forget();
     this.#startEpoch = record.epoch;
     this.#adopts = options.adopts ?? false;
     if (this.#adopts) {
@@ -115,7 +115,7 @@ export class GroupRunner {
     const from = changed ?? config.resources.length;
     const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
     this.#next = { config, resources };
-    this.#lacks.retain(resources);
+    this.#prerequisites.retain(resources);
     this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
   }
 
@@ -159,7 +159,7 @@ export class GroupRunner {
         devices.then(() => stopStrays(all, instance)),
       ]);
     const { guard } = this.#context;
-    guard?.disinherit();
+    guard?.forbidAdoption();
     const sweeps = begins.then((begins) => begins ? guard?.sweep(sweep) ?? sweep() : []);
     this.#feed({ type: "hold", on: true });
     this.#sweeping = sweeps.then((swept) => {
@@ -195,7 +195,7 @@ export class GroupRunner {
   retryStop(): void {
     this.#retry.cancel();
     if (this.#wanted || !this.#runner.states().includes("unclean")) return;
-    if (this.#held) return this.#retryLater();
+    if (this.#inMaintenance) return this.#retryLater();
     this.#retrying = true;
     this.#feed({ type: "stop", forced: true });
   }
@@ -211,9 +211,9 @@ export class GroupRunner {
   }
 
   /** Turns maintenance mode on or off. */
-  hold(on: boolean): void {
-    this.#held = on;
-    this.#context.guard?.hold(on);
+  setMaintenance(on: boolean): void {
+    this.#inMaintenance = on;
+    this.#context.guard?.setMaintenance(on);
     this.#feedHold();
   }
 
@@ -250,7 +250,7 @@ export class GroupRunner {
   /** Cancels the timers and the operations in progress, without stopping any resource. */
   close(): void {
     this.#closed = true;
-    this.#lacks.forget();
+    this.#prerequisites.forget();
     clearTimeout(this.#timer);
     this.#retry.cancel();
     for (const { controller } of this.#running.values()) {
@@ -286,7 +286,10 @@ export class GroupRunner {
   }
 
   #feedHold(): void {
-    this.#feed({ type: "hold", on: this.#held || this.#deferred || this.#sweeping !== null });
+    this.#feed({
+      type: "hold",
+      on: this.#inMaintenance || this.#deferred || this.#sweeping !== null,
+    });
   }
 
   #setTimer(): void {
@@ -314,15 +317,18 @@ export class GroupRunner {
         this.#adopts = false;
         return this.#callbacks.started(this.#startEpoch);
       case "startFailed":
-        return this.#callbacks.startFailed(this.#startEpoch, this.#awaitMend(effect.reason));
+        return this.#callbacks.startFailed(
+          this.#startEpoch,
+          this.#watchPrerequisites(effect.reason),
+        );
       case "stopped":
-        return this.#tellStopped(this.#stopEpoch, effect.clean);
+        return this.#reportStopped(this.#stopEpoch, effect.clean);
       case "failed":
-        return this.#callbacks.failed(this.#awaitMend(effect.reason));
+        return this.#callbacks.failed(this.#watchPrerequisites(effect.reason));
       case "note": {
         const { level, rule, text } = effect;
         // Outside maintenance the hold is short, and the restart after it reports the failure.
-        if (rule === "failed-held" && !this.#held) return;
+        if (rule === "failed-held" && !this.#inMaintenance) return;
         return this.#note(level, rule, text, effect.resource);
       }
     }
@@ -336,7 +342,7 @@ export class GroupRunner {
       resource: this.#resources[resource]!,
       config,
       guard: runsPrograms(config) ? this.#context.guard : undefined,
-      lacks: this.#lacks,
+      lacks: this.#prerequisites,
       onlyAdopts: left === true && !providesVolume(config.kind),
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
       extend: (milliseconds) => this.#feed({ type: "stalled", operation, milliseconds }),
@@ -347,8 +353,8 @@ export class GroupRunner {
   }
 
   /** Starts polling for any missing prerequisite, and returns the failure message for the group. */
-  #awaitMend(reason: string): string {
-    const isAwaited = this.#lacks.watch(() => this.isIdle, () => this.#callbacks.mended());
+  #watchPrerequisites(reason: string): string {
+    const isAwaited = this.#prerequisites.watch(() => this.isIdle, () => this.#callbacks.mended());
     return isAwaited
       ? `${reason}. ${this.#context.node} can run the group again as soon as this is fixed`
       : reason;
@@ -358,7 +364,7 @@ export class GroupRunner {
    * Reports the stop once any sweep has finished too, because another node may then start the
    * group.
    */
-  #tellStopped(epoch: number, clean: boolean): void {
+  #reportStopped(epoch: number, clean: boolean): void {
     const { stopped } = this.#callbacks;
     this.#context.guard?.stopped(clean);
     if (this.#runner.states().includes("unclean")) this.#retryLater();
@@ -389,7 +395,7 @@ export class GroupRunner {
   #createFrom(config: GroupConfig, from: number): ResourceKind[] {
     return config.resources.slice(from).map((resource, nth) => {
       const context = this.#contextOf(config, from + nth);
-      readOn(context, resource.id);
+      resumeReading(context, resource.id);
       return this.#create(resource, context);
     });
   }

@@ -4,7 +4,7 @@ import type { ResourceBase } from "../../config/types.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import { startGuarded } from "../guard/guarded_start.ts";
 import type { ResourceKind } from "../kind.ts";
-import type { Lacks } from "../process/lacking.ts";
+import type { PrerequisiteWatch } from "../process/lacking.ts";
 import { watchStalls } from "../systemd/stalls.ts";
 import type { Action, Finished } from "./runner_types.ts";
 
@@ -14,7 +14,7 @@ export interface Performer {
   readonly config: ResourceBase;
   /** Undefined if the resource runs no programs or the group has no guard. */
   readonly guard: GroupGuard | undefined;
-  readonly lacks: Lacks;
+  readonly lacks: PrerequisiteWatch;
   /** Whether a start may only adopt a running resource, and must fail if it is not running. */
   readonly onlyAdopts: boolean;
   /** Called when a start may have failed because the group was frozen. */
@@ -37,7 +37,7 @@ export async function perform(
     switch (action) {
       case "start":
         if (onlyAdopts) {
-          const found = await look(resource, signal);
+          const found = await checkHealth(resource, signal);
           if (found.failure !== undefined) return found;
         }
         await (guard ? startGuarded(guard, resource, signal, excuse) : resource.start(signal));
@@ -50,7 +50,7 @@ export async function perform(
         return { unclean: !clean };
       }
       case "monitor":
-        return await look(resource, signal);
+        return await checkHealth(resource, signal);
     }
   } catch (error) {
     if (action === "start") lacks.started(resource, error);
@@ -58,7 +58,7 @@ export async function perform(
   }
 }
 
-async function look(resource: ResourceKind, signal: AbortSignal): Promise<Finished> {
+async function checkHealth(resource: ResourceKind, signal: AbortSignal): Promise<Finished> {
   const { state, reason, hard = false, caveat } = await resource.monitor(signal);
   if (state === "running") return { ...(caveat && { caveat }) };
   return { failure: reason ?? `it is ${state}`, hard };

@@ -47,7 +47,7 @@ export class Runner {
   /** While this is set, no resource is started or restarted, but health checks continue. */
   #held = false;
   /** A start request that arrived during a stop, and is handled after it. */
-  #again: Start | null = null;
+  #queuedStart: Start | null = null;
   /** The indices of the resources to start, or null for all. */
   #only: readonly number[] | null = null;
   /** The resources from this index onwards must all stop before any resource starts. */
@@ -131,7 +131,7 @@ export class Runner {
 
   #handleStart(start: Start): void {
     if (this.#stopping) {
-      this.#again = start;
+      this.#queuedStart = start;
       return;
     }
     if (this.#goal === "up" && !this.#halted) {
@@ -156,7 +156,7 @@ export class Runner {
   }
 
   #handleStop(now: number, forced: boolean): void {
-    this.#again = null;
+    this.#queuedStart = null;
     if (!this.#stopping) {
       this.#stopping = true;
       this.#clean = true;
@@ -449,9 +449,9 @@ export class Runner {
     this.#suspended = false;
     this.#do.add({ type: "stopped", clean: this.#clean });
     for (const slot of this.#slots) slot.pending = null;
-    const again = this.#again;
+    const again = this.#queuedStart;
     if (again === null) return;
-    this.#again = null;
+    this.#queuedStart = null;
     this.#handleStart(again);
     this.#advance(now);
   }

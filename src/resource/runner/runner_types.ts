@@ -7,13 +7,13 @@ import type { Caveat } from "../caveat.ts";
 /** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */
 export const ABORT_GRACE = 5_000;
 /** Pause before the second restart in place, in milliseconds; doubles with each further one. */
-export const BACKOFF_FIRST = 1_000;
+export const FIRST_BACKOFF_MS = 1_000;
 /** Longest pause before a restart in place, in milliseconds. */
-export const BACKOFF_MOST = 30_000;
+export const MAX_BACKOFF_MS = 30_000;
 
 /** The pause before the n-th restart in place, in milliseconds. */
 export function backoff(nth: number): number {
-  return nth === 1 ? 0 : Math.min(BACKOFF_FIRST * 2 ** (nth - 2), BACKOFF_MOST);
+  return nth === 1 ? 0 : Math.min(FIRST_BACKOFF_MS * 2 ** (nth - 2), MAX_BACKOFF_MS);
 }
 
 /** The properties of a resource that the state machine needs. */

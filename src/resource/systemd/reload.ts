@@ -10,7 +10,7 @@ import { type DropIn, dropInPath, dropInText, removeDropIn, writeUnitFile } from
 /** A removal is loaded after this delay, so that it delays no stop or restart. In milliseconds. */
 const REMOVAL_DELAY = 2_000;
 /** How long that reload may take, in milliseconds. */
-const RELOAD_PATIENCE = 120_000;
+const RELOAD_TIMEOUT_MS = 120_000;
 
 /** The last drop-in of each unit, which systemd may still have in memory after its removal. */
 const written = new Map<string, string>();
@@ -53,7 +53,7 @@ export function uninstallDropIns(units: Iterable<string>): void {
 async function loadRemovals(): Promise<void> {
   const units = [...removed];
   removed.clear();
-  await withTimeout(RELOAD_PATIENCE, async (signal) => {
+  await withTimeout(RELOAD_TIMEOUT_MS, async (signal) => {
     const needs = await showProperty("NeedDaemonReload", units, signal);
     if (needs.includes("yes")) await systemctl(["daemon-reload"], signal);
   }).catch(() => {});

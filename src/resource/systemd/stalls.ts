@@ -9,7 +9,7 @@ import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 /** The longest interval between two questions to systemd, in milliseconds. */
 const INTERVAL = 1_000;
 /** systemd gives up on its generators after this many milliseconds. A longer stall is a hang. */
-const LONGEST_STALL = 90_000;
+const MAX_STALL_MS = 90_000;
 
 /** Until it is disposed of, calls `extend` with the milliseconds that systemd has not answered. */
 export function watchStalls(timeout: number, extend: (milliseconds: number) => void): Disposable {
@@ -21,7 +21,7 @@ export function watchStalls(timeout: number, extend: (milliseconds: number) => v
       isAsking = true;
       systemctl(["show", "--property=Version"], done.signal).catch(() => {})
         .then(() => isAsking = false);
-    } else if ((granted += step) <= LONGEST_STALL) extend(step);
+    } else if ((granted += step) <= MAX_STALL_MS) extend(step);
   }, step);
   return {
     [Symbol.dispose]() {

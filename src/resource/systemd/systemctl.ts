@@ -4,9 +4,9 @@ import { pause, withTimeout } from "../../os/process/timers.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
 
 /** The timeout of an auxiliary query, in milliseconds. */
-const ASIDE_PATIENCE = 3_000;
+const QUERY_TIMEOUT_MS = 3_000;
 /** A list of units is one line, and must not be cut. */
-const LONGEST_LINE = 2 ** 22;
+const MAX_LINE_LENGTH = 2 ** 22;
 /** What systemctl reports during a daemon-reexec, on systemd's own socket or through D-Bus. */
 const DISCONNECTED =
   /Failed to connect to .*bus|Connection reset by peer|endpoint is not connected|Broken pipe|(recipient|peer) disconnected/;
@@ -111,7 +111,7 @@ export async function systemctl(
       title: command.join(" "),
       // The signal limits the wait. systemctl's own limit of 25 s is shorter than a slow reload.
       environment: { LC_ALL: "C.UTF-8", SYSTEMD_COLORS: "0", SYSTEMD_BUS_TIMEOUT: "1h" },
-      longestLine: LONGEST_LINE,
+      longestLine: MAX_LINE_LENGTH,
       onLine: (line) => lines.push(line),
     }, signal);
     // Users other than root depend on D-Bus, which may be missing permanently.
@@ -192,11 +192,11 @@ export function unitsIn(list: string): string[] {
 }
 
 /** The last line that the processes of a unit's last run left in the journal; empty where there is none. */
-export async function lastWords({ InvocationID }: UnitState): Promise<string> {
+export async function lastJournalLine({ InvocationID }: UnitState): Promise<string> {
   if (InvocationID === "") return "";
   let words = "";
   const match = `_SYSTEMD_INVOCATION_ID=${InvocationID}`;
-  await aside((signal) =>
+  await bestEffort((signal) =>
     runCommand({
       command: ["journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1", match],
       environment: { LC_ALL: "C.UTF-8" },
@@ -210,15 +210,15 @@ export async function lastWords({ InvocationID }: UnitState): Promise<string> {
 
 /** Cancels the pending job of a unit, if it has one. */
 export function cancelJob(unit: string): Promise<void> {
-  return aside(async (signal) => {
+  return bestEffort(async (signal) => {
     const { Job } = await showUnit(unit, signal);
     if (Number(Job) > 0) await systemctl(["cancel", Job], signal);
   });
 }
 
 /** Runs an auxiliary action with a short timeout, and ignores its failure. */
-async function aside(action: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
-  await withTimeout(ASIDE_PATIENCE, action).catch(() => {});
+async function bestEffort(action: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
+  await withTimeout(QUERY_TIMEOUT_MS, action).catch(() => {});
 }
 
 /** Whether this machine was booted with systemd, using the test of sd_booted(3). */

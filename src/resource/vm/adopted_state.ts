@@ -2,7 +2,7 @@
 import type { XmlElement } from "@rgrove/parse-xml";
 import type { VmResource } from "../../config/types.ts";
 import type { ResourceContext } from "../kind.ts";
-import { Lacking } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
 import { Archive, guestDirectory } from "./firmware/archive.ts";
 import { fileStore, type Store } from "./firmware/store.ts";
 import { contentText, hostFilesOf } from "./firmware_paths.ts";
@@ -69,7 +69,7 @@ export class AdoptedState {
     const fix = state
       ? "Start the group on that host once"
       : "Set state while it runs on that host";
-    return new Lacking(
+    return new MissingPrerequisite(
       `only ${origin}, where the guest was adopted, has its ${contentText(files)}. ${fix}, or ` +
         `remove <bascule:adopted> from ${xml} to boot with the state that ${node} has, which may ` +
         "be blank",

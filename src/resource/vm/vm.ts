@@ -11,10 +11,10 @@ import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Caveat } from "../caveat.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { isWithin } from "../mount/mount_table.ts";
-import { EndWatch } from "../process/end_watch.ts";
-import { question } from "../process/question.ts";
-import { Lacking } from "../process/lacking.ts";
-import { LOOK_INTERVAL } from "../process/process_group.ts";
+import { ExitWatch } from "../process/end_watch.ts";
+import { boundedQuery } from "../process/question.ts";
+import { MissingPrerequisite } from "../process/lacking.ts";
+import { POLL_MS } from "../process/process_group.ts";
 import { AdoptedState } from "./adopted_state.ts";
 import { type Audit, auditGuest } from "./audit.ts";
 import {
@@ -48,7 +48,7 @@ const FIRST_RESUME = 5_000;
 export class VmKind implements ResourceKind {
   readonly #config: VmResource;
   readonly #context: ResourceContext;
-  readonly #watch: EndWatch;
+  readonly #watch: ExitWatch;
   /** The state of the domain, or "" if libvirt fails or is slow, which is no reason for a reboot. */
   readonly #ask: () => Promise<string>;
   /** The process of the group's guest. Any other paused domain has stale memory, and is never resumed. */
@@ -70,13 +70,13 @@ export class VmKind implements ResourceKind {
   constructor(config: VmResource, context: ResourceContext) {
     this.#config = config;
     this.#context = context;
-    this.#watch = new EndWatch(this, config, context);
+    this.#watch = new ExitWatch(this, config, context);
     const tend = () =>
       withTimeout(config.monitorTimeout, (limit) => this.#tend(limit)).catch(() => "");
-    this.#ask = question(tend, "", config.monitorTimeout / 4);
+    this.#ask = boundedQuery(tend, "", config.monitorTimeout / 4);
     this.#firmware = new FirmwareKeeper(config, context);
     const compare = () => withTimeout(config.monitorTimeout, (limit) => this.#updateAudit(limit));
-    this.#compare = question(compare, undefined, config.monitorTimeout / 4);
+    this.#compare = boundedQuery(compare, undefined, config.monitorTimeout / 4);
   }
 
   inherit(): void {
@@ -213,13 +213,13 @@ export class VmKind implements ResourceKind {
     this.#refused = undefined;
     // At boot, the libvirt daemon may start later than the agent.
     await this.#checkHost(signal).catch((error) => {
-      throw signal.aborted ? error : new Lacking(error.message);
+      throw signal.aborted ? error : new MissingPrerequisite(error.message);
     });
     await checkDisks(this.#config, { ...this.#context, needsPools: true }, signal);
     await this.stop(signal, false);
     const definition = await definitionText(this.#config);
     const text = await this.#firmware.restore(definition, signal).catch((error) => {
-      if (error instanceof Lacking) this.#refused = definition;
+      if (error instanceof MissingPrerequisite) this.#refused = definition;
       throw error;
     });
     this.#isCreating = true;
@@ -277,7 +277,7 @@ export class VmKind implements ResourceKind {
   /** Returns when the guest has powered off, or cannot react to the power button. */
   async #shutDown(qemu: ProcessIdentity, signal: AbortSignal): Promise<void> {
     const { name } = this.#config;
-    for (let pressAt = 0; isRunning(qemu); await pause(LOOK_INTERVAL, signal)) {
+    for (let pressAt = 0; isRunning(qemu); await pause(POLL_MS, signal)) {
       if (signal.aborted) throw new Error("the guest has not shut down");
       if (runningMs() < pressAt) continue;
       pressAt = runningMs() + SHUTDOWN_INTERVAL;

@@ -2,7 +2,7 @@
  * The guards of a simulated machine. Resources outlive their agent process until its lease ends.
  */
 import { countRun, type RunHistory } from "../../cluster/groups/withdrawal.ts";
-import { CRASH_LOOP, PROVEN } from "../../resource/guard/crash_loop.ts";
+import { CRASH_LOOP, STABLE_AFTER_MS } from "../../resource/guard/crash_loop.ts";
 import type { Environment } from "../ground/environment.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Guest } from "./guests.ts";
@@ -170,7 +170,7 @@ export class Guards {
       if (cell.state !== "tended") continue;
       const { until = 0, kept = 0 } = this.#leases.get(group) ?? {};
       if (this.#held && until > now) this.#unleased.add(group);
-      const deaths = planned ? 0 : now - cell.since < PROVEN ? cell.deaths + 1 : 1;
+      const deaths = planned ? 0 : now - cell.since < STABLE_AFTER_MS ? cell.deaths + 1 : 1;
       const most = now + SOLE * world.options.deadtime;
       Object.assign(cell, { until: Math.min(until, most), kept, deaths, state: "left" });
     }

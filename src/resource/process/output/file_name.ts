@@ -3,13 +3,13 @@
 import { createHash } from "node:crypto";
 
 /** This length leaves room for prefixes and suffixes within the 255 bytes of a file name. */
-const LONGEST = 160;
+const MAX_LENGTH = 160;
 
 /** Encodes an id for use in a file name. The result is unique and contains no `/` or `+`. */
 export function fileNameOf(id: string): string {
   const name = encodeURIComponent(id).replaceAll("%3A", ":");
-  if (name.length <= LONGEST) return name;
-  return name.slice(0, LONGEST) + createHash("sha256").update(id).digest("hex").slice(0, 16);
+  if (name.length <= MAX_LENGTH) return name;
+  return name.slice(0, MAX_LENGTH) + createHash("sha256").update(id).digest("hex").slice(0, 16);
 }
 
 /**

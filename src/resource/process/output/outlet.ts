@@ -16,7 +16,7 @@ import { Lines, LINES_AT_ONCE } from "./lines.ts";
  * The maximum interval at which an idle pipe is polled, in milliseconds. A blocking read would
  * occupy one of the few threads for file I/O.
  */
-const LONGEST_REST = 200;
+const MAX_POLL_MS = 200;
 
 /** The location of a resource's output pipes. */
 export interface OutletPlace {
@@ -52,7 +52,7 @@ const buffer = new Uint8Array(16 * 1024);
  * Resumes reading the pipes that previous agent processes created for a resource, and returns all
  * its pipes. This is idempotent.
  */
-export function readOn(context: Context, id: string): Outlet[] {
+export function resumeReading(context: Context, id: string): Outlet[] {
   const place = outletsOf(context, id);
   if (place === undefined) return [];
   try {
@@ -107,22 +107,22 @@ export class Outlet {
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Set while the outlet is silent, and shares one timer with the other silent ones. */
   #stopResting: (() => void) | undefined;
-  #rest = 1;
+  #pollInterval = 1;
 
-  /** Use {@linkcode makeOutlet} or {@linkcode readOn}. */
+  /** Use {@linkcode makeOutlet} or {@linkcode resumeReading}. */
   constructor(path: string, onLine: (line: string) => void) {
     this.onLine = onLine;
     this.#path = path;
     this.#fifo = Fifo.open(path);
     beingRead.set(path, this);
-    this.#lookLater();
+    this.#schedulePoll();
   }
 
   /** Resolves when all output so far has been delivered, including an unterminated last line. */
   drained(): Promise<void> {
     if (beingRead.get(this.#path) !== this) return Promise.resolve();
     const { promise } = this.#drained ??= Promise.withResolvers();
-    this.#look();
+    this.#poll();
     return promise;
   }
 
@@ -137,7 +137,7 @@ export class Outlet {
     this.#drained?.resolve();
   }
 
-  #look(): void {
+  #poll(): void {
     clearTimeout(this.#timer);
     if (this.#waiting.length === 0) {
       const count = this.#fifo.read(buffer);
@@ -145,16 +145,16 @@ export class Outlet {
       this.#waiting = this.#lines.add(buffer.subarray(0, count));
     }
     this.#pass(this.#waiting.splice(0, LINES_AT_ONCE));
-    this.#rest = 1;
-    this.#lookLater();
+    this.#pollInterval = 1;
+    this.#schedulePoll();
   }
 
   #foundEmpty(isOver: boolean): void {
     if (isOver || this.#drained !== null) this.#pass(this.#lines.takeRest());
     this.#drained?.resolve();
     this.#drained = null;
-    this.#rest = Math.min(2 * this.#rest, LONGEST_REST);
-    if (!isOver) return this.#lookLater();
+    this.#pollInterval = Math.min(2 * this.#pollInterval, MAX_POLL_MS);
+    if (!isOver) return this.#schedulePoll();
     this.close();
     try {
       Deno.removeSync(this.#path);
@@ -167,14 +167,14 @@ export class Outlet {
     for (const line of lines) this.onLine(this.lastLine = line);
   }
 
-  #lookLater(): void {
-    if (this.#rest === LONGEST_REST) {
-      this.#stopResting ??= every(LONGEST_REST, () => this.#look());
+  #schedulePoll(): void {
+    if (this.#pollInterval === MAX_POLL_MS) {
+      this.#stopResting ??= every(MAX_POLL_MS, () => this.#poll());
       return;
     }
     this.#stopResting?.();
     this.#stopResting = undefined;
-    this.#timer = setTimeout(() => this.#look(), this.#rest);
+    this.#timer = setTimeout(() => this.#poll(), this.#pollInterval);
     if (this.#drained === null) Deno.unrefTimer(this.#timer);
   }
 }
