@@ -76,7 +76,7 @@ export interface ConfigHints {
   readonly inflates?: boolean;
   /**
    * Marks a reply to this agent, whose node is not in the configuration. See
-   * `agent/links/outsiders.ts`.
+   * `agent/links/unconfigured_nodes.ts`.
    */
   readonly outsider?: { readonly node: string; readonly incarnation: number };
 }

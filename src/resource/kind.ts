@@ -2,7 +2,7 @@
  * The interface that every kind of resource implements, and the context that a resource receives.
  */
 import type { Config, ResourceConfig } from "../config/types.ts";
-import type { ResourceGuard } from "./reach.ts";
+import type { ResourceGuard } from "./resource_guard.ts";
 import type { AddressRecord } from "./service_address.ts";
 import type { Caveat } from "./caveat.ts";
 

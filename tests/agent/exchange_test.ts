@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { fitReport } from "../../src/agent/exchange/message.ts";
 import { PACE, Session } from "../../src/agent/exchange/session.ts";
-import { SHORT_DATAGRAM } from "../../src/agent/links/pieces.ts";
+import { SHORT_DATAGRAM } from "../../src/agent/links/fragmentation.ts";
 import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import { caveatsOf, mergeLogs, sourceOf } from "../../src/status/timeline/merge.ts";
 import { KEPT, NodeLog } from "../../src/status/timeline/node_log.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Fragmenter, SHORT_DATAGRAM } from "../../src/agent/links/pieces.ts";
+import { Fragmenter, SHORT_DATAGRAM } from "../../src/agent/links/fragmentation.ts";
 
 const BEAT = 200;
 const SILENCE = 3 * BEAT;

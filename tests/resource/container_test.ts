@@ -5,7 +5,7 @@ import { ContainerKind } from "../../src/resource/kinds/container.ts";
 import { findingsOf } from "../../src/resource/host/findings.ts";
 import { healthCheckTime } from "../../src/resource/kinds/container_engine.ts";
 import { forRunner } from "../../src/resource/runner/resource.ts";
-import { MissingPrerequisite } from "../../src/resource/process/lacking.ts";
+import { MissingPrerequisite } from "../../src/resource/process/prerequisite_watch.ts";
 import {
   eventually,
   lives,

@@ -5,7 +5,7 @@ import { childrenOf } from "../../src/os/process/process.ts";
 import { reapInherited } from "../../src/os/process/process_end.ts";
 import { Cell, NEVER } from "../../src/resource/guard/cell.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
-import type { ResourceGuard } from "../../src/resource/reach.ts";
+import type { ResourceGuard } from "../../src/resource/resource_guard.ts";
 import { outletsOf } from "../../src/resource/process/output/outlet.ts";
 import { ProcessKind } from "../../src/resource/kinds/process.ts";
 import { eventually, never, numberIn, sh, testContext, TIMES } from "./fixtures.ts";

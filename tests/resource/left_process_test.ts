@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { identityOf } from "../../src/os/process/process.ts";
 import { leaveOutlets, resumeReading } from "../../src/resource/process/output/outlet.ts";
-import { PidFile } from "../../src/resource/process/pid_note.ts";
+import { PidFile } from "../../src/resource/process/pid_file.ts";
 import { ID, newRun } from "./earlier_run.ts";
 import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
 import { installLauncher } from "./guarded_group.ts";

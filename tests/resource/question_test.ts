@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { boundedQuery } from "../../src/resource/process/question.ts";
+import { boundedQuery } from "../../src/resource/process/bounded_query.ts";
 
 Deno.test("a question that is not answered is asked once, and holds up nobody", async () => {
   const answers: PromiseWithResolvers<string>[] = [];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { pause } from "../../src/os/process/timers.ts";
-import { stallTimeoutOf, withStallTimeout } from "../../src/resource/mount/while_working.ts";
+import { stallTimeoutOf, withStallTimeout } from "../../src/resource/mount/stall_timeout.ts";
 import { must } from "../e2e/network.ts";
 import { never } from "./fixtures.ts";
 import { deviceTest } from "./loop_device.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { VmResource } from "../../src/config/types.ts";
 import { pause } from "../../src/os/process/timers.ts";
 import { idleContext } from "../../src/resource/host/prerequisites.ts";
-import { MissingPrerequisite } from "../../src/resource/process/lacking.ts";
+import { MissingPrerequisite } from "../../src/resource/process/prerequisite_watch.ts";
 import { AdoptedState } from "../../src/resource/vm/adopted_state.ts";
 import { Archive, SubstituteState } from "../../src/resource/vm/firmware/archive.ts";
 import { hasOutrun, type Lineage } from "../../src/resource/vm/firmware/lineage.ts";

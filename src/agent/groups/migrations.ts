@@ -4,7 +4,7 @@ import type { MigrationEffect, MigrationEvent } from "../../protocol/migration.t
 import type { GroupConfig, VmResource } from "../../config/types.ts";
 import type { MigrationControl, VolumeControl } from "../../resource/kind.ts";
 import { POLL_MS } from "../../resource/process/process_group.ts";
-import type { ResourceGuard } from "../../resource/reach.ts";
+import type { ResourceGuard } from "../../resource/resource_guard.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 import { checkLibvirt, readDefinition } from "../../resource/vm/definition.ts";

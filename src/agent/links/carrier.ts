@@ -5,7 +5,7 @@ import type { LinkConfig } from "../../config/types.ts";
 export interface Carrier {
   /** Sends a datagram to the other end of the link. Delivery is not guaranteed. */
   send(to: LinkConfig, datagram: Uint8Array): void;
-  /** Whether long datagrams from that peer arrive only as fragments (see `pieces.ts`). */
+  /** Whether long datagrams from that peer arrive only as fragments (see `fragmentation.ts`). */
   isNarrow(to: LinkConfig): boolean;
   /** Closes the link. No callback is called afterwards. */
   close(): void;

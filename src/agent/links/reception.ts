@@ -11,7 +11,7 @@ import type { Reply } from "./carrier.ts";
 import { FileDigests } from "./file_digests.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { LinkMeter } from "./link_meter.ts";
-import { UnconfiguredNodes } from "./outsiders.ts";
+import { UnconfiguredNodes } from "./unconfigured_nodes.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 
 /** What this program can receive, beyond what every version can. */

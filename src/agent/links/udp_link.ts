@@ -6,7 +6,7 @@ import { encodeInetSockaddr } from "../../os/net/sockets.ts";
 import { UdpSocket } from "../../os/net/udp.ts";
 import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents } from "./carrier.ts";
-import { Fragmenter, isFragment } from "./pieces.ts";
+import { Fragmenter, isFragment } from "./fragmentation.ts";
 
 /** Binds `own`, and reports the result. See {@linkcode Fragmenter} for `silence`. */
 export function openUdp(own: UdpLinkConfig, silence: number, events: CarrierEvents): Carrier {

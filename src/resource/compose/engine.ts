@@ -11,7 +11,7 @@ import {
 } from "../kinds/container_engine.ts";
 import type { Placed } from "../kinds/container_scopes.ts";
 import { type CommandResult, runCommand } from "../process/child.ts";
-import type { Enclosure } from "../reach.ts";
+import type { Enclosure } from "../resource_guard.ts";
 import type { Member } from "./order.ts";
 
 /** A container of a project. */

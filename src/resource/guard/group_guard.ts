@@ -31,7 +31,7 @@ import {
   leftCells,
   sweepGuarded,
 } from "./left_cells.ts";
-import type { Enclosure, ResourceGuard, UnitPlace } from "../reach.ts";
+import type { Enclosure, ResourceGuard, UnitPlace } from "../resource_guard.ts";
 import { type GuardNote, noRoomFor, reportOf, takeFreezes } from "./report.ts";
 import { claimCgroup, claimUnit, refugeDirectory, setFrozenWithoutGuard } from "./unit_cgroups.ts";
 import type { Life } from "./life.ts";

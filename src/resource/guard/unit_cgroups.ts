@@ -11,7 +11,7 @@ import {
 import { topName, unitCgroupName } from "../systemd/unit_processes.ts";
 import { hasSystemd } from "../systemd/systemctl.ts";
 import { findProgram } from "../process/program.ts";
-import type { UnitPlace } from "../reach.ts";
+import type { UnitPlace } from "../resource_guard.ts";
 import { startBlockPath } from "../systemd/drop_in.ts";
 import type { Cell } from "./cell.ts";
 

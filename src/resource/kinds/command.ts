@@ -5,11 +5,11 @@
 import { signalText } from "../../config/values/signals.ts";
 import type { CommandResource } from "../../config/types.ts";
 import { findAccount } from "../process/account.ts";
-import { ProbedStart } from "../process/ask_first.ts";
+import { ProbedStart } from "../process/probed_start.ts";
 import { type ChildOptions, type CommandResult, runCommand } from "../process/child.ts";
 import { childEnvironment, DEAD, operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { endLeftovers, killMarked, signalMarked, stopOrKill } from "../process/marked.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { OwnProcesses } from "../process/own_processes.ts";

@@ -21,10 +21,10 @@ import {
   sparingHelpers,
   whyUnfit,
 } from "./container_engine.ts";
-import { ExitWatch } from "../process/end_watch.ts";
+import { ExitWatch } from "../process/exit_watch.ts";
 import { operationOutput } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { isAbsence } from "../process/program.ts";
 import { guardContainers, type Placed, prepareScopes, releaseScopes } from "./container_scopes.ts";
 import { announceStarts, withdrawStarts } from "./pending_starts.ts";

@@ -5,7 +5,7 @@
 
 import type { HeartbeatResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
-import { ProbingScriptKind } from "./asking_script.ts";
+import { ProbingScriptKind } from "./probing_script.ts";
 import { addressOfScript } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import { findProgram } from "../process/program.ts";

@@ -15,7 +15,7 @@ import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { AddressKeeper } from "./address_keeper.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { addressPresent, lifetimeOf } from "../service_address.ts";
 import { MAX_LABEL_LENGTH, wholeLabel } from "../../config/groups/ip_resource.ts";
 import { linkShutdown } from "../../os/net/macvlan.ts";

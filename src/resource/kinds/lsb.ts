@@ -1,7 +1,7 @@
 /** The `lsb` resource: an init script that follows the Linux Standard Base. */
 
 import type { LsbResource } from "../../config/types.ts";
-import { ProbingScriptKind } from "./asking_script.ts";
+import { ProbingScriptKind } from "./probing_script.ts";
 import { DEAD, type Health, type ResourceContext, type StopResult } from "../kind.ts";
 import { OwnProcesses } from "../process/own_processes.ts";
 import { type Outcome, outcomeOf, type ScriptAction } from "./script.ts";

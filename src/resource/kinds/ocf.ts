@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { times } from "../../config/groups/resource_context.ts";
 import type { OcfResource } from "../../config/types.ts";
 import { withTimeout } from "../../os/process/timers.ts";
-import { ProbingScriptKind } from "./asking_script.ts";
+import { ProbingScriptKind } from "./probing_script.ts";
 import { addressOfAgent } from "../guard/script_address.ts";
 import type { Health, ResourceContext } from "../kind.ts";
 import {

@@ -12,7 +12,7 @@ import { killMarked, signalMarked } from "../process/marked.ts";
 import { childEnvironment } from "../kind.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { outletsOf, resumeReading } from "../process/output/outlet.ts";
-import { PidFile } from "../process/pid_note.ts";
+import { PidFile } from "../process/pid_file.ts";
 import type { Earlier } from "../preflight.ts";
 import { checkPrograms } from "../process/program_needs.ts";
 

@@ -2,7 +2,7 @@
 
 import type { SystemdResource } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
-import { ExitWatch } from "../process/end_watch.ts";
+import { ExitWatch } from "../process/exit_watch.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult } from "../kind.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
 import {

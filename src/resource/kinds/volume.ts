@@ -4,7 +4,7 @@
  */
 import type { AttachmentResource, VolumeResource } from "../../config/types.ts";
 import type { Health, ResourceContext, ResourceKind, StopResult, VolumeControl } from "../kind.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 
 /** Implements `"volume:NAME"` and attachments to shared volumes. */
 export class VolumeKind implements ResourceKind {

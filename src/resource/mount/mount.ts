@@ -25,8 +25,8 @@ import {
 } from "./mount_table.ts";
 import { usersOfMounts } from "./mount_users.ts";
 import { Mounting } from "./mounting.ts";
-import { boundedQuery } from "../process/question.ts";
-import { stallTimeoutOf, withStallTimeout } from "./while_working.ts";
+import { boundedQuery } from "../process/bounded_query.ts";
+import { stallTimeoutOf, withStallTimeout } from "./stall_timeout.ts";
 import { afterRunning, runningMs } from "../../os/process/running_time.ts";
 import type { Earlier } from "../preflight.ts";
 import { preflightMount } from "./mount_preflight.ts";

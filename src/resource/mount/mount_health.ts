@@ -6,7 +6,7 @@ import { hasErrorCode } from "../../base/errors.ts";
 import type { MountResource } from "../../config/types.ts";
 import { Child } from "../process/child.ts";
 import type { Mount } from "./mount_table.ts";
-import { boundedQuery } from "../process/question.ts";
+import { boundedQuery } from "../process/bounded_query.ts";
 import type { Health } from "../kind.ts";
 
 /** The mount options with which the kernel marks a file system that it has shut down. */

@@ -3,7 +3,7 @@ import type { MountResource } from "../../config/types.ts";
 import { isClaimed } from "../../os/disk/claimed.ts";
 import type { ResourceContext } from "../kind.ts";
 import { runCommand } from "../process/child.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 
 /** Rejects if the path cannot be used as a mount point. The error includes the fix. */
 export async function checkMountPoint(path: string): Promise<void> {

@@ -6,7 +6,7 @@ import { checkProgress, type FileSystemTools, probeCommand, toolsOf } from "./fi
 import { childEnvironment, operationOutput, type ResourceContext } from "../kind.ts";
 import { outletsOf } from "../process/output/outlet.ts";
 import { isAbsence } from "../process/program.ts";
-import { stallTimeoutOf, withStallTimeout } from "./while_working.ts";
+import { stallTimeoutOf, withStallTimeout } from "./stall_timeout.ts";
 
 /**
  * The interval between progress messages during a long check or journal replay, in milliseconds.

@@ -4,7 +4,7 @@
  */
 import { HIGHEST_O2CB_NUMBER, O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
 import { runCommand } from "../process/child.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { locateProgram } from "../process/program.ts";
 import { mountTable } from "./mount_table.ts";
 

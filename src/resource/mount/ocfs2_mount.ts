@@ -3,7 +3,7 @@ import { O2CB_INTERVAL, type O2cbConfig } from "../../config/ocfs2_types.ts";
 import type { MountResource } from "../../config/types.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { MountKind } from "./mount.ts";
 import { checkO2cb, checkO2cbFree, configureO2cb, heartbeatsOf, stopHeartbeats } from "./o2cb.ts";
 import type { Earlier } from "../preflight.ts";

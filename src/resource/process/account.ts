@@ -1,7 +1,7 @@
 /** Looks up the account that a process runs under. */
 
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
-import { MissingPrerequisite } from "./lacking.ts";
+import { MissingPrerequisite } from "./prerequisite_watch.ts";
 import { locateProgram } from "./program.ts";
 import { runningTimeout } from "../../os/process/running_time.ts";
 

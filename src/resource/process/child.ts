@@ -17,7 +17,7 @@ import { endOf, type ProcessEnd } from "../../os/process/process_end.ts";
 import { pause, waitAtMost } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
 import { findAccount, mayEnter, withGroups } from "./account.ts";
-import type { Enclosure } from "../reach.ts";
+import type { Enclosure } from "../resource_guard.ts";
 import { launcherProgram } from "./launcher.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";

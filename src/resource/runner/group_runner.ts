@@ -6,7 +6,7 @@ import type { GroupRecord, Note } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { runsPrograms } from "../guard/guarded_start.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
-import { PrerequisiteWatch } from "../process/lacking.ts";
+import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { createResource, forRunner } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {

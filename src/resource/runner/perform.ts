@@ -4,7 +4,7 @@ import type { ResourceBase } from "../../config/types.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import { startGuarded } from "../guard/guarded_start.ts";
 import type { ResourceKind } from "../kind.ts";
-import type { PrerequisiteWatch } from "../process/lacking.ts";
+import type { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { watchStalls } from "../systemd/stalls.ts";
 import type { Action, Finished } from "./runner_types.ts";
 

@@ -2,7 +2,7 @@
 
 import { cgroupDirectory, cgroupNameOf, pidsBelow } from "../../os/process/cgroup.ts";
 import { identityOf, isRunning, type ProcessIdentity } from "../../os/process/process.ts";
-import type { UnitPlace } from "../reach.ts";
+import type { UnitPlace } from "../resource_guard.ts";
 
 /** The name of systemd's topmost cgroup, which in a container need not be the root. */
 export function topName(): string {

@@ -2,7 +2,7 @@
 import type { XmlElement } from "@rgrove/parse-xml";
 import type { VmResource } from "../../config/types.ts";
 import type { ResourceContext } from "../kind.ts";
-import { MissingPrerequisite } from "../process/lacking.ts";
+import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 import { Archive, guestDirectory } from "./firmware/archive.ts";
 import { fileStore, type Store } from "./firmware/store.ts";
 import { contentText, hostFilesOf } from "./firmware_paths.ts";

@@ -17,7 +17,7 @@ import {
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import { runCommand } from "../process/child.ts";
 import { endAll } from "../process/process_group.ts";
-import type { Enclosure } from "../reach.ts";
+import type { Enclosure } from "../resource_guard.ts";
 import { parseRoot, select } from "./xml.ts";
 
 /** Where libvirt's system daemon keeps the pid file and the status file of each running domain. */

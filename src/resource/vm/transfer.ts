@@ -1,7 +1,7 @@
 /** Copies a running guest to another node, where it arrives paused. */
 import type { MigrationSettings } from "../../config/types.ts";
 import { pause } from "../../os/process/timers.ts";
-import type { Enclosure } from "../reach.ts";
+import type { Enclosure } from "../resource_guard.ts";
 import { destroy, ensureRunning, qemuOf, RETRY_INTERVAL, stateOf, virsh } from "./domain.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 

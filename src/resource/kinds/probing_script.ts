@@ -1,7 +1,7 @@
 /** The base class for scripts whose status is checked before they are started. */
 
 import type { ResourceBase } from "../../config/types.ts";
-import { ProbedStart } from "../process/ask_first.ts";
+import { ProbedStart } from "../process/probed_start.ts";
 import type { Health, ResourceContext, StopResult } from "../kind.ts";
 import { startWithAddress } from "../guard/script_address.ts";
 import { ManagedUnits } from "../systemd/managed_units.ts";
