@@ -3,7 +3,7 @@ import { runBatch } from "../../src/cli/simulate/simulate_batch.ts";
 import { drawOptions } from "../../src/sim/ground/options.ts";
 import type { Outcome } from "../../src/sim/simulation.ts";
 
-/** Reports worlds as `bascule simulate --stride` does; that of seed 13 never ends. */
+/** A fake worker that reports worlds like `bascule simulate --stride`, but hangs at seed 13. */
 const PROGRAM = `
 const value = (name) => Number(Deno.args[Deno.args.indexOf(name) + 1]);
 const from = value("--from");
@@ -13,7 +13,7 @@ for (let seed = from; seed < from + value("--seeds"); seed += value("--stride"))
 }
 `;
 
-Deno.test("a world that loops for ever is named by its seed, and the others go on", async () => {
+Deno.test("a batch reports a hanging world by its seed, and continues with the others", async () => {
   const file = await Deno.makeTempFile({ suffix: ".js" });
   try {
     await Deno.writeTextFile(file, PROGRAM);
@@ -32,7 +32,7 @@ Deno.test("a world that loops for ever is named by its seed, and the others go o
   }
 });
 
-Deno.test("only worlds in which something may go wrong, each to be replayed by its seed", async () => {
+Deno.test("--with selects only the seeds whose worlds allow the given faults", async () => {
   const main = new URL("../../main.ts", import.meta.url).pathname;
   const program = [Deno.execPath(), "run", "-A", "--quiet", main];
   const batch = { seeds: 6, from: 100, jobs: 2, duration: 30_000, program };

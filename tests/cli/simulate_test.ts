@@ -12,7 +12,7 @@ async function simulate(...args: string[]): Promise<{ code: number; out: string;
   return { code, out: text(stdout), err: text(stderr) };
 }
 
-Deno.test("simulate: what cannot be done is said in one line, with the mend", async () => {
+Deno.test("simulate reports invalid options in one line with a suggested fix", async () => {
   const config = ["-c", `${ROOT}config/bascule.toml`];
   const cases: [string[], RegExp][] = [
     [
@@ -44,7 +44,7 @@ Deno.test("simulate: what cannot be done is said in one line, with the mend", as
   }
 });
 
-Deno.test("simulate: a timeline of one's own configuration, and how it ends", async () => {
+Deno.test("a what-if simulation prints the timeline and the final state", async () => {
   const args = ["-c", `${ROOT}config/bascule.toml`, "--power", "node1@5s", "--until", "20s"];
   const { code, out, err } = await simulate(...args);
   assert.deepEqual([code, err], [0, ""]);
@@ -53,11 +53,12 @@ Deno.test("simulate: a timeline of one's own configuration, and how it ends", as
   assert.match(out, /\nnode +node1 +agent not running\n/);
   assert.match(out, /\ngroup +web +running on node2\n/);
   const [, outage] = /\noutage +web +(\d\.\d+) s in total: .*\(node1 → node2\)\n$/.exec(out)!;
-  // Dead a second after its last heartbeat, which is up to 200 ms old; then the take and the start.
+  // The node is declared dead 1 s after its last heartbeat, which is up to 200 ms old. The failover
+  // and the start follow.
   assert.ok(Number(outage) > 0.8 && Number(outage) < 1.3, `an outage of ${outage} s`);
 });
 
-Deno.test("simulate: a world is saved with what goes wrong in it, and replayed", async () => {
+Deno.test("simulate replays a saved world with the same result", async () => {
   const directory = await Deno.makeTempDir();
   try {
     const file = `${directory}/w.jsonl`;
@@ -73,7 +74,7 @@ Deno.test("simulate: a world is saved with what goes wrong in it, and replayed",
   }
 });
 
-Deno.test("simulate: seeds on several processes, and the line that counts them", async () => {
+Deno.test("simulate runs seeds in parallel processes and prints the totals", async () => {
   const args = ["--seeds", "4", "--from", "10", "--minutes", "0.5", "--jobs", "2"];
   const { code, out } = await simulate(...args);
   assert.equal(code, 0, out);

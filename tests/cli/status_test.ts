@@ -47,14 +47,14 @@ data    Primary  UpToDate  SyncSource  node2  Inconsistent  3.0 GiB
 data: resync to node2 [#####---------------] 25 %, 1.0 GiB of 4.0 GiB, 128 MiB/s, 24 s left
 `;
 
-withApi("status shows tables, or the document", async ({ dir }) => {
+withApi("status prints tables, or the status document with --json", async ({ dir }) => {
   assert.deepEqual(await bascule("status", "--runtime-dir", dir), [0, TABLE, ""]);
   const [code, out, err] = await bascule("status", "--json", "--runtime-dir", dir);
   assert.deepEqual([code, err], [0, ""]);
   assert.deepEqual(JSON.parse(out), DOCUMENT);
 });
 
-withApi("status --watch shows it again and again", async ({ dir }) => {
+withApi("status --watch prints the status repeatedly", async ({ dir }) => {
   const child = command("status", "--watch", "--json", "--runtime-dir", dir).spawn();
   let text = "";
   for await (const bytes of child.stdout) {
@@ -68,38 +68,41 @@ withApi("status --watch shows it again and again", async ({ dir }) => {
   for (const line of lines) assert.deepEqual(JSON.parse(line), DOCUMENT);
 });
 
-withApi("operators' commands reach the agent", async ({ dir, commands }) => {
-  const config = `${dir}/bascule.toml`;
-  await Deno.writeTextFile(config, SAMPLE);
-  const [node = ""] = /(?<=\[nodes\.)[^\]]+/.exec(SAMPLE)!;
-  const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
-  assert.deepEqual(await tell("standby", "node2"), [0, "node2 is in standby mode\n", ""]);
-  // The agent of this test moves nothing, as one in maintenance.
-  assert.deepEqual(
-    await tell("standby", "node1"),
-    [1, "node1 is in standby mode\n", "web is still running on node1\n"],
-  );
-  assert.equal(
-    (await tell("unstandby", "--node", node))[1],
-    `${node} has left standby mode and can run groups again\n`,
-  );
-  assert.equal((await tell("move", "web"))[1], "web has moved to node1\n");
-  assert.equal((await tell("move", "web", "node2"))[1], "web has moved to node2\n");
-  assert.match((await tell("unmove", "web"))[1], /^web now follows its prefer and failback/);
-  assert.equal((await tell("cleanup", "web"))[1], "The failures of web have been cleared\n");
-  assert.deepEqual(commands, [
-    { type: "standby", node: "node2", on: true },
-    { type: "standby", node: "node1", on: true },
-    { type: "standby", node, on: false },
-    { type: "move", group: "web" },
-    { type: "move", group: "web", to: "node2" },
-    { type: "unmove", group: "web" },
-    { type: "cleanup", group: "web" },
-  ]);
-});
+withApi(
+  "standby, move and cleanup send the expected commands to the agent",
+  async ({ dir, commands }) => {
+    const config = `${dir}/bascule.toml`;
+    await Deno.writeTextFile(config, SAMPLE);
+    const [node = ""] = /(?<=\[nodes\.)[^\]]+/.exec(SAMPLE)!;
+    const tell = (...args: string[]) => bascule(...args, "-c", config, "--runtime-dir", dir);
+    assert.deepEqual(await tell("standby", "node2"), [0, "node2 is in standby mode\n", ""]);
+    // The fake agent moves no groups, like a real one in maintenance mode.
+    assert.deepEqual(
+      await tell("standby", "node1"),
+      [1, "node1 is in standby mode\n", "web is still running on node1\n"],
+    );
+    assert.equal(
+      (await tell("unstandby", "--node", node))[1],
+      `${node} has left standby mode and can run groups again\n`,
+    );
+    assert.equal((await tell("move", "web"))[1], "web has moved to node1\n");
+    assert.equal((await tell("move", "web", "node2"))[1], "web has moved to node2\n");
+    assert.match((await tell("unmove", "web"))[1], /^web now follows its prefer and failback/);
+    assert.equal((await tell("cleanup", "web"))[1], "The failures of web have been cleared\n");
+    assert.deepEqual(commands, [
+      { type: "standby", node: "node2", on: true },
+      { type: "standby", node: "node1", on: true },
+      { type: "standby", node, on: false },
+      { type: "move", group: "web" },
+      { type: "move", group: "web", to: "node2" },
+      { type: "unmove", group: "web" },
+      { type: "cleanup", group: "web" },
+    ]);
+  },
+);
 
 withApi(
-  "what the cluster refuses is an error with its reason",
+  "a refused command exits 1 and prints the cluster's reason",
   async ({ dir }) => {
     assert.deepEqual(await bascule("move", "web", "--runtime-dir", dir), [
       1,
@@ -110,7 +113,7 @@ withApi(
   () => Promise.resolve("web can run nowhere else"),
 );
 
-withDirectory("without an agent every command says how to start one", async (dir) => {
+withDirectory("commands explain how to start the agent if none is running", async (dir) => {
   for (const args of [["status"], ["status", "--watch"], ["move", "web"]]) {
     assert.deepEqual(await bascule(...args, "--runtime-dir", dir), [
       1,
@@ -120,7 +123,7 @@ withDirectory("without an agent every command says how to start one", async (dir
   }
 });
 
-Deno.test("a resync is a bar with its pace and the time left", () => {
+Deno.test("status shows a resync as a progress bar with its rate and remaining time", () => {
   const [volume] = DOCUMENT.volumes;
   const [peer] = volume!.peers;
   const line = (doneBytes: number, bytesPerSecond: number) => {
@@ -134,7 +137,7 @@ Deno.test("a resync is a bar with its pace and the time left", () => {
   assert.match(line(1000, 10), /\[#+\] 100 %, .* 0 s left$/);
 });
 
-Deno.test("sizes and durations are short", () => {
+Deno.test("sizes and durations are formatted compactly", () => {
   const sizes = [0, 999, 1000, 4096, 10_200, 1024 ** 2 - 1, 1.5 * 2 ** 30, 2 ** 60];
   assert.deepEqual(sizes.map(formatBytes), [
     "0 B",

@@ -8,7 +8,7 @@ const NODES = ["node1", "node2", "witness"];
 
 class Interrupted extends Error {}
 
-/** A node is down for three looks after its reboot, and a data node then resyncs for three more. */
+/** A node is down for three polls after its reboot, and a data node then resyncs for three more. */
 class Model {
   readonly log: string[] = [];
   readonly boots = new Map(NODES.map((node) => [node, 0]));
@@ -23,7 +23,7 @@ class Model {
   downFor = 3;
   /** The node on which the group cannot start. */
   broken = "";
-  /** The number of looks after which the group fails on node2. */
+  /** The number of polls after which the group fails on node2. */
   lifetime = Infinity;
   /** Whether a required check ends that lifetime, instead of a resource. */
   failsCheck = false;

@@ -20,7 +20,7 @@ const SPLIT = {
   peer: { dirtyBlocks: 5, lastWrite: 0, primarySince: Date.UTC(2026, 0, 3) },
 };
 
-Deno.test("before a discard both sides are summed up: how much differs, who wrote when", () => {
+Deno.test("the split-brain summary shows how much each replica has changed, and when", () => {
   assert.deepEqual(splitLines(VOLUME, "node1"), []);
   assert.deepEqual(splitLines({ ...VOLUME, split: SPLIT }, "node1"), [
     "volume data: SPLIT BRAIN: the replicas on node1 and node2 have diverged (both were written " +
@@ -46,8 +46,8 @@ function shown(change: Partial<VolumeStatus>): string {
   return volumeLines(volumes, { ...HEALTHY, volumes }).join("\n");
 }
 
-Deno.test("volume status says what each side of a split wrote", () => {
-  // Breaks when only the command that gives data up tells which to keep.
+Deno.test("volume status shows the changes on both sides of a split brain", () => {
+  // Breaks when only `volume discard` shows the facts needed to choose a side.
   assert.match(
     shown({ split: SPLIT }),
     /discard data\n\n {2}node1 \(serving\): 3 blocks.*\n {2}node2: 5 blocks/,
@@ -84,7 +84,7 @@ Deno.test("the status shows a verify, its last result, a failed disk and a disco
   assert.match(shown({ standAlone: "disconnected" }), /stopped: disconnected[^]*volume connect/);
 });
 
-Deno.test("a growth that is still to come says what it waits for, and a status what memory it takes", () => {
+Deno.test("volume status shows a blocked resize, the memory use and the I/O engine", () => {
   const growth = { size: 96 * 2 ** 20, problem: "beta: 4096 bytes are missing" };
   assert.match(shown({ growth }), /cannot grow to 96 MiB yet: beta: 4096 bytes are missing/);
   const memory = { bitmap: 2 ** 25, log: 2 ** 20 };
@@ -99,7 +99,7 @@ Deno.test("a growth that is still to come says what it waits for, and a status w
   );
 });
 
-Deno.test("operations on volumes pass the API, others are refused", () => {
+Deno.test("the API accepts every volume operation, and rejects an unknown one", () => {
   for (const what of VOLUME_OPERATIONS) {
     const command = { type: "volume", volume: "data", what };
     assert.deepEqual({ ...checkCommand(command) }, command);
@@ -107,7 +107,7 @@ Deno.test("operations on volumes pass the API, others are refused", () => {
   assert.throws(() => checkCommand({ type: "volume", volume: "data", what: "erase" }), /one of/);
 });
 
-Deno.test("an operation is answered when the data plane answers, or is gone", async () => {
+Deno.test("a volume operation completes when the data plane replies or is lost", async () => {
   const operations = new VolumeOperations();
   const orders: VolumeOrder[] = [];
   const ask = (volume: string) => operations.ask(volume, "verify", (order) => orders.push(order));
@@ -121,7 +121,7 @@ Deno.test("an operation is answered when the data plane answers, or is gone", as
   assert.equal(await three, null);
 });
 
-Deno.test("what a node may spend on resyncs is divided among those that run", () => {
+Deno.test("a node's resync rate limit is divided among its outgoing resyncs", () => {
   const told: [string, number | null][] = [];
   const share = new ResyncShare(100, (volume, order) => {
     if (order.type === "pace") told.push([volume, order.ceiling]);

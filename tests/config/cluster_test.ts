@@ -1,51 +1,54 @@
 import assert from "node:assert/strict";
-import { bad, configOf, type Edit, edited, problemsOf } from "./sample.ts";
+import { configOf, type Edit, edited, problemsOf, reports } from "./sample.ts";
 
-// Mistakes in `[cluster]` and keys in general, and what the user reads about each.
+// Tests the messages for errors in `[cluster]`, and for invalid keys in general.
 
-bad("duration without a unit", [['"1s"', '"90"']], [
+reports("a duration without a unit", [['"1s"', '"90"']], [
   '5:12: cluster.deadtime: "90" has no unit; write "90ms" or "90s"',
 ]);
 
-bad("duration as a number", [['"200ms"', "200"]], [
+reports("a duration that is written as a bare number", [['"200ms"', "200"]], [
   '4:13: cluster.keepalive: "200" has no unit; write "200ms" or "200s"',
 ]);
 
-bad("duration in an unknown unit", [['"1s"', '"1 day"']], [
+reports("a duration with an unknown unit", [['"1s"', '"1 day"']], [
   '5:12: cluster.deadtime: "day" is not a unit of time; use one of ms, s, m, h',
 ]);
 
-bad("duration that is no duration", [['"1s"', '"soon"']], [
+reports("a malformed duration", [['"1s"', '"soon"']], [
   '5:12: cluster.deadtime: "soon" is not a duration; write a number and a unit, as in "200ms"',
 ]);
 
-bad("duration that is not whole", [['"1s"', '"1000.5ms"']], [
+reports("a duration with a fraction of a millisecond", [['"1s"', '"1000.5ms"']], [
   '5:12: cluster.deadtime: "1000.5ms" is not a whole number of milliseconds; round it',
 ]);
 
-bad("duration that is too long", [['"1s"', '"600h"']], [
+reports("a duration that is too long", [['"1s"', '"600h"']], [
   '5:12: cluster.deadtime: "600h" is too long; the longest duration is 24 days ("576h")',
 ]);
 
-bad("keepalive of zero", [['"200ms"', '"0ms"']], [
+reports("a keepalive of zero", [['"200ms"', '"0ms"']], [
   "4:13: cluster.keepalive: 0ms is too short; the minimum is 10ms",
 ]);
 
-bad("deadtime below twice the keepalive", [['"1s"', '"300ms"']], [
+reports("a deadtime below twice the keepalive", [['"1s"', '"300ms"']], [
   "5:12: cluster.deadtime: 300ms is shorter than twice the keepalive, so one lost heartbeat " +
   'could cause a failover; write at least "400ms"',
 ]);
 
-bad("warntime outside keepalive and deadtime", [[
+reports("a warntime shorter than the keepalive", [[
   'deadtime = "1s"',
   `warntime = "100ms"\ndeadtime = "1s"`,
 ]], ['5:12: cluster.warntime: 100ms is shorter than the keepalive; write at least "200ms"']);
 
-bad("warntime after deadtime", [['deadtime = "1s"', `warntime = "2s"\ndeadtime = "1s"`]], [
+reports("a warntime longer than the deadtime", [[
+  'deadtime = "1s"',
+  `warntime = "2s"\ndeadtime = "1s"`,
+]], [
   '5:12: cluster.warntime: 2s is longer than the deadtime; write at most "1s"',
 ]);
 
-bad("initdead and shrink_after before deadtime", [[
+reports("an initdead or shrink_after shorter than the deadtime", [[
   'deadtime = "1s"',
   `deadtime = "1s"\ninitdead = "500ms"\nshrink_after = "999ms"`,
 ]], [
@@ -59,14 +62,14 @@ const FENCES: readonly Edit[] = [
   ["[nodes.b]", '[nodes.b]\nfence = [{ command = ["/sbin/off", "b"], timeout = "5s" }]'],
 ];
 
-bad("survivor mode is named with its risk", [['"majority"', '"survivor"'], NO_WITNESS], [
+reports("the split-brain risk of survivor mode", [['"majority"', '"survivor"'], NO_WITNESS], [
   '6:10: cluster.quorum: warning: with quorum = "survivor", a network partition causes split ' +
   "brain: both nodes become active with the same virtual IP addresses, their data diverges, " +
   'and the writes of one node are eventually lost; to prevent this, use "fencing", or ' +
   '"majority" with a witness',
 ]);
 
-bad("booting alone is named with its risk", [
+reports("the data-loss risk of boot_alone", [
   ['"majority"', '"survivor"\nboot_alone = true'],
   NO_WITNESS,
 ], [
@@ -79,7 +82,7 @@ bad("booting alone is named with its risk", [
   "the other node wrote in the meantime",
 ]);
 
-bad(
+reports(
   "fencing without a fence method",
   [['"majority"', '"fencing"'], NO_WITNESS],
   [["8", "a"], ["10", "b"]].map(([line, node]) =>
@@ -90,12 +93,12 @@ bad(
   ),
 );
 
-bad("fencing with a witness", [['"majority"', '"fencing"'], ...FENCES], [
+reports("fencing with a witness", [['"majority"', '"fencing"'], ...FENCES], [
   '8:2: nodes: quorum = "fencing" requires exactly two data nodes, but w is a witness; write ' +
   'quorum = "majority", which is safer, or remove all but two nodes',
 ]);
 
-bad("a fence command that is no absolute path, and an empty list of methods", [
+reports("a fence command with a relative path, and an empty list of fence methods", [
   ['"majority"', '"fencing"'],
   NO_WITNESS,
   ["[nodes.a]", '[nodes.a]\nfence = { command = ["ipmitool", "off"] }'],
@@ -106,7 +109,7 @@ bad("a fence command that is no absolute path, and an empty list of methods", [
   "12:9: nodes.b.fence: the array of methods is empty; list at least 1",
 ]);
 
-bad("keys of another mode have no effect", [
+reports("keys that have no effect in the selected quorum mode", [
   ['"majority"', '"majority"\nfence_delay = "1s"\nboot_alone = false'],
   FENCES[0]!,
 ], [
@@ -116,7 +119,7 @@ bad("keys of another mode have no effect", [
   "remove it, or set requires_fence = true in a group",
 ]);
 
-Deno.test("configuration: fencing takes one method or several, in their order", () => {
+Deno.test("configuration: fence accepts a single method or an array of methods", () => {
   const { cluster, nodes } = configOf(edited(
     ['"majority"', '"fencing"\nfence_delay = "2s"'],
     NO_WITNESS,
@@ -129,7 +132,7 @@ Deno.test("configuration: fencing takes one method or several, in their order", 
   ]);
 });
 
-Deno.test("configuration: a majority has up to 16 voters, any of them witnesses", () => {
+Deno.test("configuration: a cluster can have 16 nodes including witnesses, but not 17", () => {
   const more = Array.from(
     { length: 13 },
     (_, i) => `[nodes.w${i}]\nwitness = true\nlinks = ["udp://192.0.2.${20 + i}:6940"]\n`,
@@ -143,20 +146,20 @@ Deno.test("configuration: a majority has up to 16 voters, any of them witnesses"
   assert.match(problemsOf(tooMany).join("\n"), /17 nodes are too many; a cluster has at most 16/);
 });
 
-bad("quorum that is no mode", [['"majority"', '"most"']], [
+reports("an unknown quorum mode", [['"majority"', '"most"']], [
   '6:10: cluster.quorum: "most" is not a valid value; write "majority" or "fencing" or "survivor"',
 ]);
 
-bad("cluster name", [['"web"', '"we b"']], [
+reports("an invalid cluster name", [['"web"', '"we b"']], [
   '2:8: cluster.name: "we b" is not a valid name; use at most 64 letters, digits, dots, ' +
   "hyphens and underscores, starting with a letter or digit",
 ]);
 
-bad("relative key file", [['"/etc/bascule/key"', '"key"']], [
+reports("a key file with a relative path", [['"/etc/bascule/key"', '"key"']], [
   '3:12: cluster.key_file: "key" is not an absolute path; start it with /',
 ]);
 
-bad("path with dots", [['"/etc/bascule/key"', '"/etc/../key"']], [
+reports("a path that refers to a parent directory", [['"/etc/bascule/key"', '"/etc/../key"']], [
   '3:12: cluster.key_file: "/etc/../key" contains ".."; write the path without it',
 ]);
 
@@ -176,12 +179,16 @@ Deno.test("the default keepalive is shortened to fit a short deadtime", () => {
   assert.deepEqual(["10s", "1s", "203ms", "20ms"].map(keepaliveFor), [200, 200, 40, 10]);
 });
 
-bad("keepalive that is too long for the default deadtime", [NO_DEADTIME, ['"200ms"', '"2s"']], [
-  "4:13: cluster.keepalive: 2s is more than half of the default deadtime of 1s, so one lost " +
-  'heartbeat could cause a failover; add deadtime = "10s"',
-]);
+reports(
+  "a keepalive that is too long for the default deadtime",
+  [NO_DEADTIME, ['"200ms"', '"2s"']],
+  [
+    "4:13: cluster.keepalive: 2s is more than half of the default deadtime of 1s, so one lost " +
+    'heartbeat could cause a failover; add deadtime = "10s"',
+  ],
+);
 
-bad("two nodes without a quorum mode", [
+reports("two nodes without a quorum mode", [
   NO_QUORUM,
   ['[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]', ""],
 ], [
@@ -189,17 +196,17 @@ bad("two nodes without a quorum mode", [
   'witness = true, or add quorum = "fencing" and a fence method for each of two nodes',
 ]);
 
-bad("unknown key with a near one", [["key_file", "keyfile"]], [
+reports("a misspelled key, and suggests the correct one", [["key_file", "keyfile"]], [
   '3:1: cluster.keyfile: unknown key; did you mean "key_file"?',
 ]);
 
-bad("unknown key with none near", [["quorum =", "colour = 1\nquorum ="]], [
+reports("an unknown key, and lists the valid keys", [["quorum =", "colour = 1\nquorum ="]], [
   "6:1: cluster.colour: unknown key; the valid keys are name, key_file, keepalive, deadtime, " +
   "warntime, initdead, shrink_after, ping, ping_interval, ping_settle, realtime, alert, " +
   "watchdog, quorum, fence_delay, boot_alone",
 ]);
 
-bad("unknown table", [["[groups.web]", "[group.web]"]], [
+reports("an unknown table", [["[groups.web]", "[group.web]"]], [
   "16:10: volumes.data: warning: no group contains this volume, so it is never served; add " +
   '"volume:data" to a group',
   "22:10: volumes.logs: warning: no group contains this volume, so it is never served; add " +
@@ -207,7 +214,10 @@ bad("unknown table", [["[groups.web]", "[group.web]"]], [
   '28:2: group: unknown key; did you mean "groups"?',
 ]);
 
-bad("wrong types", [["witness = true", 'witness = "yes"'], ['"web"', "7"], ['"1s"', "true"]], [
+reports("values of the wrong type", [["witness = true", 'witness = "yes"'], ['"web"', "7"], [
+  '"1s"',
+  "true",
+]], [
   "2:8: cluster.name: this is an integer; write a string in quotes",
   '5:12: cluster.deadtime: this is a boolean; write a string such as "200ms"',
   "12:8: nodes.w: warning: with only one link, a cable failure cannot be distinguished from a " +
@@ -215,7 +225,7 @@ bad("wrong types", [["witness = true", 'witness = "yes"'], ['"web"', "7"], ['"1s
   "13:11: nodes.w.witness: this is a string; write true or false",
 ]);
 
-bad("ping targets that are none", [[
+reports("invalid and duplicate ping targets", [[
   'quorum = "majority"',
   'ping = ["router", "0.0.0.0", "192.0.2.254", "192.0.2.254"]\nquorum = "majority"',
 ]], [
@@ -225,7 +235,7 @@ bad("ping targets that are none", [[
   "6:45: cluster.ping[3]: 192.0.2.254 is already listed in cluster.ping[2]",
 ]);
 
-bad("pings too often, moves too soon", [[
+reports("a ping_interval or ping_settle that is too short", [[
   'quorum = "majority"',
   'ping_interval = "10ms"\nping_settle = "2s"\nquorum = "majority"',
 ]], [
@@ -234,7 +244,7 @@ bad("pings too often, moves too soon", [[
   'could move a group; write at least "3s"',
 ]);
 
-Deno.test("configuration: groups ask the cluster's ping targets or their own", () => {
+Deno.test("configuration: a group inherits the cluster's ping targets unless it has its own", () => {
   const of = (groupLine: string) =>
     configOf(edited(
       ['quorum = "majority"', 'ping = ["192.0.2.254", "2001:DB8::1"]\nquorum = "majority"'],

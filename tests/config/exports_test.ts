@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { inNetwork, parseIp, parseNetwork } from "../../src/config/values/address.ts";
-import { bad, configOf, edited } from "./sample.ts";
+import { configOf, edited, reports } from "./sample.ts";
 
-// `export` and `freeze_limit` of a volume.
+// Tests the keys `export` and `freeze_limit` of a volume.
 
-/** The export of the volume `logs`, written so. */
+/** Parses the sample with this value as the export of the volume `logs`. */
 function exportOf(value: string) {
   const config = configOf(edited(['size = "512MiB"', `size = "512MiB"\nexport = ${value}`]));
   return config.volumes[1]!.export;
 }
 
-Deno.test("configuration: an export on loopback needs neither TLS nor a list", () => {
+Deno.test("configuration: an export on loopback needs neither TLS nor an allow list", () => {
   assert.deepEqual(exportOf('"tcp://127.0.0.1:10809"'), {
     address: "tcp://127.0.0.1:10809",
     path: "",
@@ -19,7 +19,7 @@ Deno.test("configuration: an export on loopback needs neither TLS nor a list", (
   assert.equal(exportOf('"tcp://[::1]:10809"').tcp?.host, "::1");
 });
 
-bad("an export that every user of the machine can reach", [
+reports("an export that every local user can access", [
   ['size = "512MiB"', 'size = "512MiB"\nexport = "tcp://127.0.0.1:10809"'],
 ], [
   "24:10: volumes.logs.export: warning: any local user can read and write the volume at " +
@@ -27,7 +27,7 @@ bad("an export that every user of the machine can reach", [
   "authentication",
 ]);
 
-Deno.test("configuration: an export over TCP with TLS and a list of networks", () => {
+Deno.test("configuration: a TCP export accepts TLS, an allow list and a connection limit", () => {
   const { tcp, connections } = exportOf(
     '{ address = "tcp://0.0.0.0:10809", tls = { certificate = "/e/cert.pem", key = "/e/key.pem" }, ' +
       'allow = ["192.0.2.0/24", "198.51.100.7", "2001:db8::/32"], connections = 8 }',
@@ -41,14 +41,14 @@ Deno.test("configuration: an export over TCP with TLS and a list of networks", (
   assert.equal(connections, 8);
 });
 
-Deno.test("configuration: an export in the clear says so", () => {
+Deno.test("configuration: TLS can be disabled explicitly for a TCP export", () => {
   const { tcp } = exportOf(
     '{ address = "tcp://192.0.2.3:10809", tls = "none", allow = ["192.0.2.0/24"] }',
   );
   assert.equal(tcp?.tls, null);
 });
 
-Deno.test("configuration: volumes share a socket, on equal terms", () => {
+Deno.test("configuration: volumes with identical export settings can share a socket", () => {
   const address = "unix:/run/bascule//data.sock";
   assert.equal(exportOf(`"${address}"`).path, "/run/bascule/data.sock");
   const tcp = '{ address = "tcp://127.0.0.1:10809", connections = 3 }';
@@ -59,7 +59,7 @@ Deno.test("configuration: volumes share a socket, on equal terms", () => {
   assert.deepEqual(both.volumes[0]!.export, both.volumes[1]!.export);
 });
 
-bad("a shared socket on unequal terms", [[
+reports("a shared socket with different settings", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "unix:/run/bascule/data.sock", connections = 3 }',
 ]], [
@@ -68,7 +68,7 @@ bad("a shared socket on unequal terms", [[
   "for both",
 ]);
 
-bad("an export that is neither a unix socket nor TCP", [[
+reports("an export that is neither a unix socket nor TCP", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "tcp:0.0.0.0:10809"`,
 ]], [
@@ -76,7 +76,7 @@ bad("an export that is neither a unix socket nor TCP", [[
   "write unix:/run/bascule/NAME.sock or tcp://ADDRESS:10809",
 ]);
 
-bad("an export over TCP by name", [[
+reports("a TCP export with a host name", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "tcp://localhost:10809"`,
 ]], [
@@ -84,7 +84,7 @@ bad("an export over TCP by name", [[
   "resolved; write the IP address",
 ]);
 
-bad("an export that others can reach without a word on TLS", [[
+reports("a remotely reachable export without a tls setting", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "tcp://192.0.2.3:10809"`,
 ]], [
@@ -94,7 +94,7 @@ bad("an export that others can reach without a word on TLS", [[
   'or tls = "none" if every machine on the network is trusted',
 ]);
 
-bad("an export that everybody may write to", [[
+reports("a remotely reachable export without an allow list", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = { address = "tcp://0.0.0.0:10809", tls = "none" }`,
 ]], [
@@ -103,7 +103,7 @@ bad("an export that everybody may write to", [[
   'allow = ["192.0.2.0/24"], … }',
 ]);
 
-Deno.test("configuration: client certificates, or pre-shared keys", () => {
+Deno.test("configuration: tls accepts a client CA or a pre-shared key file", () => {
   const tls = (table: string) =>
     exportOf(`{ address = "tcp://127.0.0.1:10809", tls = { ${table} } }`).tcp!.tls;
   assert.deepEqual(tls('certificate = "/c.pem", key = "/k.pem", ca = "/e//ca.pem"'), {
@@ -114,7 +114,7 @@ Deno.test("configuration: client certificates, or pre-shared keys", () => {
   assert.deepEqual(tls('psk = "/e/nbd.psk"'), { psk: "/e/nbd.psk" });
 });
 
-bad("client certificates by another name, without those of the server", [[
+reports("a tls table with the key clients, relative paths and no server certificate", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = { clients = "/ca.pem", ca = "c", key = "k.pem" } }',
 ]], [
@@ -125,12 +125,12 @@ bad("client certificates by another name, without those of the server", [[
   '24:92: volumes.logs.export.tls.key: "k.pem" is not an absolute path; start it with /',
 ]);
 
-bad("an authority that cannot be read, alone", [[
+reports("an invalid ca in an otherwise valid tls table", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = { certificate = "/c", key = "/k", ca = 1 } }',
 ]], ["24:92: volumes.logs.export.tls.ca: this is an integer; write a string in quotes"]);
 
-bad("pre-shared keys and certificates", [[
+reports("pre-shared keys combined with a certificate", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = { psk = "k", certificate = "/c" } }',
 ]], [
@@ -139,7 +139,7 @@ bad("pre-shared keys and certificates", [[
   "key, without certificates; remove either certificate or psk",
 ]);
 
-bad("tls that is switched on", [[
+reports("a boolean value for tls", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = true }',
 ]], [
@@ -148,7 +148,7 @@ bad("tls that is switched on", [[
   "every machine on the network is trusted",
 ]);
 
-bad("mistakes in the table of an export", [[
+reports("invalid keys and values in an export table", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "unix:/run/x.sock", tls = "none", allow = ["10.0.0.1/8"], connections = 0, alow = [] }',
 ]], [
@@ -162,7 +162,7 @@ bad("mistakes in the table of an export", [[
   '24:97: volumes.logs.export.alow: unknown key; did you mean "allow"?',
 ]);
 
-bad("an export on an address of a link", [[
+reports("an export on a replication address", [[
   'size = "512MiB"',
   'size = "512MiB"\nexport = { address = "tcp://192.0.2.1:6941", tls = "none", allow = ["192.0.2.0/24"] }',
 ]], [
@@ -170,12 +170,12 @@ bad("an export on an address of a link", [[
   "volumes.data.replicas.a.address (line 19); it can be used only once",
 ]);
 
-bad("a freeze limit shorter than a failover", [[
+reports("a freeze limit shorter than a failover", [[
   'size = "512MiB"',
   'size = "512MiB"\nfreeze_limit = "1s"',
 ]], ["24:16: volumes.logs.freeze_limit: 1s is too short; the minimum is 2s"]);
 
-Deno.test("networks hold the addresses of their family that agree in the prefix", () => {
+Deno.test("a network contains exactly the addresses of its family that match its prefix", () => {
   const holds = (network: string, ip: string) => {
     const read = parseNetwork(network);
     assert.ok("value" in read, network);

@@ -9,7 +9,7 @@ function withGroups(lines: readonly string[]): string {
       .join("");
 }
 
-Deno.test("ties are read, also mutual ones; empty lists leave the hash as it is", () => {
+Deno.test("constraints can be mutual, and an empty list does not change the hash", () => {
   const { groups: [, first] } = configOf(withGroups([
     'after = ["web", "g1"]\ntogether_with = ["web"]\nnever_with = ["g1"]',
     'never_with = ["g0"]',
@@ -20,7 +20,7 @@ Deno.test("ties are read, also mutual ones; empty lists leave the hash as it is"
   assert.equal(configOf(withGroups(["after = []"])).hash, configOf(withGroups([""])).hash);
 });
 
-Deno.test("ties that cannot be kept are refused once, at the name that does it", () => {
+Deno.test("an unsatisfiable constraint causes one error at the offending entry", () => {
   const together = 'together_with = ["web"]';
   const cases: [string[], RegExp][] = [
     [['after = ["wbe"]'], /g0\.after.*there is no group .*the groups are web, g0/],

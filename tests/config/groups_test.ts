@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
-import { bad, configOf, edited, problemsOf, SAMPLE } from "./sample.ts";
+import { configOf, edited, problemsOf, reports, SAMPLE } from "./sample.ts";
 
-// Mistakes in `[groups]`, and what the user reads about each.
+// Tests the messages for errors in `[groups]`.
 
-bad("volume in no group is a warning", [[`  "volume:logs",\n`, ""]], [
+reports("a volume that is in no group", [[`  "volume:logs",\n`, ""]], [
   "22:10: volumes.logs: warning: no group contains this volume, so it is never served; add " +
   '"volume:logs" to a group',
 ]);
 
-bad("volume in two groups", [[
+reports("a volume that is in two groups", [[
   "[groups.web]",
   `[groups.other]\nresources = ["volume:logs"]\n[groups.web]`,
 ]], [
@@ -16,7 +16,7 @@ bad("volume in two groups", [[
   "(line 29); it can be used only once",
 ]);
 
-bad("volumes without a common node", [[
+reports("a group whose volumes have no common node", [[
   `b = { disk = "/dev/sdb", address = "192.0.2.2:6941" }\n`,
   "",
 ], [`a = { disk = "/dev/sdc", address = "192.0.2.1:6942" }\n`, ""]], [
@@ -24,25 +24,25 @@ bad("volumes without a common node", [[
   "these volumes on the same node, or split the group",
 ]);
 
-bad("unknown volume", [["volume:logs", "volume:log"]], [
+reports("an unknown volume in a group", [["volume:logs", "volume:log"]], [
   "22:10: volumes.logs: warning: no group contains this volume, so it is never served; add " +
   '"volume:logs" to a group',
   '32:3: groups.web.resources[1]: there is no volume "log"; did you mean "logs"?',
 ]);
 
-bad("prefer names an unknown node", [['["a"]', '["node1"]']], [
+reports("an unknown node in prefer", [['["a"]', '["node1"]']], [
   '29:11: groups.web.prefer[0]: there is no node "node1"; the nodes are a, b, w',
 ]);
 
-bad("prefer names a witness", [['["a"]', '["w"]']], [
+reports("a witness in prefer", [['["a"]', '["w"]']], [
   "29:11: groups.web.prefer[0]: w is a witness and cannot run a group; specify a data node",
 ]);
 
-bad("prefer names a node twice", [['["a"]', '["a", "b", "a"]']], [
+reports("a duplicate node in prefer", [['["a"]', '["a", "b", "a"]']], [
   "29:21: groups.web.prefer[2]: a is already listed in groups.web.prefer[0]; remove one",
 ]);
 
-bad("prefer names a node without a replica", [[
+reports("a preferred node without a replica", [[
   `b = { disk = "/dev/sdb", address = "192.0.2.2:6941" }\n`,
   "",
 ], ['["a"]', '["b"]']], [
@@ -50,17 +50,17 @@ bad("prefer names a node without a replica", [[
   "nodes that can run the group are a",
 ]);
 
-bad("failback of another time", [["resources = [", `failback = "tonight"\nresources = [`]], [
+reports("an invalid failback value", [["resources = [", `failback = "tonight"\nresources = [`]], [
   '30:12: groups.web.failback: "tonight" is not a valid value; write "never", "now" or a ' +
   'duration such as "10m"',
 ]);
 
-bad("failures forgotten at once", [["resources = [", `failure_timeout = "0s"\nresources = [`]], [
+reports("a failure_timeout of zero", [["resources = [", `failure_timeout = "0s"\nresources = [`]], [
   '30:19: groups.web.failure_timeout: "0s" is not a valid value; write "never" or a duration ' +
   'such as "10m"',
 ]);
 
-Deno.test("configuration: a group goes back after a calm time and forgets failures", () => {
+Deno.test("configuration: failback and failure_timeout accept durations and keywords", () => {
   const of = (lines: string) =>
     configOf(edited(["resources = [", `${lines}\nresources = [`])).groups[0];
   assert.deepEqual(of('failback = "90s"')?.failback, { after: 90_000 });
@@ -69,8 +69,8 @@ Deno.test("configuration: a group goes back after a calm time and forgets failur
   assert.equal(of('failure_timeout = "never"')?.failureTimeout, Infinity);
 });
 
-bad(
-  "group without resources",
+reports(
+  "a group without resources",
   [[`  "volume:data",\n  "volume:logs",\n  "ip:192.0.2.3/24",\n`, ""]],
   [
     "16:10: volumes.data: warning: no group contains this volume, so it is never served; add " +
@@ -81,7 +81,7 @@ bad(
   ],
 );
 
-Deno.test("more groups than a heartbeat has room for are refused before an agent finds out", () => {
+Deno.test("configuration: more groups than fit into a heartbeat are rejected", () => {
   const groups = Array.from(
     { length: 200 },
     (_, i) => `[groups.g${i}]\nresources = ["ip:192.0.2.${i + 20}/24"]`,

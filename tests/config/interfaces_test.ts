@@ -1,4 +1,4 @@
-/** The `interface` of an address. */
+/** Tests the key `interface` of a virtual IP address. */
 import assert from "node:assert/strict";
 import { configOf, edited, problemsOf, SAMPLE } from "./sample.ts";
 import { layoutOf } from "../../src/protocol/layout.ts";
@@ -8,14 +8,14 @@ function withAddress(keys: string): string {
   return edited(['"ip:192.0.2.3/24"', `{ kind = "ip", address = "fe80::1/64"${keys} }`]);
 }
 
-Deno.test("cards have a name for each node, in any order", () => {
+Deno.test("the order of per-node interface names does not change the configuration", () => {
   const [one, other] = ['a = "ens3", b = "eth0"', 'b = "eth0", a = "ens3"']
     .map((names) => JSON.stringify(configOf(withAddress(`, interface = { ${names} }`))));
   assert.match(one!, /"interface":\{"a":"ens3","b":"eth0"\}/);
   assert.equal(one, other);
 });
 
-Deno.test("an interface that is missing, or of no node, is named", () => {
+Deno.test("a missing or invalid interface, or one for an unknown node, is an error", () => {
   const said = (keys: string) => problemsOf(withAddress(keys)).join("\n");
   assert.match(said(""), /link-local.*interface = "eth0"/);
   assert.match(said(', interface = { a = "ens3" }'), /has no interface on b/);

@@ -9,7 +9,7 @@ import {
 const A = "a1".repeat(32);
 const B = "B2".repeat(40);
 
-/** A directory that is gone when the test ends. */
+/** Wraps a test so that it gets a temporary directory. */
 function directory(test: (path: string) => void): () => void {
   return () => {
     const path = Deno.makeTempDirSync({ prefix: "bascule-key-" });
@@ -25,7 +25,7 @@ function messages(text: string): string[] {
   return parseKeys(text).problems.map(({ line, message }) => `${line}: ${message}`);
 }
 
-Deno.test("key file: the first key seals, every key opens", () => {
+Deno.test("key file: all keys are loaded, and the first one is active", () => {
   const { keys, problems } = parseKeys(`# rotation\r\n\n7 ${A} # new\r\n 4294967295\t${B}\r\n`);
   assert.deepEqual(problems, []);
   assert.equal(keys?.active, 7);
@@ -35,7 +35,7 @@ Deno.test("key file: the first key seals, every key opens", () => {
   ]);
 });
 
-Deno.test("key file: every bad line is named, and no key material", () => {
+Deno.test("key file: every invalid line is reported without revealing a key", () => {
   const text = `1 ${A}\nx ${A}\n1 ${B}\n2 ${A.slice(2)}\n4294967296 ${A}\n3 ${A}f\n`;
   assert.deepEqual(messages(text), [
     "2: this line is not a valid key; write a key id, a space and an even number of hex digits",
@@ -52,7 +52,7 @@ Deno.test("key file: every bad line is named, and no key material", () => {
 });
 
 Deno.test(
-  "key file: a new one is private, different each time, and never overwrites",
+  "key file: a new file is private and random, and never replaces an existing one",
   directory((path) => {
     createKeyFile(`${path}/one`);
     createKeyFile(`${path}/two`);
@@ -92,7 +92,7 @@ Deno.test(
 );
 
 Deno.test(
-  "key file: absent files, directories and pipes",
+  "key file: a missing file is reported as absent, and a directory or pipe as invalid",
   directory((path) => {
     assert.deepEqual(checkKeyFile(`${path}/none`), { state: "absent" });
     assert.throws(() => loadKeys(`${path}/none`), /does not exist; .* "bascule config key /);

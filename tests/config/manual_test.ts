@@ -4,12 +4,12 @@ import { filesUnder, textOf } from "../../tools/source_tree.ts";
 
 const MANUAL = textOf("docs/reference/configuration.md");
 
-Deno.test("the manual names every key that the sources ask for", () => {
+Deno.test("the manual mentions every configuration key that the parser reads", () => {
   const question = /\b(?:reader\.(?:required|optional|section)|entries\.(?:get|has))\(\s*"(\w+)"/g;
   const asked = filesUnder("src/config").flatMap((path) =>
     [...textOf(path).matchAll(question)].map(([, key]) => key!)
   );
-  assert.ok(asked.length > 100, "this expression finds the questions");
+  assert.ok(asked.length > 100, "the pattern finds the calls that read keys");
   const isNamed = (key: string) => new RegExp(`\`\\[?${key}\\b`).test(MANUAL);
   assert.deepEqual(asked.filter((key) => !isNamed(key)), []);
 });
@@ -19,7 +19,7 @@ Deno.test("the overview in the manual lists every top-level table", () => {
   assert.deepEqual(names(/^\| \[`\[(.*?)\]`\]/gm), names(/^## `\[(.*)\]`$/gm));
 });
 
-/** Texts are TOML; tables are written in braces. */
+/** A string is literal TOML, and an object becomes an inline table. */
 type Value = string | { readonly [key: string]: Value };
 
 const toToml = (value: Value): string =>
@@ -41,7 +41,7 @@ const replica = (last: number) => ({
   address: `"198.51.100.${last}:6941"`,
 });
 
-/** The keys that are needed beside those of the manual's examples. */
+/** A valid configuration into which the manual's examples are merged. */
 const BASE: Value = {
   cluster: {
     name: '"web"',
@@ -87,7 +87,9 @@ const RESOURCES: Readonly<Record<string, Value>> = {
 const EXPORT = { address: '"tcp://192.0.2.3:10809"', tls: '"none"', allow: '["192.0.2.0/24"]' };
 const TLS = { certificate: '"/etc/bascule/nbd.pem"', key: '"/etc/bascule/nbd-key.pem"' };
 
-/** Where the tables of the manual belong, in its order, and what each needs to be one. */
+/**
+ * For each table of keys in the manual, in order: its heading, its TOML path and its required keys.
+ */
 const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[] = [
   ["[cluster]", "cluster", {}],
   ["watchdog", "cluster watchdog", {}],
@@ -118,13 +120,15 @@ const PLACES: readonly (readonly [heading: string, path: string, needs: Value])[
   ...Object.keys(RESOURCES).map((kind) => [kind, kind, {}] as const),
 ];
 
-/** Keys of an export that only a unix socket takes. */
+/** The export keys that apply only to a unix socket. */
 const OF_UNIX = ["owner", "group", "mode"];
 const UNIX = ["export", "volumes data export", { address: '"unix:/run/data.sock"' }] as const;
 /** `url_file` excludes `url`. */
 const WITHOUT_URL = ["Webhook channels", "notify channels hook", { kind: '"slack"' }] as const;
 
-/** What is wrong with a configuration that has `change` in a table of the manual. */
+/**
+ * Returns the errors that result from adding `change` to the table that a manual section describes.
+ */
 function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value): string[] {
   const resource = RESOURCES[path];
   const at = path.split(" ");
@@ -152,7 +156,7 @@ const TABLES = [...MANUAL.matchAll(/^\| Key \| .*\n.*\n((?:\|.*\n)+)/gm)].map((f
   };
 });
 
-Deno.test("each table of the manual has the keys that the program takes there, and no others", () => {
+Deno.test("each table of the manual lists exactly the keys that the parser accepts", () => {
   assert.deepEqual(TABLES.map(({ heading }) => heading), PLACES.map(([heading]) => heading));
   const common = TABLES.find(({ heading }) => heading === "Common keys")!.examples;
   for (const [index, { heading, examples, lines }] of TABLES.entries()) {
@@ -168,7 +172,7 @@ Deno.test("each table of the manual has the keys that the program takes there, a
   }
 });
 
-Deno.test("the program takes every example in the manual's tables", () => {
+Deno.test("the parser accepts every example in the manual's tables", () => {
   for (const [index, { heading, examples }] of TABLES.entries()) {
     for (const [key, example] of examples) {
       const errors = errorsWith(

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
-import { bad, configOf, type Edit, edited } from "./sample.ts";
+import { configOf, type Edit, edited, reports } from "./sample.ts";
 
 const IP = '"ip:192.0.2.3/24"';
 
-Deno.test("configuration: a mount of a device of its own", () => {
+Deno.test("configuration: a mount can specify its device, type and options", () => {
   const table = `{ kind = "mount", path = "//srv/./www/", device = "/dev/vg0/www", type = "xfs", ` +
     `options = "noatime,nodev", monitor_interval = "1s" }`;
   const mount = configOf(edited([IP, table])).groups[0]?.resources[2];
@@ -19,7 +19,7 @@ const DEVICES: readonly Edit[] = [
   ['size = "512MiB"', 'size = "512MiB"\ndevice = "/dev/nbd1"'],
 ];
 
-Deno.test("configuration: a mount is of the last volume before it", () => {
+Deno.test("configuration: a mount uses the nearest preceding volume by default", () => {
   const [data, www, , logs] = configOf(edited(
     ...DEVICES,
     ['"volume:data"', '"volume:data", "mount:/srv/www"'],
@@ -30,7 +30,7 @@ Deno.test("configuration: a mount is of the last volume before it", () => {
   assert.deepEqual([www.path, logs.path], ["/srv/www", "/var/log/www"]);
 });
 
-Deno.test("configuration: a mount has minutes to write what memory holds, unless it is told", () => {
+Deno.test("configuration: the stop timeout of a mount defaults to five minutes", () => {
   const table = (key: string) => `{ kind = "mount", path = "/srv", device = "/dev/sdd"${key} }`;
   const timeouts = ["", `, stop_timeout = "30s"`].map((key) =>
     configOf(edited([IP, table(key)])).groups[0]?.resources[2]?.stopTimeout
@@ -38,7 +38,7 @@ Deno.test("configuration: a mount has minutes to write what memory holds, unless
   assert.deepEqual(timeouts, [300_000, 30_000]);
 });
 
-bad("mount of the device of a later volume", [
+reports("a mount of the device of a later volume", [
   ...DEVICES,
   ['"volume:logs"', '{ kind = "mount", path = "/srv", device = "/dev/nbd1" }, "volume:logs"'],
 ], [
@@ -46,7 +46,7 @@ bad("mount of the device of a later volume", [
   'not come before this mount in its group; put "volume:logs" before it',
 ]);
 
-Deno.test("configuration: a mounted volume has a device, whatever the runtime directory", () => {
+Deno.test("configuration: a mounted volume gets a device link that does not affect the hash", () => {
   const text = edited([IP, '{ kind = "mount", path = "/srv", volume = "data", fsck = "always" }']);
   const [one, other] = ["/run/a", "/run/b"].map((runtime) =>
     parseConfig(text, "file", { runtime }).config!
@@ -58,7 +58,7 @@ Deno.test("configuration: a mounted volume has a device, whatever the runtime di
   assert.equal(one!.hash, other!.hash);
 });
 
-bad("mounts of no volume, and of two things", [[
+reports("a mount of an unknown volume, and one with both a volume and a device", [[
   IP,
   '{ kind = "mount", path = "/a", volume = "date" },\n' +
   '{ kind = "mount", path = "/b", volume = "data", device = "/dev/sdd" }',
@@ -68,13 +68,16 @@ bad("mounts of no volume, and of two things", [[
   "remove one of them",
 ]);
 
-bad("mount before its volume", [['"volume:data",\n', '"mount:/srv", "volume:data",\n']], [
+reports("a mount that precedes its volume", [[
+  '"volume:data",\n',
+  '"mount:/srv", "volume:data",\n',
+]], [
   "31:3: groups.web.resources[0]: no volume comes before this mount in its group; put " +
   '"volume:NAME" before it, or specify a device: { kind = "mount", path = "/srv", device = ' +
   '"/dev/…" }',
 ]);
 
-bad("mounts on paths that are none", [[
+reports("invalid mount points", [[
   IP,
   ["srv", "/", "/srv/../etc", ""].map((path) =>
     `{ kind = "mount", path = "${path}", device = "/dev/sdd" }`
@@ -87,7 +90,7 @@ bad("mounts on paths that are none", [[
   '33:199: groups.web.resources[5].path: "" is not an absolute path; start it with /',
 ]);
 
-bad("one mount point twice", [[
+reports("a duplicate mount point", [[
   IP,
   `{ kind = "mount", path = "/srv", device = "/dev/sdd" }, ` +
   `{ kind = "mount", path = "/srv/", device = "/dev/sde" }`,
@@ -99,19 +102,19 @@ bad("one mount point twice", [[
 const mountOf = (path: string, device: string) =>
   `{ kind = "mount", path = "${path}", device = "/dev/${device}" }`;
 
-Deno.test("configuration: a mount within another one comes after it", () => {
+Deno.test("configuration: a nested mount is accepted after its parent mount", () => {
   const mounts = [mountOf("/srv", "sdd"), mountOf("/srv/a/b", "sde"), mountOf("/srv2", "sdf")];
   assert.equal(configOf(edited([IP, mounts.join(", ")])).groups[0]?.resources.length, 5);
 });
 
-bad("mount over one that came before", [
+reports("a mount that would hide an earlier mount", [
   [IP, `${mountOf("/srv/a/b", "sdd")}, ${mountOf("/srv", "sde")}`],
 ], [
   "33:88: groups.web.resources[3].path: /srv and the mount of groups.web.resources[2].path " +
   "(line 33) could hide each other; put both in one group, with /srv first",
 ]);
 
-bad("mounts in each other, in two groups", [
+reports("nested mounts in different groups", [
   [IP, mountOf("/srv", "sdd")],
   ["[groups.web]", `[groups.first]\nresources = [${mountOf("/srv/a", "sde")}]\n[groups.web]`],
 ], [
@@ -119,12 +122,15 @@ bad("mounts in each other, in two groups", [
   "(line 29) could hide each other; put both in one group, with /srv first",
 ]);
 
-bad("one file system twice", [[IP, `${mountOf("/a", "sdd")}, ${mountOf("/b", "sdd")}`]], [
+reports("a file system that is mounted twice", [[
+  IP,
+  `${mountOf("/a", "sdd")}, ${mountOf("/b", "sdd")}`,
+]], [
   "33:97: groups.web.resources[3].device: the file system of /dev/sdd is already used by " +
   "groups.web.resources[2].device (line 33); it can be used only once",
 ]);
 
-bad("mount options with spaces, and a type that is none", [[
+reports("mount options with spaces, and an empty file system type", [[
   IP,
   `{ kind = "mount", path = "/srv", device = "/dev/sdd", options = "-o noatime, nodev", type = "" }`,
 ]], [
@@ -134,12 +140,12 @@ bad("mount options with spaces, and a type that is none", [[
   '"ext4" or "xfs"',
 ]);
 
-Deno.test("configuration: a mount over the agent's own files is warned of", () => {
+Deno.test("configuration: a mount that hides the agent's files causes a warning", () => {
   const { problems } = parseConfig(edited([IP, '"mount:/data"']), "file", { state: "/data/state" });
   assert.match(JSON.stringify(problems), /mount:\/data hides \/data\/state, which the agent needs/);
 });
 
-bad("mount of a device that a volume may take", [
+reports("a mount of an NBD device that may be assigned to a volume", [
   ['size = "20GiB"', 'size = "20GiB"\ndevice = "auto"'],
   [IP, '{ kind = "mount", path = "/srv", device = "/dev/nbd0" }'],
 ], [

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { bad, configOf, edited, problemsOf } from "./sample.ts";
+import { configOf, edited, problemsOf, reports } from "./sample.ts";
 
-// Mistakes in `[nodes]`, and what the user reads about each.
+// Tests the messages for errors in `[nodes]`.
 
-bad("two nodes and no witness", [[
+reports("majority quorum with only two nodes", [[
   `[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n`,
   "",
 ]], [
@@ -11,7 +11,7 @@ bad("two nodes and no witness", [[
   "a third node with witness = true",
 ]);
 
-bad("witnesses only", [["[nodes.a]", "[nodes.a]\nwitness = true"], [
+reports("a cluster in which every node is a witness", [["[nodes.a]", "[nodes.a]\nwitness = true"], [
   "[nodes.b]",
   "[nodes.b]\nwitness = true",
 ]], [
@@ -24,11 +24,11 @@ bad("witnesses only", [["[nodes.a]", "[nodes.a]\nwitness = true"], [
   "31:11: groups.web.prefer[0]: a is a witness and cannot run a group; specify a data node",
 ]);
 
-bad("a host name with dots and without quotes", [["[nodes.w]", "[nodes.w.example.net]"]], [
+reports("a host name with dots and without quotes", [["[nodes.w]", "[nodes.w.example.net]"]], [
   '12:8: nodes.w: a name with dots needs quotes; write [nodes."w.example.net"]',
 ]);
 
-bad("a pair for fencing whose cluster has no name", [
+reports("only the missing cluster name in an otherwise valid two-node cluster", [
   ['name = "web"\n', ""],
   ['quorum = "majority"', 'quorum = "fencing"'],
   [
@@ -42,38 +42,38 @@ bad("a pair for fencing whose cluster has no name", [
   ['[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n', ""],
 ], ['1:2: cluster.name: this key is missing; add name = "web"']);
 
-bad("node name that is no host name", [["[nodes.w]", '[nodes."-w"]']], [
+reports("a node name that is not a valid host name", [["[nodes.w]", '[nodes."-w"]']], [
   '12:8: nodes.-w: "-w" is not a valid host name; use letters, digits and hyphens, with at ' +
   "most 63 characters between dots",
 ]);
 
-bad("node names that differ in case only", [["[nodes.w]", "[nodes.A]"]], [
+reports("node names that differ in case only", [["[nodes.w]", "[nodes.A]"]], [
   "12:8: nodes.A: host name a is already used by nodes.a (line 8); it can be used only once",
 ]);
 
-bad("node without links", [['["udp://192.0.2.9:6940"]', "[]"]], [
+reports("a node without links", [['["udp://192.0.2.9:6940"]', "[]"]], [
   "14:9: nodes.w.links: the array of links is empty; list at least 1",
 ]);
 
-bad("node that is no table", [[
+reports("a node that is not a table", [[
   `[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n`,
   `[nodes]\nw = "192.0.2.9"\n`,
 ]], ["13:5: nodes.w: a node must be a table; write [nodes.w] with its links below it"]);
 
 const SECOND = [`"udp://198.51.100.1:6940"`, `"udp://198.51.100.2:6940"`] as const;
 
-bad("serial line that has an address at its other end", [[SECOND[0], '"serial:/dev/ttyS0"']], [
+reports("a serial link whose other end is a UDP link", [[SECOND[0], '"serial:/dev/ttyS0"']], [
   "11:34: nodes.b.links[1]: this is a UDP link, but nodes.a.links[1] is a serial link; links " +
   "at the same position are connected to each other, so list serial links after the UDP " +
   "links that all nodes have",
 ]);
 
-bad("serial line without another end", [[SECOND[0], `${SECOND[0]}, "serial:/dev/ttyS0"`]], [
+reports("a serial link with only one end", [[SECOND[0], `${SECOND[0]}, "serial:/dev/ttyS0"`]], [
   "9:61: nodes.a.links[2]: no other node has the other end of this serial cable; add a serial " +
   "link at the same position in that node's links",
 ]);
 
-bad("serial line with two speeds", [
+reports("a serial link whose ends have different speeds", [
   [SECOND[0], '"serial:/dev/ttyS0"'],
   [SECOND[1], '"serial:/dev/ttyS1,57600"'],
 ], [
@@ -81,7 +81,7 @@ bad("serial line with two speeds", [
   "bit/s; both ends must use the same speed",
 ]);
 
-bad("serial line between three", [
+reports("a serial link between three nodes", [
   [SECOND[0], '"serial:/dev/ttyS0"'],
   [SECOND[1], '"serial:/dev/ttyS0"'],
   ['"udp://192.0.2.9:6940"', '"udp://192.0.2.9:6940", "serial:/dev/ttyS0"'],
@@ -90,7 +90,10 @@ bad("serial line between three", [
   "already connected to another node; remove this link",
 ]);
 
-bad("serial line of an odd speed", [[SECOND[0], '"serial:/dev/ttyS0,1200"'], [
+reports("a serial link with an unsupported speed or an invalid device", [[
+  SECOND[0],
+  '"serial:/dev/ttyS0,1200"',
+], [
   SECOND[1],
   '"serial:ttyS0"',
 ]], [
@@ -100,7 +103,7 @@ bad("serial line of an odd speed", [[SECOND[0], '"serial:/dev/ttyS0,1200"'], [
   "serial:/dev/ttyS0, or serial:/dev/ttyS0,57600 for a different speed",
 ]);
 
-Deno.test("a serial line that is too slow for the deadtime is named", () => {
+Deno.test("a serial link that is too slow for the deadtime causes a warning", () => {
   const warned = (speed: string) =>
     problemsOf(edited([SECOND[0], `"serial:/dev/ttyS0,${speed}"`], [
       SECOND[1],
@@ -122,36 +125,42 @@ Deno.test("a serial cable may join two of three nodes", () => {
   assert.deepEqual(nodes[1]!.links[2], line);
 });
 
-bad("link of another scheme", [['"udp://198.51.100.1:6940"', '"tcp://198.51.100.1:6940"']], [
+reports("a link with an unsupported scheme", [[
+  '"udp://198.51.100.1:6940"',
+  '"tcp://198.51.100.1:6940"',
+]], [
   '9:34: nodes.a.links[1]: "tcp://198.51.100.1:6940" is not a link; write udp://HOST:PORT or serial:/dev/ttyS0',
 ]);
 
-bad("link to a name", [["udp://198.51.100.1:6940", "udp://node1:6940"]], [
+reports("a link with a host name", [["udp://198.51.100.1:6940", "udp://node1:6940"]], [
   '9:34: nodes.a.links[1]: "node1" is not an IP address, and host names are not resolved; ' +
   "write the IP address",
 ]);
 
-bad("link without a port", [["udp://198.51.100.1:6940", "udp://198.51.100.1"]], [
+reports("a link without a port", [["udp://198.51.100.1:6940", "udp://198.51.100.1"]], [
   '9:34: nodes.a.links[1]: "198.51.100.1" is not HOST:PORT; write 192.0.2.1:6940 or [2001:db8::1]:6940',
 ]);
 
-bad("link with a port out of range", [["udp://198.51.100.1:6940", "udp://198.51.100.1:70000"]], [
+reports("a link with a port out of range", [[
+  "udp://198.51.100.1:6940",
+  "udp://198.51.100.1:70000",
+]], [
   "9:34: nodes.a.links[1]: port 70000 is not between 1 and 65535",
 ]);
 
-bad("link to everywhere", [["udp://198.51.100.1:6940", "udp://0.0.0.0:6940"]], [
+reports("a link with the wildcard address", [["udp://198.51.100.1:6940", "udp://0.0.0.0:6940"]], [
   "9:34: nodes.a.links[1]: 0.0.0.0 is the unspecified address; write the node's own address",
 ]);
 
-bad("link with a zone", [["udp://198.51.100.1:6940", "udp://[fe80::1%eth0]:6940"]], [
+reports("a link with an IPv6 zone", [["udp://198.51.100.1:6940", "udp://[fe80::1%eth0]:6940"]], [
   '9:34: nodes.a.links[1]: "fe80::1%eth0" is not an IP address, and zones are not supported; write a global address',
 ]);
 
-bad("IPv6 link without brackets", [["udp://198.51.100.1:6940", "udp://2001:db8::1"]], [
+reports("an IPv6 link without brackets", [["udp://198.51.100.1:6940", "udp://2001:db8::1"]], [
   '9:34: nodes.a.links[1]: "2001:db8::1" is not HOST:PORT; write [2001:db8::1]:PORT',
 ]);
 
-bad("links of one number in two families", [[
+reports("corresponding links with different address families", [[
   "udp://198.51.100.2:6940",
   "udp://[2001:db8::2]:6940",
 ]], [
@@ -159,18 +168,25 @@ bad("links of one number in two families", [[
   "position must be on the same network",
 ]);
 
-bad("one address for two nodes", [["udp://198.51.100.2:6940", "udp://192.0.2.1:6940"]], [
-  "11:34: nodes.b.links[1]: address 192.0.2.1:6940 is already used by nodes.a.links[0] (line " +
-  "9); it can be used only once",
-]);
+reports(
+  "a link address that two nodes use",
+  [["udp://198.51.100.2:6940", "udp://192.0.2.1:6940"]],
+  [
+    "11:34: nodes.b.links[1]: address 192.0.2.1:6940 is already used by nodes.a.links[0] (line " +
+    "9); it can be used only once",
+  ],
+);
 
-bad("one address twice on a node", [["udp://198.51.100.2:6940", "udp://192.0.2.2:6940"]], [
+reports("a link address that one node uses twice", [[
+  "udp://198.51.100.2:6940",
+  "udp://192.0.2.2:6940",
+]], [
   "11:34: nodes.b.links[1]: address 192.0.2.2:6940 is already used by nodes.b.links[0] (line " +
   "11); it can be used only once",
 ]);
 
-bad(
-  "one host twice on a node is a warning",
+reports(
+  "two links of a node with the same IP address",
   [["udp://198.51.100.2:6940", "udp://192.0.2.2:6950"]],
   [
     "11:34: nodes.b.links[1]: warning: nodes.b.links[0] has the same IP address, so both links " +
@@ -178,7 +194,7 @@ bad(
   ],
 );
 
-bad("one link on a data node is a warning", [[', "udp://198.51.100.2:6940"', ""]], [
+reports("a data node with only one link", [[', "udp://198.51.100.2:6940"', ""]], [
   "10:8: nodes.b: warning: with only one link, a cable failure cannot be distinguished from a " +
   "node failure; add a link on a second network",
 ]);

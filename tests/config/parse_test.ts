@@ -5,14 +5,14 @@ import { configOf, type Edit, edited, problemsOf, SAMPLE } from "./sample.ts";
 
 const config = (...edits: readonly Edit[]) => configOf(edited(...edits));
 
-Deno.test("configuration: an empty file lacks its tables", () => {
+Deno.test("configuration: an empty file is reported as missing [cluster] and [nodes]", () => {
   assert.deepEqual(problemsOf(""), [
     "1:1: cluster: this table is missing; add [cluster]",
     "1:1: nodes: this table is missing; add [nodes]",
   ]);
 });
 
-Deno.test("configuration: a good file gives typed values and defaults", () => {
+Deno.test("configuration: a valid file is parsed into typed values with defaults", () => {
   const { cluster, nodes, paths, volumes, groups, file } = config();
   assert.equal(file, "bascule.toml");
   assert.deepEqual(cluster, {
@@ -91,7 +91,7 @@ Deno.test("configuration: a good file gives typed values and defaults", () => {
   }]);
 });
 
-Deno.test("configuration: tables give resources their options", () => {
+Deno.test("configuration: the table form of a resource sets its options", () => {
   const { groups } = config([
     '"ip:192.0.2.3/24"',
     `{ kind = "ip", address = "2001:DB8:0::3/64", interface = "eth1", monitor_interval = "0s" },
@@ -114,7 +114,7 @@ Deno.test("configuration: tables give resources their options", () => {
   assert.equal(command.restarts, 0);
 });
 
-Deno.test("configuration: a process names the signal that ends it", () => {
+Deno.test("configuration: stop_signal accepts signal names and numbers", () => {
   const stopSignals = ['"INT"', '"SIGINT"', "2", '"WINCH"', "37"];
   const resources = stopSignals.map((signal, nth) =>
     `{ kind = "process", name = "p${nth}", command = ["p"], stop_signal = ${signal} }`
@@ -124,7 +124,7 @@ Deno.test("configuration: a process names the signal that ends it", () => {
   assert.deepEqual(read, [2, 2, 2, 28, 37]);
 });
 
-Deno.test("configuration: a group runs where all of its volumes have a replica", () => {
+Deno.test("configuration: a group's candidates are the nodes that store all of its volumes", () => {
   const one = 'b = { disk = "/dev/sdc", address = "192.0.2.2:6942" }\n';
   assert.deepEqual(config([one, ""]).groups[0]?.candidates, ["a"]);
   const none = `[groups.web]
@@ -139,7 +139,7 @@ resources = [
   assert.deepEqual(config([none, other]).groups[0]?.candidates, ["a", "b"]);
 });
 
-Deno.test("configuration: directories of the command line go before those of the file", () => {
+Deno.test("configuration: directories on the command line override [paths]", () => {
   const text = edited(["[nodes.a]", '[paths]\nstate = "/s"\nruntime = "/r/"\n[nodes.a]']);
   assert.deepEqual(configOf(text).paths, { state: "/s", runtime: "/r" });
   const { config } = parseConfig(text, "f", { runtime: "/x" });
@@ -147,7 +147,7 @@ Deno.test("configuration: directories of the command line go before those of the
   assert.equal(config?.volumes[0]?.export.path, "/x/data.sock");
 });
 
-Deno.test("configuration: the hash tells files apart by what nodes must agree on", () => {
+Deno.test("configuration: the hash covers only the settings that all nodes must share", () => {
   const { hash } = config();
   assert.match(hash, /^[0-9a-f]{64}$/);
   const moved = parseConfig(SAMPLE, "/elsewhere/file", { state: "/s", runtime: "/r" });
@@ -172,7 +172,7 @@ Deno.test("configuration: the hash tells files apart by what nodes must agree on
   }
 });
 
-Deno.test("configuration: dotted keys and inline tables are the same tables", () => {
+Deno.test("configuration: dotted keys and inline tables are equivalent", () => {
   const inline = SAMPLE
     .replace(
       '[volumes.logs]\nsize = "512MiB"\n[volumes.logs.replicas]\n',
@@ -187,7 +187,7 @@ Deno.test("configuration: dotted keys and inline tables are the same tables", ()
   assert.equal(configOf(inline).hash, config().hash);
 });
 
-Deno.test("configuration: the annotated file of the project has no problems", () => {
+Deno.test("configuration: the annotated sample file has no errors or warnings", () => {
   const file = new URL("../../config/bascule.toml", import.meta.url);
   const { config, problems } = parseConfig(Deno.readTextFileSync(file), "bascule.toml");
   assert.deepEqual(problems, []);
@@ -201,7 +201,7 @@ Deno.test("configuration: the annotated file of the project has no problems", ()
   ]);
 });
 
-Deno.test("configuration: the defaults that the annotated file shows are the defaults", () => {
+Deno.test("configuration: the commented-out values in the sample file equal the defaults", () => {
   const file = new URL("../../config/bascule.toml", import.meta.url);
   const text = Deno.readTextFileSync(file);
   const shown = text.replaceAll(/^# ([a-z_]+ = )/gm, "$1");
@@ -211,7 +211,7 @@ Deno.test("configuration: the defaults that the annotated file shows are the def
   assert.deepEqual(as.config, written.config);
 });
 
-Deno.test("a file without end is no configuration, and is not read to its end", () => {
+Deno.test("configuration: an endless file is rejected at the size limit", () => {
   const { config, problems } = loadConfig("/dev/zero");
   assert.equal(config, undefined);
   assert.match(problems[0]!.message, /has more than \d+ bytes; is this a bascule configuration/);

@@ -11,7 +11,7 @@ import {
 } from "../../src/config/syntax/units.ts";
 import { SAMPLE } from "./sample.ts";
 
-Deno.test("property: a duration reads back as it was written", () => {
+Deno.test("property: formatting and parsing a duration returns the same value", () => {
   fc.assert(fc.property(fc.integer({ min: 0, max: MAX_DURATION }), (milliseconds) => {
     assert.deepEqual(parseDuration(formatDuration(milliseconds)), { value: milliseconds });
   }));
@@ -24,7 +24,7 @@ Deno.test("property: a duration reads back as it was written", () => {
   ]);
 });
 
-Deno.test("property: a size reads back as it was written", () => {
+Deno.test("property: formatting and parsing a size returns the same value", () => {
   const bytes = fc.oneof(
     fc.maxSafeNat(),
     fc.tuple(fc.integer({ min: 0, max: 8191 }), fc.constantFrom(10, 20, 30, 40))
@@ -41,7 +41,7 @@ Deno.test("property: a size reads back as it was written", () => {
   ]);
 });
 
-Deno.test("property: decimal fractions are exact", () => {
+Deno.test("property: durations with decimal fractions are parsed exactly", () => {
   fc.assert(fc.property(fc.integer({ min: 0, max: 999_999 }), (thousandths) => {
     const text = `${Math.floor(thousandths / 1000)}.${
       String(thousandths % 1000).padStart(3, "0")
@@ -67,7 +67,7 @@ Deno.test("property: an address reads back in its canonical form", () => {
   }
 });
 
-Deno.test("property: any text is read without an exception", () => {
+Deno.test("property: parsing arbitrary text reports errors and never throws", () => {
   fc.assert(fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
     const { config, problems } = parseConfig(text, "f");
     assert.equal(config, undefined);
@@ -75,7 +75,7 @@ Deno.test("property: any text is read without an exception", () => {
   }));
 });
 
-Deno.test("property: a damaged file is read without an exception, and places are in the file", () => {
+Deno.test("property: parsing a damaged file never throws, and reports valid positions", () => {
   const position = fc.nat({ max: SAMPLE.length });
   const junk = fc.oneof(
     fc.string({ maxLength: 8 }),
@@ -94,7 +94,7 @@ Deno.test("property: a damaged file is read without an exception, and places are
   }));
 });
 
-Deno.test("property: deep nesting is refused, not crashed on", () => {
+Deno.test("property: deep nesting is reported as an error instead of crashing the parser", () => {
   for (const [open, close] of [["[", "]"], ["{a=", "}"]] as const) {
     const text = `x = ${open.repeat(2000)}1${close.repeat(2000)}`;
     const { config, problems } = parseConfig(text, "f");
@@ -119,7 +119,7 @@ Deno.test("property: an unknown key is an error in every table", () => {
   }));
 });
 
-/** Every key that some table of the sample knows. */
+/** Keys that are valid in some table of the sample. */
 const KNOWN = new Set(
   ("name key_file keepalive warntime deadtime initdead shrink_after quorum witness links size " +
     "protocol export after_power_loss sole_boot io timeout al_extents device replicas prefer " +

@@ -4,14 +4,14 @@ import { parsePreSharedKeys } from "../../src/config/secrets/psk_file.ts";
 
 const KEY = "0123456789abcdefABCDEF0123456789";
 
-/** The problems of a text, one a line. */
+/** Returns the formatted problems of a key file's text. */
 function problemsOf(text: string): string[] {
   const { keys, problems } = parsePreSharedKeys(text);
   assert.equal(keys === undefined, problems.length > 0);
   return problems.map((problem) => formatProblem("psk", problem));
 }
 
-Deno.test("pre-shared keys: a client a line, as psktool writes them", () => {
+Deno.test("pre-shared keys: the format of psktool is parsed, with one client per line", () => {
   const text = `# of the web servers\n\nalice:${KEY}\r\nnode2.example:${KEY.repeat(4)}\n`;
   const { keys } = parsePreSharedKeys(text);
   assert.deepEqual([...keys!], [
@@ -20,7 +20,7 @@ Deno.test("pre-shared keys: a client a line, as psktool writes them", () => {
   ]);
 });
 
-Deno.test("pre-shared keys: every line that is wrong is named, and no key is shown", () => {
+Deno.test("pre-shared keys: every invalid line is reported without revealing a key", () => {
   const lines = [
     "alice",
     `alice:${KEY}0`,
@@ -47,7 +47,7 @@ Deno.test("pre-shared keys: every line that is wrong is named, and no key is sho
   ]);
 });
 
-Deno.test("pre-shared keys: a file without any lets nobody in, and says so", () => {
+Deno.test("pre-shared keys: a file without keys is an error", () => {
   assert.deepEqual(problemsOf("# none\n"), [
     'psk: contains no key; create one with "psktool -u NAME -p FILE"',
   ]);

@@ -1,27 +1,31 @@
-import { bad } from "./sample.ts";
+import { reports } from "./sample.ts";
 
-// Mistakes in resources, and what the user reads about each.
+// Tests the messages for errors in resources.
 
-bad("resource of an unknown kind", [['"ip:192.0.2.3/24"', '"volum:data"']], [
+reports("a resource of an unknown kind", [['"ip:192.0.2.3/24"', '"volum:data"']], [
   '33:3: groups.web.resources[2]: "volum" is not a resource kind; the kinds are volume, mount, ' +
   'ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; did you mean "volume"?',
 ]);
 
-bad("resource that is an address only", [['"ip:192.0.2.3/24"', '"192.0.2.3/24"']], [
+reports("an address without the prefix ip:", [['"ip:192.0.2.3/24"', '"192.0.2.3/24"']], [
   '33:3: groups.web.resources[2]: "192.0.2.3/24" is not a resource kind; the kinds are volume, ' +
   "mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; write " +
   '"ip:192.0.2.3/24"',
 ]);
 
-bad("resource that is a number", [['"ip:192.0.2.3/24"', "3"]], [
+reports("a resource that is a number", [['"ip:192.0.2.3/24"', "3"]], [
   '33:3: groups.web.resources[2]: write "KIND:NAME" or a table { kind = "…", … }',
 ]);
 
-bad("table without a kind", [['"ip:192.0.2.3/24"', '{ address = "192.0.2.3/24" }']], [
-  '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose',
-]);
+reports(
+  "a resource table without a kind",
+  [['"ip:192.0.2.3/24"', '{ address = "192.0.2.3/24" }']],
+  [
+    '33:3: groups.web.resources[2]: this resource has no kind; add kind = "…", one of volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose',
+  ],
+);
 
-bad("process and command in the one-line form", [[
+reports("a process or command resource in the short form", [[
   '"ip:192.0.2.3/24"',
   '"process:web", "command:web"',
 ]], [
@@ -31,17 +35,23 @@ bad("process and command in the one-line form", [[
   '"command", name = "web", start = ["/usr/bin/web", "start"], stop = […] }',
 ]);
 
-bad("process without name and command", [['"ip:192.0.2.3/24"', '{ kind = "process" }']], [
+reports("a process resource without a name and a command", [[
+  '"ip:192.0.2.3/24"',
+  '{ kind = "process" }',
+]], [
   '33:3: groups.web.resources[2].name: this key is missing; add name = "web"',
   '33:3: groups.web.resources[2].command: this key is missing; add command = ["/usr/bin/web"]',
 ]);
 
-bad("command without its keys", [['"ip:192.0.2.3/24"', '{ kind = "command", name = "x" }']], [
+reports("a command resource without start and stop", [[
+  '"ip:192.0.2.3/24"',
+  '{ kind = "command", name = "x" }',
+]], [
   '33:3: groups.web.resources[2].start: this key is missing; add start = ["/usr/bin/web", "start"]',
   '33:3: groups.web.resources[2].stop: this key is missing; add stop = ["/usr/bin/web", "stop"]',
 ]);
 
-bad("one name twice", [[
+reports("a duplicate resource name", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = ["x"] }, { kind = "command", name = "x", start = ["x"], stop = ["x"] }',
 ]], [
@@ -49,7 +59,7 @@ bad("one name twice", [[
   "groups.web.resources[2].name (line 33); it can be used only once",
 ]);
 
-bad("command as one string", [[
+reports("a command that is a string instead of an array", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = "/usr/bin/x -p 80" }',
 ]], [
@@ -57,7 +67,7 @@ bad("command as one string", [[
   'by a shell; write ["/usr/bin/x", "ARGUMENT", …]',
 ]);
 
-bad("monitor without a probe", [[
+reports("a monitor_interval without a health check", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = ["x"], monitor_interval = "5s" }',
 ]], [
@@ -65,7 +75,7 @@ bad("monitor without a probe", [[
   "add health = […]",
 ]);
 
-bad("options that are wrong", [[
+reports("invalid options of a process resource", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "process", name = "x", command = [""], user = "a b", directory = "x", environment = { "a-b" = "c" }, restarts = -1 }',
 ]], [
@@ -77,7 +87,7 @@ bad("options that are wrong", [[
   "33:124: groups.web.resources[2].restarts: -1 is not between 0 and 1000",
 ]);
 
-bad("signals that are none, or that end nothing", [[
+reports("an invalid stop_signal, including STOP", [[
   '"ip:192.0.2.3/24"',
   `{ kind = "process", name = "a", command = ["x"], stop_signal = "SIGITN" },
 { kind = "process", name = "b", command = ["x"], stop_signal = 32 },
@@ -97,7 +107,7 @@ bad("signals that are none, or that end nothing", [[
   'it; write "TERM" or "INT"',
 ]);
 
-bad("monitor of a volume", [[
+reports("a monitor_interval on a volume", [[
   '"volume:logs"',
   '{ kind = "volume", volume = "logs", monitor_interval = "5s" }',
 ]], [
@@ -105,7 +115,7 @@ bad("monitor of a volume", [[
   "volume, start_timeout, stop_timeout, restarts, restart_window",
 ]);
 
-bad("interface name", [[
+reports("an interface name that is too long", [[
   '"ip:192.0.2.3/24"',
   '{ kind = "ip", address = "192.0.2.3/24", interface = "much-too-long-name" }',
 ]], [
@@ -113,39 +123,42 @@ bad("interface name", [[
   'name; "ip link" lists the interfaces',
 ]);
 
-bad("address without a prefix", [["ip:192.0.2.3/24", "ip:192.0.2.3"]], [
+reports("a virtual IP without a prefix length", [["ip:192.0.2.3/24", "ip:192.0.2.3"]], [
   '33:3: groups.web.resources[2]: "192.0.2.3" has no prefix length; write for example 192.0.2.3/24',
 ]);
 
-bad("prefix of the wrong family", [["ip:192.0.2.3/24", "ip:192.0.2.3/33"]], [
+reports("a prefix length that is too large for IPv4", [["ip:192.0.2.3/24", "ip:192.0.2.3/33"]], [
   '33:3: groups.web.resources[2]: prefix length "33" is not between 1 and 32 (IPv4)',
 ]);
 
-bad("network address", [["ip:192.0.2.3/24", "ip:192.0.2.0/24"]], [
+reports("a network address as a virtual IP", [["ip:192.0.2.3/24", "ip:192.0.2.0/24"]], [
   "33:3: groups.web.resources[2]: 192.0.2.0 is the network address of its /24; choose a host " +
   "address",
 ]);
 
-bad("broadcast address", [["ip:192.0.2.3/24", "ip:192.0.2.255/24"]], [
+reports("a broadcast address as a virtual IP", [["ip:192.0.2.3/24", "ip:192.0.2.255/24"]], [
   "33:3: groups.web.resources[2]: 192.0.2.255 is the broadcast address of its /24; choose a " +
   "host address",
 ]);
 
-bad("multicast address", [["ip:192.0.2.3/24", "ip:224.0.0.1/24"]], [
+reports("a multicast address as a virtual IP", [["ip:192.0.2.3/24", "ip:224.0.0.1/24"]], [
   "33:3: groups.web.resources[2]: 224.0.0.1 is a multicast address; choose a host address",
 ]);
 
-bad("subnet-router anycast address", [["ip:192.0.2.3/24", "ip:2001:db8::/64"]], [
+reports("a subnet-router anycast address as a virtual IP", [[
+  "ip:192.0.2.3/24",
+  "ip:2001:db8::/64",
+]], [
   "33:3: groups.web.resources[2]: 2001:db8:: is the subnet-router anycast address of its /64; " +
   "choose a host address",
 ]);
 
-bad("address that is a node's own", [["ip:192.0.2.3/24", "ip:192.0.2.1/24"]], [
+reports("a node's own address as a virtual IP", [["ip:192.0.2.3/24", "ip:192.0.2.1/24"]], [
   "33:3: groups.web.resources[2]: 192.0.2.1 is a node's own address, used by nodes.a.links[0] " +
   "(line 9); choose a different address for the virtual IP",
 ]);
 
-bad("one address in two groups", [[
+reports("a virtual IP that is in two groups", [[
   "[groups.web]",
   `[groups.other]\nresources = ["ip:192.0.2.3/25"]\n[groups.web]`,
 ]], [

@@ -9,7 +9,10 @@ import { parseConfig } from "../../src/config/parse.ts";
 import { formatProblem } from "../../src/config/syntax/problem.ts";
 import type { Config } from "../../src/config/types.ts";
 
-/** Two nodes, a witness, two volumes, one group. Tests refer to its line numbers. */
+/**
+ * A cluster with two data nodes, a witness, two volumes and one group. Tests rely on its line
+ * numbers.
+ */
 export const SAMPLE = `[cluster]
 name = "web"
 key_file = "/etc/bascule/key"
@@ -63,7 +66,7 @@ export function problemsOf(text: string): string[] {
   return parseConfig(text, "").problems.map((problem) => formatProblem("", problem).slice(1));
 }
 
-/** The configuration of a text that must have no errors. */
+/** Parses a configuration, and asserts that it has no errors. */
 export function configOf(text: string): Config {
   const { config, problems } = parseConfig(text, "bascule.toml");
   assert.ok(config, problems.map((problem) => formatProblem("", problem)).join("\n"));
@@ -71,12 +74,12 @@ export function configOf(text: string): Config {
 }
 
 /** Registers a test: the edited sample has exactly these problems, in this order. */
-export function bad(
+export function reports(
   name: string,
   edits: readonly Edit[],
   problems: readonly string[],
 ): void {
-  Deno.test(`configuration: ${name}`, () => {
+  Deno.test(`the configuration check reports ${name}`, () => {
     const text = edited(...edits);
     assert.deepEqual(problemsOf(text), problems);
     const onlyWarnings = problems.every((problem) => problem.includes(": warning: "));

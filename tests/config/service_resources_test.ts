@@ -1,16 +1,18 @@
 import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { ResourceConfig } from "../../src/config/types.ts";
-import { bad, configOf, edited, problemsOf } from "./sample.ts";
+import { configOf, edited, problemsOf, reports } from "./sample.ts";
 
 const TIMES: Readonly<Record<string, readonly number[]>> = {
   systemd: [300_000, 120_000, 5_000, 10_000],
   ocf: [300_000, 120_000, 5_000, 120_000],
 };
 
-/** Registers a test: a resource, as written, is read as this one, times aside. */
+/**
+ * Registers a test that a resource is parsed as `expected`, with the default timeouts of its kind.
+ */
 function good(written: string, expected: Partial<ResourceConfig>): void {
-  Deno.test(`configuration: ${written}`, () => {
+  Deno.test(`the configuration check accepts ${written}`, () => {
     const [read] = configOf(edited(['"ip:192.0.2.3/24"', written])).groups[0]!.resources.slice(2);
     const { startTimeout, stopTimeout, monitorInterval, monitorTimeout, ...rest } = read!;
     const times = [startTimeout, stopTimeout, monitorInterval, monitorTimeout];
@@ -19,10 +21,13 @@ function good(written: string, expected: Partial<ResourceConfig>): void {
   });
 }
 
-/** Registers a test: the resources have these problems; positions count from the first of them. */
+/**
+ * Registers a test that these resources cause exactly these problems. Each problem begins with its
+ * column.
+ */
 function refused(written: string, problems: readonly string[]): void {
   const full = problems.map((problem) => `33:${problem}`);
-  bad(written, [['"ip:192.0.2.3/24"', written]], full);
+  reports(written, [['"ip:192.0.2.3/24"', written]], full);
 }
 
 good('"systemd:nginx"', { kind: "systemd", id: "systemd:nginx", unit: "nginx.service" });
@@ -125,19 +130,20 @@ refused('{ kind = "ocf", name = "x/y", agent = "heartbeat:Dummy", check_level = 
   "74: groups.web.resources[2].check_level: 30 is not between 0 and 20",
 ]);
 
-// As they stand in haresources.
+// These entries use the syntax of Heartbeat's haresources.
 refused('"Filesystem::/dev/sdb1::/srv::ext4", "apache2"', [
   '3: groups.web.resources[2]: "Filesystem" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; to mount a file system, write "mount:/srv" after its volume, or "heartbeat:Filesystem::/dev/sdb1::/srv::ext4"',
   '40: groups.web.resources[3]: "apache2" is not a resource kind; the kinds are volume, mount, ip, process, command, systemd, lsb, heartbeat, ocf, container, route, vm, compose; write "systemd:apache2" for a service',
 ]);
 
-// systemd makes a unit of each init script, and Heartbeat runs init scripts, too.
+// All three name the same service: systemd generates a unit for each init script, and Heartbeat
+// runs init scripts too.
 refused('"systemd:nginx", "lsb:nginx", "heartbeat:nginx"', [
   "20: groups.web.resources[3]: service nginx is already used by groups.web.resources[2] (line 33); it can be used only once",
   "33: groups.web.resources[4]: service nginx is already used by groups.web.resources[2] (line 33); it can be used only once",
 ]);
 
-bad("one unit in two groups", [
+reports("a systemd unit that is in two groups", [
   ["[groups.web]", `[groups.other]\nresources = ["systemd:nginx"]\n[groups.web]`],
   ['"ip:192.0.2.3/24"', '{ kind = "systemd", unit = "nginx.service" }'],
 ], [
@@ -145,7 +151,7 @@ bad("one unit in two groups", [
   "groups.other.resources[0] (line 29); it can be used only once",
 ]);
 
-// Nobody takes the address of a script away when the lease is lost.
+// An address that a script adds does not expire in the kernel when the lease is lost.
 for (const written of ["heartbeat:192.0.2.7/24/eth0", "heartbeat:IPaddr::192.0.2.7"]) {
   refused(`"${written}"`, [
     '3: groups.web.resources[2]: warning: the address of IPaddr stays if the agent and its guard are killed together, so two nodes could have the address; use "ip:ADDRESS/PREFIX", which expires without them',
@@ -162,7 +168,7 @@ good('{ kind = "container", name = "web", engine = "docker" }', {
 
 const problemsWith = (written: string) => problemsOf(edited(['"ip:192.0.2.3/24"', written])).join();
 
-Deno.test("configuration: an image is no container, and an engine is one of two or a path", () => {
+Deno.test("configuration: an invalid container name or an unknown engine is an error", () => {
   assert.match(
     problemsWith('"container:nginx:1.27"'),
     /not a valid container name; create the container/,
@@ -174,7 +180,7 @@ Deno.test("configuration: an image is no container, and an engine is one of two 
   );
 });
 
-Deno.test("configuration: a container that a command runs outside the group's cgroup is warned of", () => {
+Deno.test("configuration: running a container outside the group's cgroup causes a warning", () => {
   for (
     const [isLoose, ...words] of [
       [true, "/usr/bin/docker", "run", "-d", "web"],

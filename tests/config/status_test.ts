@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { bad, configOf, SAMPLE } from "./sample.ts";
+import { configOf, reports, SAMPLE } from "./sample.ts";
 
 const LAST = `[groups.web]\n`;
 const withStatus = (...lines: string[]) =>
   [[LAST, `[status]\n${lines.join("\n")}\n${LAST}`]] as const;
 
-Deno.test("status is answered over TCP where the file asks for it, and only there", () => {
+Deno.test("configuration: [status] is optional, and its listen, allow and names are parsed", () => {
   assert.equal(configOf(SAMPLE).status, undefined);
   const text = SAMPLE + `[status]
 listen = "[::]:6940"
@@ -20,13 +20,17 @@ names = ["Example.org"]
   assert.deepEqual(local.status?.allow, []);
 });
 
-bad("whoever may read the status is named", withStatus(`listen = "0.0.0.0:6940"`), [
-  "29:10: status.listen: any host that can reach 0.0.0.0:6940 could read the cluster status; " +
-  'list the client networks: allow = ["192.0.2.0/24"]',
-]);
+reports(
+  "a remotely reachable status port without an allow list",
+  withStatus(`listen = "0.0.0.0:6940"`),
+  [
+    "29:10: status.listen: any host that can reach 0.0.0.0:6940 could read the cluster status; " +
+    'list the client networks: allow = ["192.0.2.0/24"]',
+  ],
+);
 
-bad(
-  "the address of one node would be wrong on the others",
+reports(
+  "a status address that only one node can have",
   withStatus(`listen = "192.0.2.1:6940"`, `allow = ["192.0.2.0/24"]`),
   [
     "29:10: status.listen: 192.0.2.1:6940 can exist on only one node, but all nodes use the " +
@@ -35,8 +39,8 @@ bad(
   ],
 );
 
-bad(
-  "the status takes no port of a volume",
+reports(
+  "a status port that a volume already uses",
   withStatus(`listen = "0.0.0.0:6942"`, `allow = ["192.0.2.0/24"]`),
   [
     "29:10: status.listen: port 6942 is already used by volumes.logs.replicas; choose a " +
@@ -44,8 +48,8 @@ bad(
   ],
 );
 
-bad(
-  "names of the status are host names",
+reports(
+  "an invalid host name and an unknown key in [status]",
   withStatus(`listen = "127.0.0.1:6940"`, `names = ["example.org:6940"]`, `port = 6940`),
   [
     '30:10: status.names[0]: "example.org:6940" is not a valid host name; write for example ' +

@@ -22,7 +22,7 @@ const NOW = from(-30);
 
 toolTest(
   ["openssl"],
-  "a certificate and its key that are well are not talked about",
+  "a valid certificate with its key causes no findings",
   () =>
     withCertificates((tls) => {
       assert.deepEqual(checkTlsFiles(tls, NOW), []);
@@ -31,7 +31,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "certificate and key in one file, in either order",
+  "a certificate and its key can be in one file, in either order",
   () =>
     withCertificates((tls, directory) => {
       const [certificate, key] = [tls.certificate, tls.key].map((path) =>
@@ -47,7 +47,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "an expired certificate, and one that soon will be",
+  "a certificate that has expired or expires soon causes a warning",
   () =>
     withCertificates((tls) => {
       const [soon] = checkTlsFiles(tls, from(0));
@@ -60,7 +60,7 @@ toolTest(
 
 toolTest(
   ["openssl"],
-  "a key of another certificate, open to others, or not a key at all",
+  "a private key that is mismatched, accessible to others or malformed is an error",
   () =>
     withCertificates(async (tls, directory) => {
       const { tls: other } = await makeCertificates(`${directory}/other`);
@@ -83,21 +83,25 @@ toolTest(
     }),
 );
 
-toolTest(["openssl"], "the authority of clients", () =>
-  withCertificates((tls, directory) => {
-    const ca = `${directory}/pki/ca-cert.pem`;
-    assert.deepEqual(checkTlsFiles({ ...tls, ca }, NOW), []);
-    const late = checkTlsFiles({ ...tls, ca }, from(3)).map(({ text }) => text);
-    assert.equal(late.length, 2);
-    assert.match(late[1]!, /ca-cert\.pem expired on .*, so all clients are rejected; renew it/);
-    assert.deepEqual(checkTlsFiles({ ...tls, ca: tls.key }, NOW), [{
-      severity: "error",
-      text:
-        `${tls.key} contains no certificate in PEM format; put the certificate of the clients' CA in this file`,
-    }]);
-  }));
+toolTest(
+  ["openssl"],
+  "the client CA file is checked for its content and expiry",
+  () =>
+    withCertificates((tls, directory) => {
+      const ca = `${directory}/pki/ca-cert.pem`;
+      assert.deepEqual(checkTlsFiles({ ...tls, ca }, NOW), []);
+      const late = checkTlsFiles({ ...tls, ca }, from(3)).map(({ text }) => text);
+      assert.equal(late.length, 2);
+      assert.match(late[1]!, /ca-cert\.pem expired on .*, so all clients are rejected; renew it/);
+      assert.deepEqual(checkTlsFiles({ ...tls, ca: tls.key }, NOW), [{
+        severity: "error",
+        text:
+          `${tls.key} contains no certificate in PEM format; put the certificate of the clients' CA in this file`,
+      }]);
+    }),
+);
 
-Deno.test("a file of pre-shared keys: its mode, and its lines", () => {
+Deno.test("a pre-shared key file is checked for its mode and syntax", () => {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-tls-" });
   try {
     const psk = `${directory}/keys`;
@@ -119,7 +123,7 @@ Deno.test("a file of pre-shared keys: its mode, and its lines", () => {
   }
 });
 
-Deno.test("files that are not here are a warning: the configuration is checked anywhere", () => {
+Deno.test("missing TLS files are only a warning, so that any machine can run the check", () => {
   const tls = { certificate: "/nowhere/cert.pem", key: "/nowhere/key.pem" };
   assert.deepEqual(
     checkTlsFiles(tls, NOW).map(({ severity, text }) => [severity, text]),

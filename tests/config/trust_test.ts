@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { permissionProblems } from "../../src/config/secrets/trust.ts";
 
-Deno.test("what others may change is told, and what everybody may change is refused", () => {
+Deno.test("a world-writable path is an error, and one that another user owns is a warning", () => {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-trust-" });
   const file = `${directory}/bascule.toml`;
   const look = (path: string, user?: number) =>
@@ -17,10 +17,10 @@ Deno.test("what others may change is told, and what everybody may change is refu
       severity: "error",
       text: `${file}: any local user can change the configuration; run "chmod o-w ${file}"`,
     }]);
-    // As in /tmp, where nobody can remove what is another's.
+    // In a sticky directory such as /tmp, users cannot delete each other's files.
     Deno.chmodSync(directory, 0o1777);
     assert.deepEqual(look(directory).map(({ severity }) => severity), ["warning"]);
-    // On a file that bit guards nothing.
+    // The sticky bit gives no protection on a regular file.
     Deno.chmodSync(file, 0o1666);
     assert.deepEqual(look(file).map(({ severity }) => severity), ["error"]);
     Deno.chmodSync(file, 0o644);

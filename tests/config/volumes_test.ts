@@ -1,38 +1,41 @@
 import assert from "node:assert/strict";
-import { bad, configOf, edited } from "./sample.ts";
+import { configOf, edited, reports } from "./sample.ts";
 
-// Mistakes in `[volumes]`, and what the user reads about each.
+// Tests the messages for errors in `[volumes]`.
 
-bad("size that is not a multiple of 4096", [['"512MiB"', '"1000KB"']], [
+reports("a volume size that is not a multiple of 4096", [['"512MiB"', '"1000KB"']], [
   '23:8: volumes.logs.size: 1000000 bytes is not a multiple of 4096; write "980KiB"',
 ]);
 
-bad("size in a misspelled unit", [['"512MiB"', '"512mib"']], [
+reports("a size with a misspelled unit", [['"512MiB"', '"512mib"']], [
   '23:8: volumes.logs.size: "mib" is not a unit of size; write MiB',
 ]);
 
-bad("size of zero", [['"512MiB"', '"0MiB"']], [
+reports("a volume size of zero", [['"512MiB"', '"0MiB"']], [
   "23:8: volumes.logs.size: the size of a volume cannot be 0; specify a larger size",
 ]);
 
-bad("size that is too large", [['"512MiB"', '"9000TiB"']], [
+reports("a size that is too large to represent", [['"512MiB"', '"9000TiB"']], [
   '23:8: volumes.logs.size: "9000TiB" is too large; the largest size is 8191TiB',
 ]);
 
-bad("size above what the metadata can number", [['"512MiB"', '"17TiB"']], [
+reports("a volume size above the limit of 16 TiB", [['"512MiB"', '"17TiB"']], [
   "23:8: volumes.logs.size: the maximum size of a volume is 16TiB; split the data into several " +
   "volumes",
 ]);
 
-bad("size without a unit", [['"512MiB"', "512"]], [
+reports("a size without a unit", [['"512MiB"', "512"]], [
   '23:8: volumes.logs.size: "512" has no unit; write "512GiB" or "512MiB"',
 ]);
 
-bad("size in bytes", [['size = "512MiB"', 'size = "536870912"']], [
+reports("a large size without a unit, and suggests its value in MiB", [[
+  'size = "512MiB"',
+  'size = "536870912"',
+]], [
   '23:8: volumes.logs.size: "536870912" has no unit; for 536870912 bytes, write "512MiB"',
 ]);
 
-bad("words that are not on the list", [[
+reports("invalid values for the enumerated keys of a volume", [[
   'size = "512MiB"',
   `size = "512MiB"\nprotocol = "D"\nio = "fast"\nafter_power_loss = "maybe"\nal_extents = "some"\nsole_boot = 1`,
 ]], [
@@ -43,16 +46,19 @@ bad("words that are not on the list", [[
   "28:13: volumes.logs.sole_boot: this is an integer; write true or false",
 ]);
 
-bad("activity log out of range", [['size = "512MiB"', `size = "512MiB"\nal_extents = 7`]], [
+reports("an al_extents value out of range", [[
+  'size = "512MiB"',
+  `size = "512MiB"\nal_extents = 7`,
+]], [
   "24:14: volumes.logs.al_extents: 7 is not between 67 and 65534",
 ]);
 
-bad("a disk's timeout that a busy disk would exceed", [[
+reports("a disk_timeout below the minimum", [[
   'size = "512MiB"',
   'size = "512MiB"\ndisk_timeout = "500ms"',
 ]], ["24:16: volumes.logs.disk_timeout: 500ms is too short; the minimum is 2s"]);
 
-bad("clients that lose patience before a hanging disk is given up", [[
+reports("a freeze_limit that is not longer than disk_timeout", [[
   'size = "512MiB"',
   'size = "512MiB"\nfreeze_limit = "20s"',
 ]], [
@@ -61,17 +67,17 @@ bad("clients that lose patience before a hanging disk is given up", [[
   "disk_timeout or raise freeze_limit",
 ]);
 
-Deno.test("configuration: a disk that hangs may be waited for without end", () => {
+Deno.test("configuration: disk_timeout can be disabled, and its default is omitted", () => {
   const text = edited(['size = "512MiB"', 'size = "512MiB"\ndisk_timeout = "never"']);
   const timeouts = configOf(text).volumes.map(({ diskTimeout }) => diskTimeout);
   assert.ok(timeouts.includes(Infinity));
   assert.ok(
     timeouts.includes(undefined),
-    "a default would change the hash of older programs' files",
+    "a default would change the hash that older versions compute",
   );
 });
 
-bad("resync settings out of range", [[
+reports("resync settings out of range", [[
   'size = "512MiB"',
   `size = "512MiB"\nresync = { floor_percent = 0, latency_factor = 0, rate_max = "100KiB", stall = "1ms", rat_max = 1 }`,
 ]], [
@@ -83,12 +89,12 @@ bad("resync settings out of range", [[
   '24:87: volumes.logs.resync.rat_max: unknown key; did you mean "rate_max"?',
 ]);
 
-bad("export with a relative path", [[
+reports("an export socket with a relative path", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "unix:logs.sock"`,
 ]], ['24:10: volumes.logs.export: "logs.sock" is not an absolute path; start it with /']);
 
-bad("export with a path too long", [[
+reports("an export socket whose path is too long", [[
   'size = "512MiB"',
   `size = "512MiB"\nexport = "unix:/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"`,
 ]], [
@@ -97,7 +103,7 @@ bad("export with a path too long", [[
   "has 108 bytes, but the system allows only 107; choose a shorter path",
 ]);
 
-bad("default export with a path too long", [[
+reports("a runtime directory that makes the default socket paths too long", [[
   "[cluster]",
   `[paths]\nruntime = "/xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"\n[cluster]`,
 ]], [
@@ -109,7 +115,7 @@ bad("default export with a path too long", [[
   "has 109 bytes, but the system allows only 107; choose a shorter path",
 ]);
 
-bad("kernel devices that are none, or are taken", [
+reports("an NBD device that two volumes use", [
   ['size = "20GiB"', 'size = "20GiB"\ndevice = "/dev/nbd0"'],
   ['size = "512MiB"', 'size = "512MiB"\ndevice = "/dev/nbd0"'],
 ], [
@@ -117,16 +123,19 @@ bad("kernel devices that are none, or are taken", [
   "can be used only once",
 ]);
 
-bad("kernel device that is a disk", [['size = "512MiB"', 'size = "512MiB"\ndevice = "/dev/sdd"']], [
+reports("a volume device that is not an NBD device", [[
+  'size = "512MiB"',
+  'size = "512MiB"\ndevice = "/dev/sdd"',
+]], [
   '24:10: volumes.logs.device: "/dev/sdd" is not a kernel NBD device; write "auto" or "/dev/nbd0"',
 ]);
 
-bad("volume without replicas", [[
+reports("a volume without replicas", [[
   `[volumes.logs.replicas]\na = { disk = "/dev/sdc", address = "192.0.2.1:6942" }\nb = { disk = "/dev/sdc", address = "192.0.2.2:6942" }\n`,
   "",
 ]], ["22:10: volumes.logs.replicas: this table is missing; add [volumes.logs.replicas]"]);
 
-bad("three replicas", [[
+reports("a volume with three replicas", [[
   `b = { disk = "/dev/sdc", address = "192.0.2.2:6942" }\n`,
   `b = { disk = "/dev/sdc", address = "192.0.2.2:6942" }\nw = { disk = "/dev/sdc", address = "192.0.2.9:6942" }\n`,
 ]], [
@@ -135,22 +144,22 @@ bad("three replicas", [[
   "27:1: volumes.logs.replicas.w: w is a witness and cannot hold a replica; specify a data node",
 ]);
 
-bad(
-  "replica on an unknown node",
+reports(
+  "a replica on an unknown node",
   [['b = { disk = "/dev/sdc"', 'node2 = { disk = "/dev/sdc"']],
   ['26:1: volumes.logs.replicas.node2: there is no node "node2"; the nodes are a, b, w'],
 );
 
-bad("disk that is not absolute", [['a = { disk = "/dev/sdc"', 'a = { disk = "sdc"']], [
+reports("a disk with a relative path", [['a = { disk = "/dev/sdc"', 'a = { disk = "sdc"']], [
   '25:14: volumes.logs.replicas.a.disk: "sdc" is not an absolute path; start it with /',
 ]);
 
-bad("one disk for two volumes", [['a = { disk = "/dev/sdc"', 'a = { disk = "/dev//sdb"']], [
+reports("a disk that two volumes use", [['a = { disk = "/dev/sdc"', 'a = { disk = "/dev//sdb"']], [
   "25:14: volumes.logs.replicas.a.disk: disk /dev/sdb of a is already used by " +
   "volumes.data.replicas.a.disk (line 19); it can be used only once",
 ]);
 
-bad("metadata on another volume's disk", [[
+reports("metadata on another volume's disk", [[
   'a = { disk = "/dev/sdc"',
   'a = { meta_disk = "/dev/sdb", disk = "/dev/sdc"',
 ]], [
@@ -158,13 +167,13 @@ bad("metadata on another volume's disk", [[
   "volumes.data.replicas.a.disk (line 19); it can be used only once",
 ]);
 
-bad("one replication address twice", [["192.0.2.1:6942", "192.0.2.1:6941"]], [
+reports("a duplicate replication address", [["192.0.2.1:6942", "192.0.2.1:6941"]], [
   "25:36: volumes.logs.replicas.a.address: address 192.0.2.1:6941 is already used by " +
   "volumes.data.replicas.a.address (line 19); it can be used only once",
 ]);
 
-bad(
-  "one replication address twice in a list",
+reports(
+  "a duplicate replication address in an array",
   [['"192.0.2.1:6942"', '["192.0.2.1:6942", "192.0.2.2:6941"]']],
   [
     "25:55: volumes.logs.replicas.a.address[1]: address 192.0.2.2:6941 is already used by " +
@@ -172,20 +181,24 @@ bad(
   ],
 );
 
-bad("an empty list of replication addresses", [['"192.0.2.1:6942"', "[]"]], [
+reports("an empty list of replication addresses", [['"192.0.2.1:6942"', "[]"]], [
   "25:36: volumes.logs.replicas.a.address: the array of addresses is empty; list at least 1",
 ]);
 
-bad("replication on a link's address", [["192.0.2.1:6942", "192.0.2.1:6940"]], [
-  "25:36: volumes.logs.replicas.a.address: address 192.0.2.1:6940 is already used by " +
-  "nodes.a.links[0] (line 9); it can be used only once",
-]);
+reports(
+  "a replication address that a heartbeat link uses",
+  [["192.0.2.1:6942", "192.0.2.1:6940"]],
+  [
+    "25:36: volumes.logs.replicas.a.address: address 192.0.2.1:6940 is already used by " +
+    "nodes.a.links[0] (line 9); it can be used only once",
+  ],
+);
 
-bad("replicas in two families", [["192.0.2.2:6942", "[2001:db8::2]:6942"]], [
+reports("replicas with different address families", [["192.0.2.2:6942", "[2001:db8::2]:6942"]], [
   "26:36: volumes.logs.replicas.b.address: this is IPv6, but volumes.logs.replicas.a.address " +
   "is IPv4; both replicas must be on the same network",
 ]);
 
-bad("replication address without a port", [["192.0.2.2:6942", "2001:db8::2"]], [
+reports("a replication address without a port", [["192.0.2.2:6942", "2001:db8::2"]], [
   '26:36: volumes.logs.replicas.b.address: "2001:db8::2" is not HOST:PORT; write [2001:db8::2]:PORT',
 ]);

@@ -1,22 +1,25 @@
 import assert from "node:assert/strict";
-import { bad, configOf, type Edit, edited, problemsOf } from "./sample.ts";
+import { configOf, type Edit, edited, problemsOf, reports } from "./sample.ts";
 
 // The sample has a keepalive of 200ms and a deadtime of 1s.
 
 const cluster = (lines: string): Edit => ["[nodes.a]", `[cluster.watchdog]\n${lines}\n[nodes.a]`];
 const PLAIN: Edit = ['deadtime = "1s"', 'deadtime = "6s"\nwatchdog = "/dev/watchdog0"'];
 
-bad("a watchdog that is none", [['deadtime = "1s"', 'deadtime = "1s"\nwatchdog = true']], [
+reports("a watchdog that is neither a path nor a table", [[
+  'deadtime = "1s"',
+  'deadtime = "1s"\nwatchdog = true',
+]], [
   '6:12: cluster.watchdog: write a device path such as "/dev/watchdog0", or a table',
 ]);
 
-bad("a watchdog without its device", [cluster("required = true")], [
+reports("a watchdog without its device", [cluster("required = true")], [
   '8:10: cluster.watchdog.device: this key is missing; add device = "/dev/watchdog0"',
 ]);
 
 const DEVICE = 'device = "/dev/watchdog0"\n';
 
-bad("a watchdog that counts no whole seconds", [
+reports("a watchdog timeout that is not a whole number of seconds", [
   ['deadtime = "1s"', 'deadtime = "10s"'],
   cluster(`${DEVICE}timeout = "2500ms"`),
 ], [
@@ -24,7 +27,7 @@ bad("a watchdog that counts no whole seconds", [
   'requires; write "3s"',
 ]);
 
-bad("a watchdog that would reset machines that are well", [
+reports("a watchdog timeout shorter than the keepalive", [
   ['"200ms"', '"4s"'],
   ['deadtime = "1s"', 'deadtime = "10s"'],
   cluster(`${DEVICE}timeout = "2s"`),
@@ -33,7 +36,7 @@ bad("a watchdog that would reset machines that are well", [
   'be reset; write at least "4s"',
 ]);
 
-bad("a watchdog whose reset comes after the takeover", [[
+reports("a watchdog that resets the node only after the failover", [[
   'deadtime = "1s"',
   'deadtime = "1s"\nwatchdog = "/dev/watchdog0"',
 ]], [
@@ -42,7 +45,7 @@ bad("a watchdog whose reset comes after the takeover", [[
   'the node before the failover, use a deadtime of "5200ms"',
 ]);
 
-bad("a watchdog that could be quicker", [
+reports("a late watchdog reset, and suggests a shorter timeout", [
   ['deadtime = "1s"', 'deadtime = "4s"'],
   cluster(`${DEVICE}timeout = "10s"`),
 ], [
@@ -51,7 +54,7 @@ bad("a watchdog that could be quicker", [
   'reset the node before the failover, use a timeout of "3s" or a deadtime of "10200ms"',
 ]);
 
-bad("a self-fence without a watchdog", [[
+reports("a self-fence without a watchdog", [[
   "resources = [",
   'on_stop_failure = "self-fence"\nresources = [',
 ]], [
@@ -59,7 +62,7 @@ bad("a self-fence without a watchdog", [[
   'watchdog = "/dev/watchdog0" to [cluster]',
 ]);
 
-Deno.test("configuration: by itself a watchdog waits as long as it may, and lets an agent start again", () => {
+Deno.test("configuration: the default watchdog timeout follows deadtime, but is at least 5 s", () => {
   const of = (...edits: Edit[]) => configOf(edited(...edits)).cluster.watchdog;
   assert.equal(of(), undefined);
   assert.deepEqual(of(PLAIN), { device: "/dev/watchdog0", timeout: 5000, required: false });
@@ -73,7 +76,7 @@ Deno.test("configuration: by itself a watchdog waits as long as it may, and lets
   });
 });
 
-Deno.test("configuration: with fencing nobody serves before the machine is off, whenever it is reset", () => {
+Deno.test("configuration: a late watchdog reset causes no warning in fencing mode", () => {
   const text = edited(
     ['"majority"', '"fencing"\nwatchdog = "/dev/watchdog0"'],
     [`[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n`, ""],
@@ -83,8 +86,8 @@ Deno.test("configuration: with fencing nobody serves before the machine is off, 
   assert.deepEqual(problemsOf(text), []);
 });
 
-Deno.test("configuration: a group that says nothing of failed stops is the same as ever", () => {
-  // Breaks when nodes of two versions take the same file for two configurations.
+Deno.test("configuration: the default value of on_stop_failure does not change the hash", () => {
+  // Breaks when different versions compute different hashes for the same file.
   const lines = (value: string): Edit => [
     "resources = [",
     `on_stop_failure = "${value}"\nresources = [`,

@@ -12,7 +12,7 @@ export type Open = (url: string, options?: BrowserContextOptions) => Promise<Pag
  * Runs `body` with a browser, and fails if a page had a script error, violated its
  * Content-Security-Policy or requested anything from another origin.
  *
- * @param enter what precedes a command so that it runs on the client's machine
+ * @param enter the command prefix that runs a program on the client's machine
  */
 export async function withBrowser(
   body: (open: Open) => Promise<void>,

@@ -53,7 +53,7 @@ function event(id: number): MergedEvent {
   };
 }
 
-/** An agent as far as the status port needs one. */
+/** A fake agent that provides only what the status port needs. */
 class Agent {
   document = hostile("first");
   readonly events = [event(1)];

@@ -1,6 +1,6 @@
 /**
- * The demonstration's client must count only what was acknowledged and must notice what is lost:
- * otherwise "0 lost" means nothing.
+ * Tests that the demo's client counts only acknowledged writes and detects lost ones. Otherwise its
+ * report of "0 lost" would be meaningless.
  */
 import assert from "node:assert/strict";
 import {
@@ -14,7 +14,7 @@ import {
 } from "../../src/demo/record_protocol.ts";
 import { writeAll } from "../../src/os/write_all.ts";
 
-Deno.test("every record has content of its own, for each index and each writing", () => {
+Deno.test("the content of a demo record is unique for each index and generation", () => {
   const hashes = new Set<string>();
   for (let index = 0; index < 40; index++) {
     for (let generation = 0; generation < 3; generation++) {
@@ -55,7 +55,7 @@ async function forgetfulService(listener: Deno.TcpListener, forgotten: number): 
   }
 }
 
-Deno.test("the client finds an acknowledged record that is gone", async () => {
+Deno.test("the demo's client detects an acknowledged record that was lost", async () => {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = listener.addr;
   const service = forgetfulService(listener, 3);

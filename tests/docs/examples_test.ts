@@ -1,4 +1,4 @@
-/** What the manual lets its readers type or paste is taken by the program. */
+/** Checks that bascule accepts the commands and configurations that the manual shows. */
 import assert from "node:assert/strict";
 import { object, or } from "@optique/core/constructs";
 import { formatMessage } from "@optique/core/message";
@@ -19,13 +19,13 @@ const PROGRAM = object({ globals: globalOptions, command: or(...commands) });
 
 function mistakeIn(line: string): string | undefined {
   const words = line.replace(/ --help/, "").match(/(?:"[^"]*"|\S)+/g)!;
-  // The runner around the parser has these.
+  // These are handled outside the command grammar.
   if (/^(completions|help|--help|--version)$/.test(words[0]!)) return undefined;
   const read = parseSync(PROGRAM, words);
   return read.success ? undefined : formatMessage(read.error);
 }
 
-Deno.test("the program takes every command line in the manual's blocks", () => {
+Deno.test("every command line in the manual's code blocks is valid", () => {
   assert.match(mistakeIn("status --nonsense") ?? "", /nonsense/);
   const call =
     /(?:^|\| |^ssh \S+ )(?:bascule |npx -y deno@2 task (?:run |(?=simulate|demo)))((?:"[^"\n]*"|[^#>|&\n])+)/gm;
@@ -40,8 +40,9 @@ Deno.test("the program takes every command line in the manual's blocks", () => {
   assert.deepEqual(lines.filter(({ mistake }) => mistake), []);
 });
 
-Deno.test("the program takes every command line in the manual's prose", () => {
-  // "bascule link 1 …" are the labels of the replication link's keys.
+Deno.test("every command line in the manual's prose is valid", () => {
+  // Skip "bascule link 1 …", which is a key derivation label of the replication link and not a
+  // command.
   const lines = PAGES.flatMap((page) =>
     [
       ...textOf(page).replace(/^```[\s\S]*?^```$/gm, "").matchAll(
@@ -57,7 +58,7 @@ Deno.test("the program takes every command line in the manual's prose", () => {
   assert.deepEqual(lines.filter(isWrong), []);
 });
 
-Deno.test("a shell can read the manual's blocks, and the tasks that it names exist", async () => {
+Deno.test("the manual's shell blocks have valid syntax, and its deno tasks exist", async () => {
   for (const { page, text } of blocksIn("sh")) {
     const { stderr } = await new Deno.Command("sh", { args: ["-n", "-c", text] }).output();
     assert.equal(new TextDecoder().decode(stderr), "", page);
@@ -101,7 +102,7 @@ Deno.test("every complete configuration in the manual is valid exactly as it is 
   }
 });
 
-Deno.test("every piece of configuration in the manual is good in the manual's example", () => {
+Deno.test("every configuration fragment in the manual is valid within the reference example", () => {
   const read = (text: string) => getStaticTOMLValue(parseTOML(text, { tomlVersion: "1.1" }));
   const example = read(blocksOf("docs/reference/configuration.md")[0]!.text);
   // The examples of backups assume that snapshots have been enabled.

@@ -1,9 +1,9 @@
-/** The manual, as tests read it. */
+/** Lists the pages of the manual and extracts their code blocks. */
 import { filesUnder, textOf } from "../../tools/source_tree.ts";
 
 export const PAGES = ["README.md", "CONTRIBUTING.md", ...filesUnder("docs")];
 
-/** A block of code of a page. */
+/** A fenced code block. */
 export interface Block {
   readonly page: string;
   readonly language: string;

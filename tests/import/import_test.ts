@@ -8,14 +8,17 @@ import { errorsOf, imported, NOWHERE, sample, topOf } from "./importing.ts";
 const EXPECTED = new URL("expected/", import.meta.url).pathname;
 const WITNESS = { witness: { name: "witness", addresses: ["203.0.113.9"] } };
 
-/** Registers a test: the files give the text in `expected/`, and the answers make it valid. */
+/**
+ * Registers a test that the import matches its file in `expected/`, and is valid once the answers
+ * are given.
+ */
 function imports(
   name: string,
   files: readonly SourceFile[],
   surroundings: HostFacts,
   answers: Answers,
 ): void {
-  Deno.test(`import: ${name}`, () => {
+  Deno.test(`import: the sample ${name} produces the expected configuration`, () => {
     const { text } = importConfiguration(files, surroundings);
     const path = `${EXPECTED}${name}.toml`;
     if (Deno.env.get("BASCULE_REWRITE") === "1") Deno.writeTextFileSync(path, text);
@@ -27,7 +30,10 @@ function imports(
 }
 
 const TALK = sample("2005", "ha.cf", "authkeys", "haresources", "drbd.conf");
-/** A node of that cluster: names and devices are known. */
+/**
+ * Simulates running the import on a node of that cluster, where host names and devices can be
+ * resolved.
+ */
 const SERVEUR_A: HostFacts = {
   addressesOf: (
     host,
@@ -42,7 +48,7 @@ imports("pacemaker", sample("pacemaker", "cib.xml", "corosync.conf", "shop.res")
   witness: { name: "carol", addresses: [] },
 });
 
-Deno.test("import: whose address is whose is a guess only where no file says it", () => {
+Deno.test("import: the owner of an address is guessed only if no file specifies it", () => {
   const cf = "node a b\nucast eth0 10.0.0.2\nucast eth0 10.0.0.1\n";
   assert.match(
     imported(cf),
@@ -55,13 +61,13 @@ Deno.test("import: whose address is whose is a guess only where no file says it"
   assert.match(told, /\[nodes\.a\]\nlinks = \["udp:\/\/10\.0\.0\.1:6940"\]/);
 });
 
-Deno.test("import: an address without a prefix length is a guess, and is said to be one", () => {
+Deno.test("import: a missing prefix length is guessed, and the guess is reported", () => {
   const text = imported("a 10.0.0.3 httpd\nb IPaddr::10.0.0.4/24/eth0:1\n");
   assert.match(text, /- the prefix length of 10\.0\.0\.3\/24 is a guess/);
   assert.match(text, /address = "10\.0\.0\.4\/24", interface = "eth0"/);
 });
 
-Deno.test("import: two mounts on two volumes keep their devices apart", () => {
+Deno.test("import: mounts of two different volumes each keep their own device", () => {
   const resource = (name: string, minor: number) =>
     `resource ${name} { device /dev/drbd${minor}; disk /dev/${name}; meta-disk internal;
       on a { address 10.0.0.1:778${minor}; } on b { address 10.0.0.2:778${minor}; } }`;
@@ -72,7 +78,7 @@ Deno.test("import: two mounts on two volumes keep their devices apart", () => {
   assert.match(text, /"mount:\/two"/);
 });
 
-Deno.test("import: what is no configuration, or half of one, says where and why", () => {
+Deno.test("import: unrecognized or malformed input is rejected with its position and the reason", () => {
   const refused: [string, RegExp][] = [
     ["", /^0: the file is empty/],
     ["Please move this cluster\nbefore next Tuesday\n", /^0:1: the file format is not recognized/],
@@ -106,7 +112,7 @@ Deno.test("import: what is no configuration, or half of one, says where and why"
   }
 });
 
-Deno.test("import: what the old files have wrong themselves is said at the top", () => {
+Deno.test("import: errors in the old configuration are listed at the top of the result", () => {
   const text = imported("a 10.0.0.3/24 httpd\na 10.0.0.3/24 ftpd\n");
   assert.match(
     topOf(text),
@@ -114,13 +120,13 @@ Deno.test("import: what the old files have wrong themselves is said at the top",
   );
 });
 
-Deno.test("import: passwords stay in the old files", () => {
+Deno.test("import: the password of a stonith_host is not copied to the result", () => {
   const text = imported("node a b\nstonith_host * baytech 10.0.0.3 login sesame\n");
   assert.match(text, /"stonith_host …"/);
   assert.doesNotMatch(text, /sesame/);
 });
 
-Deno.test("import: a text cannot leave its comment", () => {
+Deno.test("import: a line break in a quoted setting cannot escape from its comment", () => {
   const old = `resource r { net { shared-secret "top"; ping-int "1\n[nodes.evil]"; }
     on a { disk /dev/x; } }`;
   const { text } = importConfiguration([{ name: "0", text: old }], NOWHERE);
@@ -129,14 +135,14 @@ Deno.test("import: a text cannot leave its comment", () => {
   assert.doesNotMatch(text, /top"/);
 });
 
-Deno.test("import: whatever is in a name, the result can be read", () => {
+Deno.test("import: control characters and quotes in a name still produce valid TOML", () => {
   const files = [{ name: "0", text: 'a 10.0.0.3/24 Thing::\x7f\x01\\"é\n' }];
   const errors = errorsOf(importConfiguration(files, NOWHERE).text);
   assert.match(errors.join(), /a cluster needs at least 2 nodes/);
   assert.doesNotMatch(errors.join(), /ontrol/);
 });
 
-Deno.test("import: included files are named", () => {
+Deno.test("import: the include patterns of DRBD and keepalived files are found", () => {
   const [file] = sample("drbd9", "drbd.conf");
   assert.deepEqual(includesOf(file!), ["drbd.d/global_common.conf", "drbd.d/*.res"]);
   assert.deepEqual(includesOf({ name: "k", text: "global_defs {\n}\ninclude /etc/k/*.conf\n" }), [

@@ -1,11 +1,11 @@
-/** What the manual shows of the importer is what it does. */
+/** Checks the import examples of the manual against the importer's actual output. */
 
 import assert from "node:assert/strict";
 import type { SourceFile } from "../../src/import/tree/item.ts";
 import { importConfiguration } from "../../src/import/import.ts";
 import { type Block, blocksOf } from "../docs/pages.ts";
 
-/** The old files in a page, by the name that their first line gives them. */
+/** Returns the input files that a page shows, keyed by the name in their first line. */
 function filesIn(blocks: readonly Block[]): ReadonlyMap<string, SourceFile> {
   return new Map(blocks.flatMap(({ text }) => {
     const name = /^(?:#|!|<!--) ([\w-]+(?:\.\w+)?)(?: -->)?\n/.exec(text)?.[1];
@@ -13,7 +13,7 @@ function filesIn(blocks: readonly Block[]): ReadonlyMap<string, SourceFile> {
   }));
 }
 
-Deno.test("manual: the importer makes of the old files what the page shows", () => {
+Deno.test("the import examples in the manual match the importer's output", () => {
   const blocks = blocksOf("docs/migrate.md");
   const files = filesIn(blocks);
   const shown = blocks.flatMap(({ language, text }, index) => {

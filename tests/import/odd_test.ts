@@ -1,10 +1,13 @@
-/** Old configurations that say something unusual: nothing of it may be lost, or come to mean something else. */
+/**
+ * Tests that unusual settings in old configurations are neither dropped silently nor
+ * misinterpreted.
+ */
 
 import assert from "node:assert/strict";
 import { importConfiguration } from "../../src/import/import.ts";
 import { cib, DRBD, imported, NOWHERE, ocf, pair, topOf, unit } from "./importing.ts";
 
-Deno.test("import: a group of Pacemaker's keeps what is beside its ping", () => {
+Deno.test("import: a Pacemaker group that contains a ping resource keeps its other members", () => {
   const text = imported(
     cib(`<group id="g">${ocf("p", "ping", pair("host_list", "10.0.0.254"))}${unit("web")}</group>`),
   );
@@ -12,7 +15,7 @@ Deno.test("import: a group of Pacemaker's keeps what is beside its ping", () => 
   assert.match(text, /\[groups\.g\]\n.*\nping = \[\]\nresources = \[\n {2}"systemd:web",\n\]/);
 });
 
-Deno.test("import: a service with one promoted copy is not to be started on both nodes", () => {
+Deno.test("import: a promotable clone is left out with a warning not to start it on both nodes", () => {
   const promotable = `<meta_attributes>${pair("promotable", "true")}</meta_attributes>`;
   for (
     const clone of [
@@ -29,7 +32,7 @@ Deno.test("import: a service with one promoted copy is not to be started on both
   }
 });
 
-Deno.test("import: a cluster keeps the name that Pacemaker has for it", () => {
+Deno.test("import: Pacemaker's cluster-name becomes the name of the cluster", () => {
   const properties = `<crm_config><cluster_property_set>${pair("cluster-name", "shop")}
     </cluster_property_set></crm_config>`;
   assert.match(imported(cib(unit("x"), "", properties)), /\[cluster\]\nname = "shop"/);
@@ -44,7 +47,7 @@ Deno.test("import: members of an old corosync.conf become links", () => {
   assert.match(text, /\[nodes\.b\]\nlinks = \["udp:\/\/10\.0\.0\.2:6940"\]/);
 });
 
-Deno.test("import: a template gives its resources what they do not say themselves", () => {
+Deno.test("import: a resource inherits the parameters of its template, and can override them", () => {
   const template =
     `<template id="t" class="ocf" provider="heartbeat" type="Dummy"><instance_attributes>
     ${pair("state", "/a")}${pair("fake", "1")}</instance_attributes></template>`;
@@ -55,7 +58,7 @@ Deno.test("import: a template gives its resources what they do not say themselve
   );
 });
 
-Deno.test("import: what ran beside the Secondary, or only after another group, is said to be lost", () => {
+Deno.test("import: a colocation with a Secondary and an order between groups are reported", () => {
   const drbd = `<master id="m">${ocf("d", "drbd", pair("drbd_resource", "r0"))}</master>`;
   const constraints =
     `<rsc_colocation id="c" rsc="backup" with-rsc="m" with-rsc-role="Slave" score="INFINITY"/>
@@ -67,7 +70,7 @@ Deno.test("import: what ran beside the Secondary, or only after another group, i
   assert.match(text, /\[groups\.web\]\n.*\nafter = \["backup"\]/);
 });
 
-Deno.test("import: what was stopped is named at the top, and lost options at their place", () => {
+Deno.test("import: stopped resources and unsupported options are listed at the top", () => {
   const meta = (role: string) =>
     `<meta_attributes>${pair("target-role", role)}</meta_attributes><operations>
     <op id="${role}-monitor" name="monitor" interval="10s" on-fail="block"/></operations>`;
@@ -86,18 +89,18 @@ Deno.test("import: what was stopped is named at the top, and lost options at the
   assert.match(text, /start_timeout = "2m", stop_timeout = "2m", monitor_interval = "10s"/);
 });
 
-Deno.test("import: parameters name the volume's device in place of DRBD's", () => {
+Deno.test("import: DRBD devices in parameters are replaced with the volume's device", () => {
   const lvm = ocf("v", "Thing", pair("path", "/dev/drbd0") + pair("other", "/dev/drbd01"));
   assert.match(imported(cib(lvm), DRBD), /path = "\/dev\/nbd0", other = "\/dev\/drbd01"/);
   const line = "a drbddisk::r0 Thing::/dev/drbd/by-res/r0/0::x\n";
   assert.match(imported(line, DRBD), /"heartbeat:Thing::\/dev\/nbd0::x"/);
 });
 
-Deno.test("import: a stacked resource of DRBD's leaves its data on the volume below it", () => {
+Deno.test("import: a stacked DRBD resource is mapped to the volume below it", () => {
   const upper = `resource up { stacked-on-top-of r0 { device /dev/drbd10; address 10.9.0.1:7788; }
     on far { device /dev/drbd10; disk /dev/sdz; address 10.9.0.2:7788; meta-disk internal; } }`;
   const line = "a drbddisk::r0 drbdupper::up Filesystem::/dev/drbd10::/srv::ext3\n";
-  // The upper one may come first.
+  // The stacked resource can be defined before the one below it.
   const text = imported(upper, DRBD, line);
   assert.match(
     text,
@@ -107,7 +110,7 @@ Deno.test("import: a stacked resource of DRBD's leaves its data on the volume be
   assert.match(text, /resources = \[\n {2}"volume:r0",\n {2}"mount:\/srv",\n\]/);
 });
 
-Deno.test("import: a device of DRBD's has a name of its own, and volumes have different names", () => {
+Deno.test("import: named DRBD devices are recognized, and volume names are made unique", () => {
   const fancy = DRBD.replace("/dev/drbd0", "/dev/drbd_data minor 3");
   const text = imported(fancy, "a drbddisk::r0 Filesystem::/dev/drbd_data::/srv\n");
   assert.match(text, /device = "\/dev\/nbd3"/);
@@ -117,7 +120,7 @@ Deno.test("import: a device of DRBD's has a name of its own, and volumes have di
   assert.match(twice, /\[volumes\.a-b-2\]/);
 });
 
-Deno.test("import: what a keepalived.conf includes is part of it, and no other node", () => {
+Deno.test("import: files that keepalived.conf includes are not mistaken for other nodes", () => {
   const part = (name: string, text: string) => ({ name, text });
   const parts = [
     part("s", "! only this\nvrrp_script up {\n  script /bin/up\n}\n"),
@@ -136,7 +139,7 @@ Deno.test("import: what a keepalived.conf includes is part of it, and no other n
   assert.match(text, /command = \["\/bin\/up"\]/);
 });
 
-Deno.test("import: a keepalived.conf for all nodes says what each reads", () => {
+Deno.test("import: the conditions and variables of a shared keepalived.conf apply per node", () => {
   const text = imported(`$NET=10.0.0
 global_defs {
 }
@@ -158,7 +161,7 @@ vrrp_instance V {
   assert.match(text, /- 0:11, "\$UNKNOWN": the address is malformed/);
 });
 
-Deno.test("import: each script that keepalived told of a change is told, by its own user", () => {
+Deno.test("import: every keepalived notify script is kept, together with its user", () => {
   const instance = (name: string) =>
     `vrrp_instance ${name} {\n  notify_master "/bin/${name} up" ops\n}\n`;
   const text = imported(
@@ -173,7 +176,7 @@ Deno.test("import: each script that keepalived told of a change is told, by its 
   assert.match(text, /"up"\], user = "ops"/);
 });
 
-Deno.test("import: a file with comments only is no obstacle", () => {
+Deno.test("import: a file with only comments is accepted unless it is the only input", () => {
   assert.match(
     imported("node a b\n", "# Pacemaker does it\n"),
     /- 1 contains no settings/,
@@ -181,7 +184,7 @@ Deno.test("import: a file with comments only is no obstacle", () => {
   assert.throws(() => imported("# nothing\n"), /the file is empty or contains only comments/);
 });
 
-Deno.test("import: Heartbeat's older and rarer lines keep their meaning", () => {
+Deno.test("import: Heartbeat's obsolete and rare directives keep their meaning", () => {
   const cf = (line: string) => imported(`node a b\n${line}\n`, "a 10.0.0.3/24\nb\n");
   assert.match(cf("nice_failback on"), /failback = "never"/);
   assert.match(cf("nice_failback off"), /failback = "now"/);
@@ -194,14 +197,14 @@ Deno.test("import: Heartbeat's older and rarer lines keep their meaning", () => 
   assert.match(mounts, /device = "\/dev\/disk\/by-uuid\/12-ab"/);
 });
 
-Deno.test("import: an address of a single host keeps its prefix length", () => {
+Deno.test("import: a /32 address keeps its prefix length", () => {
   const address = (more: string) =>
     imported(cib(ocf("ip", "IPaddr2", pair("ip", "10.0.0.3") + pair("cidr_netmask", "32") + more)));
   assert.match(address(""), /"ip:10\.0\.0\.3\/32"/);
   assert.match(address(pair("nic", "eth0")), /address = "10\.0\.0\.3\/32", interface = "eth0"/);
 });
 
-Deno.test("import: a file system of the network stays with its agent", () => {
+Deno.test("import: a network file system keeps its resource agent", () => {
   const parameters = pair("device", "nas:/x") + pair("directory", "/x") + pair("fstype", "nfs");
   assert.match(
     imported(cib(ocf("fs", "Filesystem", parameters))),
@@ -213,14 +216,14 @@ Deno.test("import: a file system of the network stays with its agent", () => {
   );
 });
 
-Deno.test("import: the old system is to be ended for good before two serve the same", () => {
+Deno.test("import: the result begins with instructions to disable the old cluster software", () => {
   assert.match(
     imported(DRBD, "a drbddisk::r0\n").slice(0, 500),
     /disable the old cluster software on every node: systemctl disable --now heartbeat drbd/,
   );
 });
 
-Deno.test("import: links pair addresses of one network, in whatever order hosts have them", () => {
+Deno.test("import: links are paired by network, regardless of the order of a host's addresses", () => {
   const hosts: Record<string, string[]> = {
     a: ["10.0.0.1", "192.168.9.1"],
     b: ["192.168.9.2", "10.0.0.2"],
@@ -235,7 +238,7 @@ Deno.test("import: links pair addresses of one network, in whatever order hosts 
   );
 });
 
-Deno.test("import: what only one node's keepalived.conf has is named at the top, or taken", () => {
+Deno.test("import: settings in only one node's keepalived.conf are imported or reported", () => {
   const side = (id: string, card: string, more: string, rest = "") =>
     `global_defs {
   router_id ${id}\n}\nvrrp_instance V {\n  interface ${card}\n  priority ${card.length}
@@ -253,7 +256,7 @@ vrrp_instance W {\nvirtual_ipaddress {\n10.0.0.7/24\n}\n  track_script {\n    c\
   assert.match(text, /c = \{ command = \["\/bin\/c"\][^]*groups.W\][^]*checks = .*"c"/);
 });
 
-Deno.test("import: a check of a keepalived group, and each instance's own address, are taken over", () => {
+Deno.test("import: a sync group's check and each instance's unicast addresses are imported", () => {
   const instance = (name: string, net: number) =>
     `vrrp_instance ${name} {
   unicast_src_ip 10.${net}.0.1\n  unicast_peer {\n    10.${net}.0.2\n  }
@@ -267,7 +270,7 @@ Deno.test("import: a check of a keepalived group, and each instance's own addres
   assert.match(text, /links = \["udp:\/\/10\.1\.0\.2:6940", "udp:\/\/10\.2\.0\.2:6940"\]/);
 });
 
-Deno.test("import: Pacemaker's rules and patterns prefer and forbid nodes as plain locations do", () => {
+Deno.test("import: location rules and patterns prefer and ban nodes like plain constraints", () => {
   const rule = (score: string) =>
     `<rule id="r" score="${score}"><expression id="e" attribute="#uname" operation="eq" value="b"/></rule>`;
   const wanted = imported(
@@ -292,7 +295,7 @@ Deno.test("import: Pacemaker's rules and patterns prefer and forbid nodes as pla
   );
 });
 
-Deno.test("import: a group of Pacemaker's stays by the stickiness of all its members", () => {
+Deno.test("import: the stickiness of a Pacemaker group is the sum over its members", () => {
   const meta = `<rsc_defaults><meta_attributes>${
     pair("resource-stickiness", "100")
   }</meta_attributes></rsc_defaults>`;
@@ -306,7 +309,7 @@ Deno.test("import: a group of Pacemaker's stays by the stickiness of all its mem
   assert.match(back(unit("x") + unit("y")), /failback = "never"/);
 });
 
-Deno.test("import: a text of words in lines is no haresources", () => {
+Deno.test("import: a hosts file or a bascule.toml is not mistaken for haresources", () => {
   const refused: [string, RegExp][] = [
     ["127.0.0.1 localhost\n10.0.0.1 a\n", /the file format is not recognized/],
     ['[cluster]\nname = "web"\nkeepalive = "1s"\n', /the file format is not recognized/],
@@ -314,8 +317,9 @@ Deno.test("import: a text of words in lines is no haresources", () => {
   for (const [text, why] of refused) assert.throws(() => imported(text), why);
 });
 
-Deno.test("import: a node is one, in whatever case the files write its name", () => {
-  // Breaks when a third node that does not exist passes for the witness.
+Deno.test("import: node names are matched case-insensitively across files", () => {
+  // Breaks when a differently capitalized name becomes a third node, which hides the need for a
+  // witness.
   const second = DRBD.replace("r0", "r1").replace("drbd0", "drbd1").replace("on a", "on A");
   const text = imported(`${DRBD}\n${second}`, "node A B", "A 10.0.0.9/24 drbddisk::r0");
   assert.deepEqual(text.match(/^\[nodes\..*/gm), ["[nodes.a]", "[nodes.b]"]);
@@ -323,7 +327,7 @@ Deno.test("import: a node is one, in whatever case the files write its name", ()
   assert.doesNotMatch(text, /^A = |"A"/m);
 });
 
-Deno.test("import: failback is what Heartbeat makes of each word, and of none", () => {
+Deno.test("import: every value of auto_failback, and its default, keeps its meaning", () => {
   const failback = (line: string) =>
     /^failback = "(.*)"/m.exec(imported(`node a b\n${line}`, "a 10.0.0.9/24"))?.[1];
   const stays = ["auto_failback no", "auto_failback OFF", "auto_failback 0", "nice_failback yes"];
@@ -333,8 +337,9 @@ Deno.test("import: failback is what Heartbeat makes of each word, and of none", 
   }
 });
 
-Deno.test("import: a Delay has the time that it takes, and is not asked", () => {
-  // Breaks when the status, which sleeps for 30 s, keeps the group from starting anywhere.
+Deno.test("import: a Delay resource gets sufficient timeouts and is not monitored", () => {
+  // Breaks when the status action, which sleeps for 30 s, keeps the group from starting on any
+  // node.
   const text = imported("node a b", "a 10.0.0.9/24 Delay::45::0");
   assert.match(
     text,

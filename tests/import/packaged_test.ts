@@ -1,6 +1,6 @@
 /**
- * The examples in Debian's own packages. They are fetched, as the lab's are: their licences keep them out of this
- * repository.
+ * Imports the example files in Debian's packages. They are downloaded, because their licences do
+ * not allow including them in this repository.
  */
 import assert from "node:assert/strict";
 import { basename } from "node:path";
@@ -10,10 +10,10 @@ import { importConfiguration } from "../../src/import/import.ts";
 import { must } from "../e2e/network.ts";
 import { testUnless, whyNot } from "../needs.ts";
 
-const NAME = "import: the examples of Debian's heartbeat, drbd-utils and keepalived";
+const NAME = "import: the examples of Debian's heartbeat, drbd-utils and keepalived are converted";
 const FETCH = 'cd "$0" && apt-get -qq download heartbeat drbd-utils keepalived && ' +
   'for each in *.deb; do dpkg-deb -x "$each" .; done';
-/** What examples leave open, or have wrong themselves. */
+/** The errors that are expected because the examples are incomplete or themselves invalid. */
 const OPEN = /at least 3 voters|the array of links is empty|add size = |is already used by/;
 
 function textAt(path: string): string {
@@ -30,7 +30,7 @@ function imported(paths: readonly string[], edit = (text: string) => text): stri
 }
 
 function ofHeartbeat(doc: string): void {
-  // Its examples are comments without a blank.
+  // Uncomment the example directives, which have no space after the "#".
   const edit = (text: string) => text.replace(/^#(?!node-name)(?=[a-z\d])/gm, "");
   const text = imported(
     ["ha.cf.gz", "haresources.gz", "authkeys"].map((it) => `${doc}/${it}`),

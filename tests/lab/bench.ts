@@ -34,7 +34,7 @@ const WORKLOADS = {
 };
 const FIO = "fio --thread --output-format=json --size=32m --direct=1 --ioengine=libaio";
 
-/** Connects the spare disks of both servers, and mounts them on the first. */
+/** Sets up DRBD on the spare disks of both servers, and mounts it on the first server. */
 export async function startDrbd({ a, b }: Lab): Promise<void> {
   await Promise.all([a, b].map((server, index) =>
     server.must(`set -e
@@ -58,8 +58,8 @@ export async function startDrbd({ a, b }: Lab): Promise<void> {
 }
 
 /**
- * Requests a second of each workload on each mount. Each run ends with a sync, within its time: what a page
- * cache has taken is not left for the next one to pay.
+ * Measures the IOPS of each workload on each mount. Each run includes a final sync, so that its
+ * cached writes do not slow down the next run.
  */
 async function playRound(lab: Lab, round: number): Promise<Map<string, number>> {
   const mounts = round % 2 === 0 ? MOUNTS : MOUNTS.toReversed();
@@ -68,10 +68,10 @@ async function playRound(lab: Lab, round: number): Promise<Map<string, number>> 
   );
   const timed = `--time_based --runtime=${SECONDS} --end_fsync=1`;
   const said = await lab.a.must(`${FIO} ${timed} ${jobs.join(" ")}`);
-  // Without its peer either one would be quick.
+  // Check that both systems still replicate, because either would be faster without its peer.
   await lab.a.must("grep 'cs:Connected.*UpToDate/UpToDate' /proc/drbd");
   if ((await lab.status(lab.a))?.volumes[0]?.upToDate.length !== 2) {
-    throw new Error("a replica was given up under the load; measure on a calmer machine");
+    throw new Error("a replica went out of sync under the load; measure on a less busy machine");
   }
   const done: { jobname: string; write: { iops: number } }[] = JSON.parse(said).jobs;
   return new Map(done.map(({ jobname, write }) => [jobname, write.iops]));
@@ -90,7 +90,7 @@ export async function warmUp(lab: Lab): Promise<void> {
   await playRound(lab, 0);
 }
 
-/** Measures so many rounds, and prints the medians. */
+/** Runs `count` rounds, and prints the medians. */
 export async function compare(lab: Lab, count: number): Promise<void> {
   const rounds: Map<string, number>[] = [];
   while (rounds.length < count) {
@@ -111,7 +111,7 @@ export async function compare(lab: Lab, count: number): Promise<void> {
   }
 }
 
-/** All of it, on machines of its own. */
+/** Runs the whole benchmark on newly created guests. */
 export async function bench(rounds: number, emulated: boolean): Promise<void> {
   const lab = await Lab.create(BENCH, emulated);
   try {

@@ -1,13 +1,14 @@
 /**
- * What only real kernels show, as far as every commit has to pass it: a systemd that runs the agents, a volume that
- * is formatted and mounted, a power cut, a return. It takes minutes, and runs where `BASCULE_LAB` is set.
+ * The basic tests that need real kernels: running the agents under systemd, formatting and mounting
+ * a volume, a power cut, and the node's return. They take minutes, so they run only if
+ * `BASCULE_LAB` is set.
  */
 import assert from "node:assert/strict";
 import { Lab, lackForLab } from "./lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "./plan.ts";
 import { keepWriting, SyncedFiles } from "./synced_files.ts";
 
-const NAME = "two servers and a witness with kernels of their own";
+const NAME = "two servers and a witness run and fail over on real kernels";
 
 /**
  * User-mode Linux needs less than half the time of emulation. Its Linux 6.1 assumes a fixed size for the
@@ -17,21 +18,21 @@ const EMULATED = lackForLab(false) !== "" ||
   /\bamx_tile\b/.test(Deno.readTextFileSync("/proc/cpuinfo"));
 
 const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
-  async "the unit of systemd runs the agents, and all is well"(lab) {
-    // Breaks when the unit does not fit the agent, or the executable needs what a plain Debian lacks.
-    // It hears of it a heartbeat later.
-    await lab.until("the witness says that all is well", async () => {
+  async "the systemd unit runs the agents, and the cluster becomes healthy"(lab) {
+    // Breaks when the unit file does not match the agent, or the executable needs something that a
+    // minimal Debian lacks. The witness learns the state one heartbeat later, so this polls.
+    await lab.until("the witness reports a healthy cluster", async () => {
       const text = await lab.whenAnswered(lab.witness, "bascule status");
       return text.includes("quorum, 3 of 3 votes") && /^web +node1 +running/m.test(text) &&
         !/offline|Connecting|Inconsistent/.test(text);
     });
     await lab.everywhere("systemctl is-system-running");
     assert.equal(await lab.a.must("systemd-analyze verify bascule.service 2>&1"), "");
-    // Started by the group, in the file system of the volume.
+    // The group has started this process with its working directory on the volume.
     assert.equal(await lab.a.must("readlink /proc/$(pgrep -x tail)/cwd"), "/srv\n");
     assert.equal(await lab.a.must("findmnt -n -o SOURCE /srv"), "/dev/nbd0\n");
     assert.equal(await lab.a.must("readlink /run/bascule/data.dev"), "/dev/nbd0\n");
-    // The agent is spared when memory runs out; what it starts is not.
+    // The agent is protected from the OOM killer, but its services are not.
     const spared = "cat /proc/$(systemctl show -P MainPID bascule)/oom_score_adj";
     assert.equal(
       await lab.a.must(`${spared} /proc/$(pgrep -x sleep)/oom_score_adj`),
@@ -39,10 +40,11 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     );
   },
 
-  async "the active server loses its power: every synced file is on the other, and then on both"(
+  async "every synced file survives a power cut of the active server, which then resyncs"(
     lab,
   ) {
-    // Breaks when a takeover loses acknowledged writes, or a server does not find back from a real boot.
+    // Breaks when a failover loses acknowledged writes, or a server does not rejoin after a real
+    // boot.
     await lab.witness.must(`ping -c 1 -w 60 ${VIRTUAL_ADDRESS}`);
     const files = new SyncedFiles();
     const { ended } = await keepWriting(lab, files);
@@ -52,7 +54,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     await files.verify(lab.b);
     await lab.witness.must(`ping -c 1 -w 60 ${VIRTUAL_ADDRESS}`);
 
-    assert.ok(await files.writeOne(lab.b), "the other server writes on");
+    assert.ok(await files.writeOne(lab.b), "the other server accepts writes");
     lab.a.powerOn();
     await lab.settle();
     await files.verify(lab.a);
@@ -66,7 +68,7 @@ async function play(context: Deno.TestContext): Promise<void> {
   try {
     for (const [name, scene] of Object.entries(SCENES)) {
       const settled = () => lab.settle().then(() => scene(lab));
-      // What follows a failure would only fail for the same reason.
+      // Skip the remaining steps, which would fail for the same reason.
       if (!await context.step(name, () => lab.explained(settled))) break;
     }
   } finally {

@@ -8,7 +8,10 @@ import assert from "node:assert/strict";
 import type { Lab } from "./lab.ts";
 import { type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
-/** Says first what it reads, which needs no disk and works on a dead mount; then what it has synced. */
+/**
+ * The service first prints the value that it reads, which works from the cache even on a dead
+ * mount. It then prints the incremented value after syncing it.
+ */
 const SERVICE = `
 count=(); [ ! -e count ] || mapfile count <count || exit
 [ \${#count[@]} = 0 ] || echo "read \${#count[@]}"
@@ -37,14 +40,17 @@ function counterOn(type: Plan["type"], sizeMiB: number, packages: string[] = [])
   };
 }
 
-/** The counter on each file system, as small as that may be. */
+/** A plan that runs the counter on each file system type, with the smallest possible volume. */
 export const COUNTERS = {
   ext4: counterOn("ext4", 32),
   xfs: counterOn("xfs", 304),
   btrfs: counterOn("btrfs", 256, ["btrfs-progs"]),
 } as const;
 
-/** The highest number that the client was told to be synced. Fails if it ever saw less afterwards. */
+/**
+ * Returns the highest value that the service has confirmed as synced. Fails if the client later saw
+ * a lower one.
+ */
 export async function counted(lab: Lab): Promise<number> {
   const seen = await lab.witness.must(
     "[ -e /run/counted ] || { : >/run/counted; bash /etc/count-client &>/dev/null & }\n" +
@@ -53,14 +59,17 @@ export async function counted(lab: Lab): Promise<number> {
   let synced = 0;
   for (const [line, what, number] of seen.matchAll(/^(read|synced) (\d+)$/gm)) {
     const least = what === "read" ? synced : synced + 1;
-    assert.ok(Number(number) >= least, `the number went back: ${line}, after synced ${synced}`);
+    assert.ok(Number(number) >= least, `the counter decreased: ${line}, after synced ${synced}`);
     if (what === "synced") synced = Number(number);
   }
   return synced;
 }
 
-/** Waits until the client is served: twice, as one answer may have been on its way. */
+/**
+ * Waits until the client is being served. Two increments are required, because one may have been in
+ * flight.
+ */
 export async function waitForCount(lab: Lab): Promise<void> {
   const before = await counted(lab);
-  await lab.until("the client counts on", async () => await counted(lab) > before + 1);
+  await lab.until("the counter advances", async () => await counted(lab) > before + 1);
 }

@@ -11,10 +11,10 @@ import { Machine } from "./machine.ts";
 import type { Room } from "./network.ts";
 import { dirname } from "node:path";
 
-/** Longest that a guest may take for one command, its boot included, milliseconds: it is slow. */
+/** The timeout of one command. It is long because guests are slow and may have to boot first. */
 const TIMEOUT_MS = 600_000;
 
-/** A guest. What is on its disks outlives its power. */
+/** A guest machine. The content of its disks survives a power cut. */
 export class Guest {
   readonly name: string;
   readonly #hardware: Hardware;
@@ -27,7 +27,7 @@ export class Guest {
     this.#room = room;
   }
 
-  /** Makes its directory, and its data disks of so many bytes. */
+  /** Creates the guest's directory, and its data disks with the size `bytes`. */
   static async create(hardware: Hardware, bytes: number, room: Room): Promise<Guest> {
     const { directory, emulated, image, disks } = hardware;
     await Deno.mkdir(directory);
@@ -40,13 +40,13 @@ export class Guest {
     return new Guest(hardware, room);
   }
 
-  /** Switches it on. The first command waits until it has booted. */
+  /** Powers the guest on. The first command waits until it has booted. */
   powerOn(): void {
     if (this.#machine !== null) throw new Error(`${this.name} has power already`);
     this.#machine = new Machine([...this.#room.enter, ...commandOf(this.#hardware)], this.#console);
   }
 
-  /** Cuts its power, if it has any. */
+  /** Cuts the guest's power if it is on. */
   async powerCut(): Promise<void> {
     await this.#machine?.kill();
     this.#machine = null;
@@ -61,9 +61,9 @@ export class Guest {
     await Guest.create(this.#hardware, bytes, this.#room);
   }
 
-  /** Shuts it down as an operator would; rejects if the power has to be cut. */
+  /** Shuts the guest down cleanly. Rejects if the power has to be cut instead. */
   async shutDown(): Promise<void> {
-    // The answer may not come any more.
+    // The guest may power off before it replies.
     this.#running.run("systemctl --no-block start poweroff.target").catch(() => {});
     await this.poweredOff();
   }
@@ -85,12 +85,12 @@ export class Guest {
     return this.#running.boots;
   }
 
-  /** The file of this machine that is its /dev/vdc. */
+  /** The host file that backs the guest's /dev/vdc. */
   get disk(): string {
     return this.#hardware.disks[0]!;
   }
 
-  /** An emulated machine stands still, its clocks too, until {@linkcode resume}. */
+  /** Suspends an emulated guest, including its clocks, until {@linkcode resume}. */
   async pause(): Promise<void> {
     await control(this.#hardware, "stop");
   }
@@ -100,14 +100,14 @@ export class Guest {
     await control(this.#hardware, "cont");
   }
 
-  /** Runs a line of bash in it to its end. */
+  /** Runs a bash command in the guest, and waits for it to finish. */
   async run(command: string, patience = TIMEOUT_MS): Promise<Outcome> {
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(() => {
       const end = this.console.split("\n").slice(-15).join("\n");
       late.reject(
         new Error(
-          `${this.name}: no end in ${patience / 1000} s: ${command}\n--- its console\n${end}`,
+          `${this.name}: timed out after ${patience / 1000} s: ${command}\n--- its console\n${end}`,
         ),
       );
     }, patience);
@@ -118,7 +118,7 @@ export class Guest {
     }
   }
 
-  /** Runs a line of bash that must succeed; gives its standard output. */
+  /** Runs a bash command that must succeed, and returns its standard output. */
   async must(command: string): Promise<string> {
     const { code, stdout, stderr } = await this.run(command);
     if (code !== 0) {
@@ -127,7 +127,7 @@ export class Guest {
     return stdout;
   }
 
-  /** Writes a file in it. */
+  /** Writes a file in the guest. */
   async write(path: string, text: string, umask = "022"): Promise<void> {
     await this.must(
       `[ -d ${dirname(path)} ] || mkdir -p ${dirname(path)}; ` +
@@ -135,7 +135,7 @@ export class Guest {
     );
   }
 
-  /** What its kernel said since the power came. */
+  /** The guest's console output since it was powered on. */
   get console(): string {
     return Deno.readTextFileSync(this.#console);
   }

@@ -10,47 +10,47 @@
  */
 import type { Image } from "./image.ts";
 
-/** What a machine is made of. */
+/** The virtual hardware of a guest. */
 export interface Hardware {
-  /** By QEMU; else it is User-mode Linux. */
+  /** True for QEMU, and false for User-mode Linux. */
   readonly emulated: boolean;
   readonly name: string;
   readonly memoryMiB: number;
-  /** Default: 1. User-mode Linux always has one. */
+  /** The number of processors, by default 1. User-mode Linux always has one. */
   readonly processors?: number;
-  /** Address with its prefix length, and tap device, of each network card. */
+  /** The address (with its prefix length) and the tap device of each network interface. */
   readonly cards: readonly { readonly address: string; readonly tap: string }[];
   readonly image: Image;
-  /** A disk that all may share, its /usr/local/bin. */
+  /** A read-only disk that all guests share as /usr/local/bin. */
   readonly programs: string;
-  /** Files of /dev/vdc and those after it. */
+  /** The host files that back /dev/vdc and the following devices. */
   readonly disks: readonly string[];
-  /** For what it writes to its root disk, and its sockets. */
+  /** The host directory for the guest's root disk overlay and its sockets. */
   readonly directory: string;
 }
 
-/** Where Debian's user-mode-linux has its kernel. */
+/** The kernel executable of Debian's user-mode-linux package. */
 export const USER_MODE = "linux.uml";
 
 /** The machine that QEMU emulates for each architecture. */
 export const EMULATORS = {
-  // Newer instructions than Nehalem's are slower to emulate than they are useful.
+  // Instructions newer than Nehalem's cost more to emulate than they save.
   amd64: { program: "qemu-system-x86_64", machine: "q35", cpu: "Nehalem", console: "ttyS0" },
   // The processor of the Raspberry Pi 5, which supports pages of 16 KiB.
   arm64: { program: "qemu-system-aarch64", machine: "virt", cpu: "cortex-a76", console: "ttyAMA0" },
 } as const;
 
-/** What switches it on, as `Machine` wants it. */
+/** Returns the command with which `Machine` boots the guest. */
 export function commandOf(hardware: Hardware): string[] {
   return hardware.emulated ? qemu(hardware) : userMode(hardware);
 }
 
-/** Gives QEMU a command of its monitor, and waits until it is done. */
+/** Sends a command to the QEMU monitor, and waits until it is done. */
 export async function control({ directory }: Hardware, command: "stop" | "cont"): Promise<void> {
   const monitor = await Deno.connect({ transport: "unix", path: `${directory}/monitor` });
   await monitor.write(new TextEncoder().encode(`${command}\n`));
   let said = "";
-  // It prompts before the command and after it.
+  // The monitor prints one prompt before the command and another after it.
   for await (const text of monitor.readable.pipeThrough(new TextDecoderStream())) {
     if ((said += text).split("(qemu)").length > 2) return;
   }
@@ -65,7 +65,7 @@ function kernelWords({ name, cards }: Hardware): string[] {
 function qemu(hardware: Hardware): string[] {
   const { memoryMiB, cards, image, programs, disks, directory } = hardware;
   const { program, machine, cpu, console } = EMULATORS[image.architecture];
-  // The emulator translates a library anew for each address that it is loaded to.
+  // Disable address randomization, because QEMU translates a library again for each load address.
   const quick = ["norandmaps", "mitigations=off", "cryptomgr.notests", "init_on_alloc=0"];
   const disk = (
     path: string,
@@ -105,7 +105,7 @@ function userMode(hardware: Hardware): string[] {
   const { memoryMiB, cards, image, programs, disks, directory } = hardware;
   return [
     ...["taskset", "--cpu-list", `${processorOf(hardware)}`],
-    // Its memory is a file there.
+    // User-mode Linux keeps the guest's memory in a file in TMPDIR.
     ...["env", "TMPDIR=/dev/shm", ...image.userMode ?? [USER_MODE]],
     ...[`mem=${memoryMiB}M`, `uml_dir=${directory}`],
     ...[`initrd=${image.initrd}`, ...kernelWords(hardware)],
@@ -118,7 +118,7 @@ function userMode(hardware: Hardware): string[] {
   ];
 }
 
-/** One that is as unique as the IPv4 address. */
+/** Derives a unique MAC address from an IPv4 address. */
 function hardwareAddress(address: string): string {
   const bytes = address.replace(/\/.*/, "").split(".");
   return ["52:54", ...bytes.map((byte) => Number(byte).toString(16).padStart(2, "0"))].join(":");

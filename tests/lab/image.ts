@@ -14,7 +14,7 @@ import type { Architecture } from "../../tools/package/executable.ts";
 import { must } from "../e2e/network.ts";
 import { aptOf, type System } from "./debian.ts";
 
-/** What a guest can run, beside what these packages need. */
+/** The packages that every guest has, together with their dependencies. */
 const PACKAGES = [
   ...["base-files", "base-passwd", "bash", "busybox-static", "coreutils", "diffutils", "findutils"],
   ...["grep", "libc-bin", "libssl3", "mount", "procps", "sed", "socat", "util-linux"],
@@ -22,21 +22,25 @@ const PACKAGES = [
   ...["iproute2", "iputils-arping", "iputils-ping"],
   ...["e2fsprogs", "nbd-client", "xfsprogs"],
 ];
-/** Drivers that a guest needs to find its disks and cards, and to mount the first ones. */
+/**
+ * The drivers that a guest needs to find its disks and network interfaces, and to mount its root.
+ */
 const BOOT_MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "virtio_console"]
   .concat(["crc32c_generic", "ext4", "af_packet"]);
-/** What `modprobe` finds in a guest. */
+/** Further kernel modules that can be loaded in a guest. */
 const MODULES = ["nbd", "xfs", "loop", "dummy", "sch_netem", "softdog", "i6300esb", "autofs4"]
   .concat(["dm_mod", "dm_flakey", "dm_delay", "btrfs", "drbd"])
   .concat(["ocfs2", "ocfs2_stack_o2cb", "ocfs2_dlmfs"]);
-/** Nobody reads it in a guest, and it is most of a system. */
+/**
+ * Paths that are not unpacked. Guests do not need them, and they would make up most of the image.
+ */
 const LEFT_OUT = ["usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info"]
   .concat(["usr/share/perl", "usr/lib/python3*", "usr/lib/*-linux-gnu/perl", "usr/lib/udev"])
   .concat(["lib/udev", "lib/systemd/system/*/*udev*", "lib/systemd/system/*udev*"])
   .concat(["usr/lib/x86_64-linux-gnu/libLLVM*", "usr/lib/postgresql/15/lib/bitcode"])
   .concat(["lib/systemd/system-generators/*"]);
 
-/** Units that wait for hardware that no guest has, or do what no guest needs. */
+/** Units that are masked because they wait for absent hardware or are unnecessary in a guest. */
 const MASKED = ["getty.target", "systemd-journal-flush.service", "systemd-update-utmp.service"]
   .concat(["systemd-update-utmp-runlevel.service", "systemd-sysusers.service"])
   .concat(["dev-hugepages.mount", "dev-mqueue.mount", "sys-kernel-debug.mount"])
@@ -45,12 +49,12 @@ const MASKED = ["getty.target", "systemd-journal-flush.service", "systemd-update
   .concat(["modprobe@.service", "systemd-modules-load.service", "systemd-random-seed.service"]);
 
 const HERE = new URL(".", import.meta.url).pathname;
-/** An image that no run has used for so long is removed, milliseconds. */
+/** A cached image is deleted after it has been unused for this many milliseconds. */
 const KEPT = 7 * 86_400_000;
 /** Longest time for a slow step of the build, such as the download, in milliseconds. */
 const TIMEOUT_MS = 10 * 60_000;
 
-/** Paths of what a guest boots. Nothing writes to them. */
+/** The paths of the read-only files from which a guest boots. */
 export interface Image {
   readonly kernel: string;
   readonly initrd: string;
@@ -77,7 +81,7 @@ export async function guestImage(more: readonly string[], system?: System): Prom
   const cache = cacheOf(system);
   const { architecture, flavour } = system ?? { architecture: "amd64", flavour: "amd64" } as const;
   await Deno.mkdir(`${cache}/packages/partial`, { recursive: true });
-  // The kernel drops the lock with its owner, so a run that was killed blocks nobody.
+  // The kernel releases the lock when its process exits, so a killed run does not block later ones.
   const lock = await Deno.open(`${cache}/lock`, { create: true, write: true });
   const folder = await Deno.makeTempDir({ prefix: "bascule-lab-" });
   try {
@@ -92,7 +96,7 @@ export async function guestImage(more: readonly string[], system?: System): Prom
       await removeUnused(cache, packages);
       await fromScratch(folder, `${cache}/packages`, [...apt, "--download-only"]);
       await build(folder, packages.map((name) => `${cache}/packages/${name}`), architecture);
-      // With its name, an image is whole.
+      // The image gets its final name only when it is complete.
       await must(["mv", `${folder}/image`, `${made}.new`]);
       await Deno.rename(`${made}.new`, made);
     }
@@ -116,7 +120,7 @@ async function newestPackages(folder: string, apt: readonly string[]): Promise<s
   return [...listed.matchAll(/^'\S+' (\S+\.deb) /gm)].map(([, name]) => name!).sort();
 }
 
-/** A name for all that goes into an image: the packages with their versions, and these files. */
+/** Returns the cache key of an image: a hash of the package versions and of the build scripts. */
 async function recipe(packages: readonly string[]): Promise<string> {
   const files = ["image.ts", "guest/init.sh", "guest/commands.sh", "guest/lab-commands.service"];
   const parts = [...packages, ...files.map((file) => Deno.readTextFileSync(HERE + file))];
@@ -124,7 +128,7 @@ async function recipe(packages: readonly string[]): Promise<string> {
   return new Uint8Array(sum).toHex().slice(0, 16);
 }
 
-/** Asks apt for the packages and all that they need, as on a machine where nothing is installed. */
+/** Runs apt as if no package were installed, so that it selects all dependencies. */
 async function fromScratch(
   folder: string,
   archives: string,
@@ -136,7 +140,7 @@ async function fromScratch(
   return await must([...apt, "-qq", "-y", ...options], TIMEOUT_MS);
 }
 
-/** Makes `folder`/image. */
+/** Builds the image in `folder`/image. */
 async function build(
   folder: string,
   packages: readonly string[],
@@ -166,7 +170,10 @@ async function build(
   ], TIMEOUT_MS);
 }
 
-/** An emulated processor takes seconds to unpack its kernel: one that is packed with xz starts unpacked. */
+/**
+ * Decompresses an xz-compressed kernel in advance, which would take seconds on an emulated
+ * processor.
+ */
 async function unpackKernel(packed: string, kernel: string): Promise<void> {
   const start = Buffer.from(await Deno.readFile(packed)).indexOf("fd377a585a00", 0, "hex");
   if (start < 0) return await Deno.copyFile(packed, kernel);
@@ -189,7 +196,7 @@ async function unpack(packages: readonly string[], root: string): Promise<void> 
   }
 }
 
-/** Files of these modules and of all that they need, in the order in which they can be loaded. */
+/** Returns the files of these modules and their dependencies, in load order. */
 async function moduleFiles(folder: string, release: string, names: string[]): Promise<string[]> {
   const show = ["modprobe", "-d", `${folder}/kernel`, "-S", release, "--show-depends", "-a"];
   const shown = await must([...show, ...names]);
@@ -210,7 +217,7 @@ async function keepModules(folder: string, release: string): Promise<void> {
   await must(["depmod", "-b", to, release]);
 }
 
-/** The first system of a guest: BusyBox, the drivers, and `init.sh`. */
+/** Builds the initrd, which contains BusyBox, the drivers and `init.sh`. */
 async function makeInitrd(folder: string, release: string): Promise<void> {
   const first = `${folder}/first`;
   for (const directory of ["bin", "modules", "proc", "sys", "dev", "root"]) {
@@ -230,7 +237,7 @@ async function makeInitrd(folder: string, release: string): Promise<void> {
   await must(["sh", "-c", pack, first, `${folder}/image/initrd`]);
 }
 
-/** What the packages' scripts would have done, as far as a guest needs it. */
+/** Performs the necessary parts of the packages' installation scripts, which are not run. */
 async function configure(root: string): Promise<void> {
   const directories = ["dev", "proc", "sys", "run", "tmp", "root", "srv", "etc/bascule"]
     .concat(["usr/local/bin", "usr/local/lib"]);
@@ -249,7 +256,9 @@ async function configure(root: string): Promise<void> {
   for (const masked of MASKED) await Deno.symlink("/dev/null", `${units}/${masked}`);
 }
 
-/** Removes images that no run has used for long, and packages that this one does not use. */
+/**
+ * Deletes the cached images that have expired, and the packages that the new image does not use.
+ */
 async function removeUnused(cache: string, packages: readonly string[]): Promise<void> {
   for (const { name, isDirectory } of [...Deno.readDirSync(cache)]) {
     const used = Deno.statSync(`${cache}/${name}`).mtime?.getTime() ?? 0;
