@@ -8,11 +8,11 @@ function differences(edits: readonly Edit[], node = "a"): Differences {
 
 const NOTHING = { live: [], restart: [], refused: [] };
 
-Deno.test("two readings of one file do not differ", () => {
+Deno.test("identical configurations have no differences", () => {
   assert.deepEqual(differences([]), NOTHING);
 });
 
-Deno.test("placement and pings are taken over by a running agent", () => {
+Deno.test("changes to placement and ping settings apply without a restart", () => {
   const { live, ...rest } = differences([
     ['prefer = ["a"]', 'prefer = ["b"]\nfailback = "10m"\nfailure_timeout = "never"'],
     ['quorum = "majority"', 'quorum = "majority"\nping = ["192.0.2.254"]'],
@@ -26,7 +26,7 @@ Deno.test("placement and pings are taken over by a running agent", () => {
   ]);
 });
 
-Deno.test("of a command line only the program is told, and of secrets only that they differ", () => {
+Deno.test("a changed command is shown with its program, but without its arguments", () => {
   const alert = (secret: string): Edit => [
     'quorum = "majority"',
     `quorum = "majority"\nalert = { command = ["/bin/tell", "--password", "${secret}"] }`,
@@ -41,7 +41,7 @@ Deno.test("of a command line only the program is told, and of secrets only that 
   );
 });
 
-Deno.test("another witness is taken over live; a node's own links need its restart", () => {
+Deno.test("replacing the witness needs no restart, but changing a node's own links does", () => {
   const swapped = differences([["[nodes.w]", "[nodes.v]"]]);
   assert.deepEqual(swapped, {
     live: ["nodes.w is removed", "nodes.v is new"],
@@ -53,12 +53,12 @@ Deno.test("another witness is taken over live; a node's own links need its resta
   assert.equal(differences(moved, "w").restart.length, 1);
 });
 
-Deno.test("a node that is not named any more is told so", () => {
+Deno.test("a node that was removed from the configuration is notified of it", () => {
   const { restart } = differences([["[nodes.w]", "[nodes.v]"]], "w");
   assert.deepEqual(restart, ["nodes.w: w is no longer listed in the configuration"]);
 });
 
-Deno.test("resources behind the volumes change live; a volume, and what is before it, by a restart", () => {
+Deno.test("resources after the volumes change live, but volumes and earlier ones need a restart", () => {
   const { restart, live, groups } = differences([
     ["ip:192.0.2.3/24", "ip:192.0.2.4/24"],
     ['"20GiB"', '"20GiB"\nprotocol = "B"'],
@@ -75,7 +75,7 @@ Deno.test("resources behind the volumes change live; a volume, and what is befor
   assert.match(before.restart.join(), /^groups\.web\.resources differ: ip:192.0.2.4\/24 is new$/);
 });
 
-Deno.test("of a changed resource the keys are told, and no password", () => {
+Deno.test("a changed resource is shown with its changed keys, but without passwords", () => {
   const share = (keys: string) =>
     configOf(
       edited(['"volume:logs",', `"volume:logs", { kind = "mount", path = "/mnt", ${keys} },`]),
@@ -87,7 +87,7 @@ Deno.test("of a changed resource the keys are told, and no password", () => {
   ]);
 });
 
-Deno.test("a new group and its ties come live, and go by a restart", () => {
+Deno.test("adding a group and its constraints needs no restart, but removing the group does", () => {
   const more: Edit = [
     "[groups.web]",
     '[groups.db]\nresources = ["ip:192.0.2.4/24"]\n[groups.web]\nafter = ["db"]',
@@ -101,7 +101,7 @@ Deno.test("a new group and its ties come live, and go by a restart", () => {
   assert.deepEqual(back.restart, ["groups.db is removed"]);
 });
 
-Deno.test("the status port is opened, moved and closed by the running agents", () => {
+Deno.test("opening or moving the status port needs no restart", () => {
   const group = "[groups.web]\n";
   const port = (listen: string): Edit => [
     group,
@@ -124,20 +124,20 @@ Deno.test("the status port is opened, moved and closed by the running agents", (
   });
 });
 
-Deno.test("a volume grows in the running agents", () => {
+Deno.test("growing a volume needs no restart", () => {
   const { live, restart, refused } = differences([['"20GiB"', '"30GiB"']]);
   assert.deepEqual([restart, refused], [[], []]);
   assert.deepEqual(live, ['volumes.data.size was "20GiB", becomes "30GiB"']);
 });
 
-Deno.test("what would let two owners be, or misunderstand each other, is refused with the mend", () => {
+Deno.test("changing deadtime, renaming the cluster or shrinking a volume is refused with a fix", () => {
   const { refused, live, restart } = differences([
     ['deadtime = "1s"', 'deadtime = "3s"'],
     ['name = "web"', 'name = "other"'],
     ['"20GiB"', '"10GiB"'],
   ]);
   assert.deepEqual(live, []);
-  // What follows from the deadtime by default changes with it.
+  // The defaults that derive from deadtime change with it.
   assert.ok(restart.every((line) => /warntime|initdead|shrink_after|timeout/.test(line)));
   assert.equal(refused.length, 3);
   assert.match(
@@ -151,7 +151,7 @@ Deno.test("what would let two owners be, or misunderstand each other, is refused
   assert.match(refused[2]!, /volumes\.data\.size .*cannot shrink/);
 });
 
-Deno.test("a pair's nodes do not change while it runs", () => {
+Deno.test("replacing a node of a running two-node cluster is refused", () => {
   const pair = edited(
     ['quorum = "majority"', 'quorum = "survivor"'],
     ['[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n', ""],
@@ -165,7 +165,7 @@ Deno.test("a pair's nodes do not change while it runs", () => {
   );
 });
 
-Deno.test("a replica's place needs a restart at its own node, and everywhere if its node stays without it", () => {
+Deno.test("a new replica address restarts its own node, and reassigning a replica also its peer", () => {
   const moved: Edit = ["192.0.2.2:6941", "192.0.2.2:6951"];
   assert.deepEqual(["a", "b", "w"].map((node) => differences([moved], node).restart.length), [
     0,
@@ -182,7 +182,7 @@ Deno.test("a replica's place needs a restart at its own node, and everywhere if 
   assert.match(given.restart.join(), /^volumes\.data\.replicas/);
 });
 
-Deno.test("links and replicas are told in the words of the file", () => {
+Deno.test("changed links and replicas are shown in the notation of the configuration file", () => {
   // Breaks when `status` shows hundreds of characters of hosts and ports for one address.
   const { live } = differences([["192.0.2.9:6940", "192.0.2.8:6940"], ["2.2:6941", "2.7:6941"]]);
   const replicas = (b: string) =>
@@ -195,7 +195,7 @@ Deno.test("links and replicas are told in the words of the file", () => {
   ]);
 });
 
-Deno.test("an export is told in the words of the file", () => {
+Deno.test("a changed export is shown in the notation of the configuration file", () => {
   const exported = (value: string) => configOf(edited(['"20GiB"', `"20GiB"\nexport = ${value}`]));
   const { live, restart } = diffConfigs(
     exported('"unix:/run/d.sock"'),
@@ -209,7 +209,7 @@ Deno.test("an export is told in the words of the file", () => {
 });
 
 // Breaks when a restarted node starts a service that the other still runs in its former group.
-Deno.test("a service goes into no running group by the push that takes its own away", () => {
+Deno.test("a push cannot move a resource from a removed group into an existing one", () => {
   const withGroups = (text: string) => configOf(`${edited()}\n${text}`);
   const running = withGroups(
     `[groups.x]\nresources = ["lsb:x"]\n[groups.y]\nresources = ["lsb:y"]`,

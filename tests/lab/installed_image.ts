@@ -13,10 +13,13 @@ import { aptOf, type Debian } from "./debian.ts";
 import { cacheOf, guestImage, type Image } from "./image.ts";
 
 const SCRIPT = new URL("guest/install.sh", import.meta.url).pathname;
-/** Longest build, milliseconds. */
+/** The timeout of the whole build. */
 const TIMEOUT_MS = 45 * 60_000;
 
-/** Kept beside the image whose kernel it boots under QEMU, and removed with it. */
+/**
+ * Returns the installed image of a release. It is cached and deleted together with the plain image,
+ * whose kernel it uses under QEMU.
+ */
 export async function installedImage(debian: Debian): Promise<Image> {
   const system = { debian, architecture: "amd64", flavour: "amd64" } as const;
   const plain = await guestImage([], system);
@@ -28,7 +31,8 @@ export async function installedImage(debian: Debian): Promise<Image> {
     const apt = ["env", `APT_CONFIG=${await aptOf(system, `${cacheOf(system)}/apt`)}`];
     const folder = await Deno.makeTempDir({ prefix: "bascule-lab-" });
     try {
-      // Whatever the packages mount or start ends with the script.
+      // Use private namespaces, so that the packages' mounts and daemons disappear when the script
+      // exits.
       const apart = [
         "unshare",
         "--mount",

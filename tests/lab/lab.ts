@@ -28,20 +28,26 @@ import { installedImage } from "./installed_image.ts";
 import { Room, Switch } from "./network.ts";
 import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
-/** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
+/** The timeout of every wait. It is generous because no test depends on the actual duration. */
 const TIMEOUT_MS = 600_000;
 const MIB = 1 << 20;
 const TOOLS = "root cc apt-get dpkg-deb cpio depmod mke2fs xz ip taskset".split(" ");
-/** Removes the files of the lab when nobody holds the other end of its standard input any more. */
+/**
+ * A script that deletes the lab's files when its standard input closes, even if the test was
+ * killed.
+ */
 const GUARDIAN = 'read -r _; rm -rf "$1"';
 
-/** Prints what a stopped group must not leave: mounts, devices, links, processes that wait for a disk. */
+/**
+ * Prints the leftovers of a stopped group: mounts, devices, links, its address, and processes
+ * blocked on I/O.
+ */
 const LEFT = `shopt -s nullglob
 echo /sys/block/nbd*/pid /sys/block/loop*/loop /run/bascule/*.dev
 grep -h -s -E ' /srv |^[0-9]+ \\(.*\\) D ' /proc/mounts /proc/[0-9]*/stat
 ip -o address show to ${VIRTUAL_ADDRESS}`;
 
-/** What this machine lacks for a lab of that make; empty: nothing. */
+/** Returns the missing prerequisites for this kind of lab, or "" if there are none. */
 export function lackForLab(emulated: boolean, plan?: Plan): string {
   const tools = [
     ...TOOLS,
@@ -56,16 +62,16 @@ export function lackForLab(emulated: boolean, plan?: Plan): string {
 /** What a guest runs, and on which kind of machine. */
 type Platform = Pick<Hardware, "emulated" | "image" | "programs">;
 
-/** The machines and what connects them. */
+/** The guests and their networks. */
 export class Lab {
-  /** What has the programs that a lab needs on this machine. */
+  /** The Debian packages that the host needs. */
   static readonly PACKAGES =
     "user-mode-linux qemu-system-x86 qemu-utils cpio kmod e2fsprogs xz-utils iproute2 " +
     "debootstrap qemu-system-arm gcc-aarch64-linux-gnu libc6-dev-arm64-cross";
   readonly plan: Plan;
-  /** Of the volume, which a trial may enlarge. */
+  /** The current size of the volume, which a trial may increase. */
   sizeMiB: number;
-  /** For clients, and between the servers. */
+  /** The client network and the replication network. */
   readonly networks: readonly [Switch, Switch];
   readonly #room: Room;
   readonly #directory: string;
@@ -83,12 +89,12 @@ export class Lab {
       stdin: "piped",
       stdout: "null",
       stderr: "null",
-      // In a session of its own it outlives an interrupt from the terminal.
+      // A separate session lets the process survive Ctrl-C.
       detached: true,
     }).spawn();
   }
 
-  /** Makes the machines, installs bascule on each, and brings the group up. */
+  /** Creates the guests, installs bascule on each, and starts the group. */
   static async create(plan: Plan, emulated: boolean): Promise<Lab> {
     const image =
       await (plan.installed ? installedImage(plan.installed) : guestImage(plan.packages));
@@ -123,51 +129,51 @@ export class Lab {
     return this.#guests[2]!;
   }
 
-  /** All three. */
   get guests(): readonly Guest[] {
     return this.#guests;
   }
 
-  /** The server that this one is not. */
+  /** Returns the other data node. */
   other(server: Guest): Guest {
     return server === this.a ? this.b : this.a;
   }
 
-  /** Runs a command on all three at once. */
+  /** Runs a command on all three guests concurrently. */
   async everywhere(command: string): Promise<void> {
     await Promise.all(this.#guests.map((guest) => guest.must(command)));
   }
 
-  /** Whether all cables of a guest lose everything. */
+  /** Starts or stops dropping all packets of a guest on both networks. */
   async isolate({ name }: Guest, isolated: boolean): Promise<void> {
     for (const network of this.networks) await network.lose(name, isolated);
   }
 
-  /** Waits until both replicas are up to date, and lets server a run the group if it does not. */
+  /** Waits until both replicas are up to date, and moves the group to server a if necessary. */
   async settle(): Promise<void> {
     await this.waitInSync();
     if (await this.owner() !== this.a) await this.move(this.a);
   }
 
-  /** Moves the group, and does not bind it there. */
+  /** Moves the group, and then clears the move target so that the group is not pinned. */
   async move(to: Guest): Promise<void> {
     const group = this.plan.type === "ocfs2" ? "@data" : "web";
     const tell = (what: object) => this.#ask(to, "POST /v1/command", { ...what, group });
     let answer = "";
-    // A guest that gets no processor for seconds is passed over, rightly.
+    // Retry, because the cluster correctly abandons a move to a guest that is starved of CPU for
+    // seconds.
     await this.until(`the group has moved to ${to.name}`, async () => {
       if (answer !== "") await this.waitInSync();
       answer = await tell({ type: "move", to: to.name });
       return !answer.includes("was abandoned");
     });
-    // Many services take longer than the agent lets anybody wait for its answer.
+    // Starting many services can take longer than the API's command timeout.
     if (answer.includes("still in progress")) await this.waitForOwner(to);
     else assert.match(answer, /^HTTP\S+ 200/);
     assert.match(await tell({ type: "unmove" }), /^HTTP\S+ 200/);
     await this.waitForOwner(to);
   }
 
-  /** What the agent of a guest says; null when it does not answer. */
+  /** Returns the status from a guest's agent, or null if it does not respond. */
   async status(guest: Guest): Promise<StatusDocument | null> {
     const body = (await this.#ask(guest, "GET /v1/status")).split("\r\n\r\n")[1];
     return body === undefined ? null : JSON.parse(body);
@@ -184,13 +190,16 @@ export class Lab {
     return owner!;
   }
 
-  /** Gives what reads the log of a guest's agent from this moment on, each line after its time. */
+  /**
+   * Returns a function that reads the timestamped lines that a guest's agent has logged since this
+   * call.
+   */
   async logFromNow(guest: Guest): Promise<() => Promise<string>> {
     const now = (await guest.must("echo $EPOCHREALTIME")).trim();
     return () => guest.must(`journalctl --no-pager -o short-unix -t bascule --since @${now}`);
   }
 
-  /** Waits until nothing of the group is on a server. */
+  /** Waits until the group has no leftovers on a server. */
   async waitUntilNothingIsLeft(server: Guest): Promise<void> {
     let left = "";
     await this.until(
@@ -200,7 +209,7 @@ export class Lab {
       .catch((error) => assert.fail(`${error.message} on ${server.name}: ${left}`));
   }
 
-  /** Holds the file system still, and looks at both disks from outside. */
+  /** Freezes the file system, and compares both disks on the host. */
   async compareReplicas(): Promise<void> {
     await this.waitInSync();
     const owner = await this.owner();
@@ -212,14 +221,17 @@ export class Lab {
     }
   }
 
-  /** Fails unless both disks begin with the same volume; as ext4, with nothing to replay or mend. */
+  /**
+   * Asserts that both disks hold identical volume data. For ext4, it must also need no journal
+   * replay or repair.
+   */
   async compareDisks(): Promise<void> {
     await must(["cmp", "-n", `${this.sizeMiB * MIB}`, this.a.disk, this.b.disk]);
     if (this.plan.type !== "ext4") return;
     assert.doesNotMatch(await must(["e2fsck", "-f", "-n", this.a.disk]), /journal recovery/);
   }
 
-  /** Waits until this guest says that it runs the group. */
+  /** Waits until this guest reports that it runs the group. */
   waitForOwner(guest: Guest): Promise<void> {
     return this.until(`${guest.name} runs the group`, () => this.#runs(guest));
   }
@@ -236,19 +248,19 @@ export class Lab {
     });
   }
 
-  /** Waits for a condition; fails with `what` when it does not come. */
+  /** Waits for a condition. `what` describes it in the timeout error. */
   async until(what: string, probe: () => Promise<boolean>): Promise<void> {
     const deadline = performance.now() + TIMEOUT_MS;
     while (!await probe()) {
       assert.ok(performance.now() < deadline, `waited ${TIMEOUT_MS / 1000} s in vain: ${what}`);
-      // Each question takes from the processors what the answer is waiting for.
+      // Poll slowly, because each request takes CPU time away from the guests.
       await this.sleep(1);
     }
   }
 
   /**
-   * Runs a command that asks the agent before it does anything, and has to succeed. On a busy host an emulated
-   * agent takes longer than the command line waits: then it is said again, as a person would.
+   * Runs a command that must succeed, and retries it if its initial request to the agent times out.
+   * On a busy host, an emulated agent can be slower than the command line's timeout.
    */
   async whenAnswered(guest: Guest, command: string): Promise<string> {
     let said = "";
@@ -262,12 +274,11 @@ export class Lab {
     return said;
   }
 
-  /** Lets so many seconds pass. */
   sleep(seconds: number): Promise<void> {
     return sleep(seconds * 1000);
   }
 
-  /** An error of `act` carries the end of every agent's log. */
+  /** Runs `act`, and appends the end of every agent's log to any error. */
   async explained(act: () => Promise<void>): Promise<void> {
     try {
       await act();
@@ -277,7 +288,7 @@ export class Lab {
     }
   }
 
-  /** The end of the log of every agent that can still be asked. */
+  /** Returns the last log lines of every guest that is still reachable. */
   async lastWords(): Promise<string> {
     const words = await Promise.all(this.#guests.map(async (guest) => {
       const log = guest.run(
@@ -292,7 +303,7 @@ export class Lab {
     return words.join("\n");
   }
 
-  /** Switches everything off and removes it. */
+  /** Powers off all guests, and deletes their networks and files. */
   async remove(): Promise<void> {
     for (const guest of this.#guests) await guest.powerCut();
     await this.#room.remove();
@@ -311,7 +322,10 @@ export class Lab {
     return group?.owner === guest.name && group.state === "running";
   }
 
-  /** Not by the command line, whose start takes an emulated processor many seconds. */
+  /**
+   * Sends an API request with socat, because an emulated guest needs many seconds to start the
+   * command line.
+   */
   async #ask(guest: Guest, request: string, body?: unknown): Promise<string> {
     const text = body === undefined ? "" : JSON.stringify(body);
     const whole = `${request} HTTP/1.0\r\nContent-Length: ${text.length + 1}\r\n\r\n${text}`;
@@ -352,7 +366,7 @@ export class Lab {
     }
   }
 
-  /** A disk with the executable on it, or its package. */
+  /** Creates a disk image that contains the executable or its Debian package. */
   async #makePrograms(executable: Uint8Array, name: string): Promise<string> {
     const [folder, disk] = [`${this.#directory}/programs`, `${this.#directory}/${name}.img`];
     await Deno.mkdir(folder);
@@ -370,7 +384,7 @@ export class Lab {
     return disk;
   }
 
-  /** Boots a guest and puts everything in place that a user would. */
+  /** Boots a guest, and installs and configures bascule as a user would. */
   async #install(guest: Guest): Promise<void> {
     guest.powerOn();
     if (this.plan.fresh) return;

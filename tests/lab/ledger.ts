@@ -11,11 +11,11 @@ export interface Entry {
   readonly trial: string;
   readonly round: number;
   readonly figures: Figures;
-  /** The first line of what went wrong. */
+  /** The first line of the error, if the round failed. */
   readonly failure?: string;
 }
 
-/** What was played with one executable. */
+/** The results of all rounds that have run with one executable. */
 export class Ledger {
   readonly #path: string;
   readonly #long: boolean;
@@ -29,7 +29,7 @@ export class Ledger {
     this.#entries = lines.map((line) => JSON.parse(line));
   }
 
-  /** Writes a round down. */
+  /** Records the result of a round. */
   add(entry: Entry): void {
     this.#entries.push(entry);
     Deno.writeTextFileSync(this.#path, `${JSON.stringify(entry)}\n`, { append: true });
@@ -42,12 +42,12 @@ export class Ledger {
     return Array.from({ length }, (_, index) => index + 1).filter((round) => !passed.has(round));
   }
 
-  /** The rounds that went wrong: one that passed at another try still did. */
+  /** Returns the failed attempts, including those of rounds that passed later. */
   failures({ name }: Trial): Entry[] {
     return this.#entries.filter(({ trial, failure }) => trial === name && failure !== undefined);
   }
 
-  /** Lines for a reader. */
+  /** Formats a summary of a trial's results. */
   report(trial: Trial): string[] {
     const [passed, failures] = [this.#passed(trial), this.failures(trial)];
     const names = new Set(passed.flatMap(({ figures }) => Object.keys(figures)));

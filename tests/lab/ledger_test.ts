@@ -3,7 +3,7 @@ import { Ledger } from "./ledger.ts";
 import { PLAIN } from "./plan.ts";
 import type { Trial } from "./trial.ts";
 
-Deno.test("the lab goes on where it was, adds up, and forgets no failure", () => {
+Deno.test("the lab's ledger resumes unfinished rounds, summarizes them and keeps failures", () => {
   const path = Deno.makeTempFileSync();
   const play = () => Promise.resolve();
   const trial: Trial = { name: "cuts", about: "none lost", plan: PLAIN, rounds: [3, 4], play };

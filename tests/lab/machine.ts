@@ -6,22 +6,25 @@
  */
 import type { Outcome } from "../e2e/network.ts";
 
-/** All its processes die with the first one, and that with this process, however that ends. */
+/**
+ * A command prefix that kills all of the guest's processes when the test process exits for any
+ * reason.
+ */
 const MORTAL = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child"];
 
-/** A machine that runs, or stands still. */
+/** A guest that is powered on, and may be paused. */
 export class Machine {
   readonly #process: Deno.ChildProcess;
   readonly #commands: WritableStreamDefaultWriter<Uint8Array>;
   readonly #answering: Promise<void>;
   readonly #asked = new Map<string, PromiseWithResolvers<Outcome>>();
-  /** The shell has said that it listens: a terminal would spoil what comes earlier. */
+  /** Resolves when the guest's shell is ready. The terminal would corrupt any earlier input. */
   readonly #booted = Promise.withResolvers<void>();
   #isOff = false;
   #count = 0;
   #boots = 0;
 
-  /** Switches it on. What `command` writes to standard error goes into the file `console`. */
+  /** Powers the guest on. The standard error of `command` is written to the file `console`. */
   constructor(command: readonly string[], console: string) {
     this.#process = new Deno.Command("sh", {
       args: ["-c", 'exec "$@" 2>"$0"', console, ...MORTAL, ...command],
@@ -37,14 +40,14 @@ export class Machine {
     return this.#boots;
   }
 
-  /** Runs a script of bash in the guest. */
+  /** Runs a bash script in the guest. */
   async run(script: string): Promise<Outcome> {
     await this.#booted.promise;
     if (this.#isOff) throw new Error("the power was cut");
     const id = `${++this.#count}`;
     const answer = Promise.withResolvers<Outcome>();
     this.#asked.set(id, answer);
-    // It fails with the power, and then so does the answer.
+    // The write fails after a power cut, which also rejects the pending result.
     this.#commands.write(new TextEncoder().encode(`${id}\0${script}\0`)).catch(() => {});
     return await answer.promise;
   }
@@ -55,14 +58,17 @@ export class Machine {
     await this.off();
   }
 
-  /** Resolves when it is off. */
+  /** Resolves when the guest has powered off. */
   async off(): Promise<void> {
     await this.#answering;
     await this.#process.status;
     await this.#commands.abort().catch(() => {});
   }
 
-  /** Until the power is cut; what was not answered then fails. */
+  /**
+   * Reads command results until the power is cut, and then rejects the commands that are still
+   * pending.
+   */
   async #hearAnswers(): Promise<void> {
     let fields = [""];
     for await (const text of this.#process.stdout.pipeThrough(new TextDecoderStream())) {

@@ -96,13 +96,16 @@ function settings() {
   return { ...values, isBench, end: minutes * 60_000, trials };
 }
 
-/** What another executable has passed says nothing of this one. */
+/**
+ * Returns a ledger path that is specific to this executable, because results do not carry over
+ * between builds.
+ */
 async function ownLedger(): Promise<string> {
   const sum = await crypto.subtle.digest("SHA-256", await Deno.readFile(await basculeExecutable()));
   return `${ROOT}/dist/lab-${new Uint8Array(sum).toHex().slice(0, 12)}.jsonl`;
 }
 
-/** Whether it passed. */
+/** Runs and records one round, and returns whether it passed. */
 async function playRound(lab: Lab, trial: Trial, round: number, ledger: Ledger): Promise<boolean> {
   let figures: Figures = {};
   try {
@@ -129,7 +132,10 @@ function noteFailure(ledger: Ledger, { name }: Trial, round: number, error: unkn
   return null;
 }
 
-/** Trials of one plan and make. After a failure the next trial gets new machines. */
+/**
+ * Runs trials that share a plan and a kind of guest. After a failure, the next trial gets new
+ * guests.
+ */
 async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): Promise<void> {
   let lab: Lab | null = null;
   try {

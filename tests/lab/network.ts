@@ -9,10 +9,16 @@
  */
 import { must } from "../e2e/network.ts";
 
-/** Says that the namespace is there, and keeps it until nobody holds its standard input any more. */
+/**
+ * A script that reports that the namespace is ready, and keeps it alive until its standard input
+ * closes.
+ */
 const HOLDER = "echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6; echo; read -r _";
 
-/** Where bridges and machines are. It goes with this process, however that ends. */
+/**
+ * The network namespace of the bridges and guests. It disappears when this process exits for any
+ * reason.
+ */
 export class Room {
   readonly #holder: Deno.ChildProcess;
 
@@ -20,7 +26,6 @@ export class Room {
     this.#holder = holder;
   }
 
-  /** An empty one. */
   static async create(): Promise<Room> {
     const holder = new Deno.Command("unshare", {
       args: ["--net", "sh", "-c", HOLDER],
@@ -31,17 +36,17 @@ export class Room {
     throw new Error("no network namespace can be made: see above");
   }
 
-  /** What runs the command line after it in here. */
+  /** The command prefix that runs a program in this namespace. */
   get enter(): string[] {
     return ["nsenter", `--net=/proc/${this.#holder.pid}/ns/net`];
   }
 
-  /** Runs `ip` in here. */
+  /** Runs `ip` in this namespace. */
   async ip(words: string): Promise<void> {
     await must([...this.enter, "ip", ...words.split(" ")]);
   }
 
-  /** With all bridges and cables. */
+  /** Deletes the namespace with all of its bridges and tap devices. */
   async remove(): Promise<void> {
     await this.#holder.stdin.close();
     await this.#holder.status;
@@ -58,13 +63,16 @@ export class Switch {
     this.#bridge = bridge;
   }
 
-  /** Without cables. `bridge`: a name of five letters at most. */
+  /** Creates a switch without ports. `bridge` must have at most five characters. */
   static async create(room: Room, bridge: string): Promise<Switch> {
     await room.ip(`link add ${bridge} up type bridge`);
     return new Switch(room, bridge);
   }
 
-  /** Lays a cable, and gives its tap device, into which machines can be plugged one after the other. */
+  /**
+   * Adds a port for a guest, and returns its tap device. The device is reused after each power
+   * cycle.
+   */
   async lay(name: string): Promise<string> {
     const tap = this.#tap(name);
     await this.#room.ip(`tuntap add ${tap} mode tap`);
@@ -79,7 +87,10 @@ export class Switch {
     return this.#room.enter;
   }
 
-  /** Whether the cable of `name` loses everything, in both directions, without a word to anybody. */
+  /**
+   * Starts or stops dropping all packets of a guest's port in both directions. The carrier stays
+   * up.
+   */
   lose(name: string, everything: boolean): Promise<void> {
     const where = everything ? "nomaster" : `master ${this.#bridge}`;
     return this.#room.ip(`link set ${this.#tap(name)} ${where}`);

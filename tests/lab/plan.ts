@@ -7,10 +7,13 @@ import type { Debian, System } from "./debian.ts";
 
 /** The address that moves with group web. */
 export const VIRTUAL_ADDRESS = "10.89.0.10";
-/** Programs start slowly where no processor helps. */
+/** Long timeouts, because programs start slowly without hardware virtualization. */
 export const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout = "1m", ' +
   'monitor_interval = "1m"';
-/** An agent in real time leaves little of a starved processor to a dozen services. */
+/**
+ * Reduces the agent's load. With real-time priority, it would starve the many services of an
+ * installed guest.
+ */
 const MODEST = 'keepalive = "3s"\nrealtime = false';
 
 /** A cluster with one volume, mounted on /srv by group web. */
@@ -18,23 +21,23 @@ export interface Plan {
   /** With OCFS2, the volume is shared, and the group runs on both servers without an address. */
   readonly type: "ext4" | "xfs" | "btrfs" | "ocfs2";
   readonly sizeMiB: number;
-  /** Of each server; default: 512. */
+  /** The memory of each server, by default 512 MiB. */
   readonly memoryMiB?: number;
   /** The processors of each server under QEMU; default: 1. */
   readonly processors?: number;
-  /** Each server has one more disk like that of the volume, /dev/vdd. */
+  /** Gives each server an additional disk, /dev/vdd, of the same size as the volume's disk. */
   readonly spareDisk?: boolean;
-  /** Seconds. */
+  /** The cluster's deadtime in seconds. */
   readonly deadtime: number;
-  /** What the group has between its volume and its address, in TOML. */
+  /** The group's resources between its volume and its address, in TOML. */
   readonly resources: readonly string[];
   /** The path of the snapshot store on each server. */
   readonly store?: string;
   /** More tables of the configuration, in TOML. */
   readonly tables?: string;
-  /** What every guest has, by path. */
+  /** The contents of files to create on every guest, by path. */
   readonly files: Readonly<Record<string, string>>;
-  /** Debian's, beside those of every guest. */
+  /** Debian packages to add to the standard image. */
   readonly packages: readonly string[];
   /** Further programs that the trial runs on the host. */
   readonly tools?: readonly string[];
@@ -42,21 +45,24 @@ export interface Plan {
   readonly installed?: Debian;
   /** The witness runs this system under QEMU, whatever the data nodes run. */
   readonly witness?: System;
-  /** They have nothing of bascule but its Debian package, in /usr/local/bin: the trial does the rest. */
+  /**
+   * The guests get only bascule's Debian package, in /usr/local/bin. The trial installs and
+   * configures it.
+   */
   readonly fresh?: boolean;
   /** With `fresh`: they have the executable in place of the package, which is slow to build. */
   readonly unpackaged?: boolean;
-  /** What each server runs before its agent, in bash. */
+  /** A bash script that each server runs before its agent starts. */
   readonly setUp?: string;
-  /** Of the volume, for resources that name it. */
+  /** A fixed NBD device for the volume, for resources that refer to it by path. */
   readonly device?: string;
-  /** One of `resources` mounts the device, and is no `mount`. */
+  /** Set if a script or resource agent mounts the device, instead of a `mount` resource. */
   readonly ownMount?: boolean;
-  /** One of `resources` puts the address up. */
+  /** Set if one of `resources` adds the virtual IP address. */
   readonly ownAddress?: boolean;
 }
 
-/** A process, and a unit that works in the volume's file system. */
+/** The basic plan: a process, and a systemd unit whose working directory is on the volume. */
 export const PLAIN: Plan = {
   type: "ext4",
   sizeMiB: 32,
@@ -73,7 +79,7 @@ export const PLAIN: Plan = {
   packages: [],
 };
 
-/** The one file of all nodes. */
+/** Returns the configuration file that all nodes use. */
 export function configuration(
   { type, sizeMiB, deadtime, resources, device, ownAddress, installed, store, tables = "" }: Plan,
 ): string {

@@ -9,11 +9,14 @@ import { VIRTUAL_ADDRESS as ADDRESS } from "./plan.ts";
 /** One service, whatever kind of resource starts it. */
 export interface Service {
   readonly files?: Readonly<Record<string, string>>;
-  /** What an operator has typed on each server. */
+  /** The shell commands that configure the service on each server. */
   readonly setUp?: string;
-  /** Prints, on the witness, the word that was left last. */
+  /** A command for the witness that reads the most recently stored token through the service. */
   readonly client: string;
-  /** Leaves $word, from the witness. Absent: it serves /srv/www/word, which the owner writes. */
+  /**
+   * A command for the witness that stores the token `$word`. If absent, the service serves
+   * /srv/www/word, which the active node writes.
+   */
   readonly writer?: string;
 }
 
@@ -23,15 +26,18 @@ const PSQL = `/usr/lib/postgresql/*/bin/psql -qAt 'host=${ADDRESS} user=postgres
 const overNfs = (command: string) =>
   `unshare -m sh -c "mount -t nfs4 -o soft,retry=0,noresvport ${ADDRESS}:/ /mnt && ${command}"`;
 
-/** Of the export, whoever makes it. */
+/** The options of the NFS export, both for /etc/exports and for the resource agent. */
 export const NFS_OPTIONS = "rw,sync,insecure,no_root_squash,no_subtree_check";
 
-/** Beside so many programs an emulated agent stands still for longer than its unit allows. */
+/**
+ * Disables systemd's watchdog, because with this many services an emulated agent stalls beyond its
+ * timeout.
+ */
 export const UNHURRIED = {
   "/etc/systemd/system/bascule.service.d/slow.conf": "[Service]\nWatchdogSec=0\n",
 };
 
-/** Fills a new volume, as the start of a resource behind its mount. */
+/** Populates a new volume. It is the start command of a resource that follows the mount. */
 export const SEED = `set -e
 [ ! -e /srv/www ] || exit 0
 [ ! -L /var/lib/postgresql/*/main ] || cp -a /var/lib/postgresql/*/first /srv/db
@@ -39,12 +45,11 @@ mkdir /srv/www
 sync -f /srv
 `;
 
-/** Leaves $word on the owner. */
+/** Stores the token `$word` in the files that the active node serves. */
 export const WRITER = `echo $word >/srv/www/word
 printf '%s\\n' '$TTL 1' '@ SOA @ root 1 1 1 1 1' '@ NS @' '@ A ${ADDRESS}' "@ TXT $word" >/srv/zone
 sync -f /srv`;
 
-/** By name. */
 export const SERVICES = {
   nginx: {
     setUp: "sed -i 's|/var/www/html|/srv/www|' /etc/nginx/sites-available/default",
@@ -55,7 +60,7 @@ export const SERVICES = {
       "/etc/apache2/ports.conf": "ServerName lab\nAlias /word /srv/www/word\n" +
         "<Directory /srv/www>\nRequire all granted\n</Directory>\n",
     },
-    // Its agent does not follow the Include.
+    // The apache resource agent does not follow Include directives.
     setUp: "echo Listen 81 >>/etc/apache2/apache2.conf",
     client: web(81),
   },
@@ -94,7 +99,7 @@ export const SERVICES = {
     },
     client: `host -t TXT lab. ${ADDRESS}`,
   },
-  /** BusyBox serves /var/www, where a link leads to the volume. */
+  /** BusyBox serves /var/www, which contains a symbolic link to the volume. */
   linked: { client: web(82, "link/word") },
   container: {
     setUp: `tar -c -C /usr/bin busybox | podman import -q - site

@@ -7,7 +7,7 @@ import type { Guest } from "./guest.ts";
 
 const FOLDER = "/run/systemd/system/bascule.service.d";
 
-/** As the unit says; or, until the next boot, nothing at all. */
+/** Enables the unit's normal automatic restart, or disables it until the next boot. */
 export async function supervise(guest: Guest, asShipped: boolean): Promise<void> {
   const change = asShipped
     ? `[ -e ${FOLDER} ] || exit 0; rm -r ${FOLDER}`
@@ -16,7 +16,7 @@ export async function supervise(guest: Guest, asShipped: boolean): Promise<void>
   await guest.must(`${change} && systemctl daemon-reload`);
 }
 
-/** Ends the agent, and nothing else, with SIGKILL. */
+/** Kills only the agent's main process with SIGKILL. */
 export async function killAgent(guest: Guest): Promise<void> {
   await guest.must("systemctl kill --kill-whom=main --signal=KILL bascule");
 }

@@ -7,19 +7,22 @@
 import type { Guest } from "./guest.ts";
 import type { Lab } from "./lab.ts";
 
-/** Files in /srv. */
+/** A series of numbered files in /srv. */
 export class SyncedFiles {
-  /** Files 1 to this one were synced. */
+  /** The number of the last file that was synced. Numbering starts at 1. */
   count = 0;
-  /** Part of every name and content: those that other tests left are not taken for these. */
+  /**
+   * A random id in every name and content, which distinguishes these files from those of other
+   * tests.
+   */
   readonly #series = crypto.randomUUID().slice(0, 8);
 
-  /** Goes on writing on `guest` until one cannot be written there. */
+  /** Keeps writing files on `guest` until a write fails. */
   async writeUntilItFails(guest: Guest): Promise<void> {
     while (await this.writeOne(guest));
   }
 
-  /** Writes the next file; whether the guest said that it was synced. */
+  /** Writes the next file, and returns whether the guest confirmed the sync. */
   async writeOne(guest: Guest): Promise<boolean> {
     const file = `${this.#series}-${this.count + 1}`;
     try {
@@ -29,26 +32,29 @@ export class SyncedFiles {
       if (code === 0) this.count++;
       return code === 0;
     } catch {
-      // Its power was cut.
+      // The guest's power was cut.
       return false;
     }
   }
 
-  /** Fails unless `guest` has every file that was synced, whole. */
+  /** Asserts that `guest` has the complete content of every synced file. */
   async verify(guest: Guest): Promise<void> {
     const compare = `cmp <(${content("$file")}) "/srv/$file" || exit`;
     await guest.must(`for file in ${this.#series}-{1..${this.count}}; do ${compare}; done`);
   }
 }
 
-/** Writes some files on server a and goes on; `ended` resolves when that is not possible any more. */
+/**
+ * Starts writing files on server a, and waits for the first few. `ended` resolves when a write
+ * fails.
+ */
 export async function keepWriting(lab: Lab, files: SyncedFiles): Promise<{ ended: Promise<void> }> {
   const ended = files.writeUntilItFails(lab.a);
   await lab.until("some files are synced", () => Promise.resolve(files.count >= 5));
   return { ended };
 }
 
-/** A command whose output says to which file it belongs, everywhere in it. */
+/** Returns a command that generates a file's content, which repeats the file's name throughout. */
 function content(file: string): string {
   return `(yes "${file}" | head -c 50000)`;
 }

@@ -6,26 +6,29 @@
 import type { Lab } from "./lab.ts";
 import type { Plan } from "./plan.ts";
 
-/** What a round has measured, in seconds. */
+/** The durations that a round has measured, in seconds. */
 export type Figures = Readonly<Record<string, number>>;
 
-/** Something that is done to a cluster, once or many times. */
+/** A test scenario that runs on a lab cluster for one or more rounds. */
 export interface Trial {
-  /** For the command line and the ledger. */
+  /** Identifies the trial on the command line and in the ledger. */
   readonly name: string;
-  /** What happens, and what has to be so. */
+  /** Describes the scenario and the expected result. */
   readonly about: string;
   /** Trials with the same plan share their machines. */
   readonly plan: Plan;
-  /** It needs what only QEMU has: a clock that can stand still, or a watchdog card. */
+  /** Set if the trial requires QEMU, for a clock that can be paused or for a watchdog device. */
   readonly emulated?: boolean;
-  /** How often, and how often with `--long`; absent: once. */
+  /** The number of rounds without and with `--long`. The default is one. */
   readonly rounds?: readonly [number, number];
-  /** Begins, and ends, with all agents running. What it draws follows from `round`. */
+  /**
+   * Runs one round, which begins and ends with all agents running. `round` seeds its random
+   * choices.
+   */
   play(lab: Lab, round: number): Promise<Figures | void>;
 }
 
-/** How many seconds something takes. */
+/** Measures the duration of `work` in seconds. */
 export async function secondsOf(work: () => Promise<unknown>): Promise<number> {
   const began = performance.now();
   await work();

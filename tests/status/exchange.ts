@@ -1,6 +1,6 @@
 /** Plain TCP connections to a server on this machine. */
 
-/** Sends a text and gives all that comes back; empty if the connection is refused or reset. */
+/** Sends a text and returns the complete response, or "" if the connection is refused or reset. */
 export async function exchange(port: number, text: string): Promise<string> {
   let connection: Deno.TcpConn;
   try {
@@ -19,7 +19,7 @@ export async function exchange(port: number, text: string): Promise<string> {
   }
 }
 
-/** All that comes until the other side has ended. */
+/** Reads until the peer closes the connection. */
 export async function readAll(connection: Deno.TcpConn): Promise<string> {
   const bytes = new Uint8Array(64 * 1024);
   const decoder = new TextDecoder();

@@ -91,7 +91,7 @@ export const HEALTHY: StatusDocument = {
   }],
 };
 
-/** Of an agent whose file holds what it runs. */
+/** The configuration status of an agent whose file matches its running configuration. */
 export const RUNNING: ConfigStatus = {
   running: "aaaa",
   pushed: null,
@@ -111,12 +111,12 @@ export function exchangeOf(events: readonly MergedEvent[]) {
   };
 }
 
-/** A note of this level. */
+/** Creates a sample event with this text and level. */
 export function note(text: string, level: Note["level"] = "info"): Note {
   return { level, rule: "take", group: "web", text, known: { epoch: 4, sole: true } };
 }
 
-/** What an API was asked, and the API itself. */
+/** A running API server, with the commands that it has received. */
 export interface TestApi {
   readonly dir: string;
   readonly api: StatusApi;
@@ -124,7 +124,7 @@ export interface TestApi {
   readonly commands: OperatorCommand[];
 }
 
-/** A test with a directory of its own. */
+/** Registers a test that gets a temporary directory. */
 export function withDirectory(name: string, body: (dir: string) => Promise<void> | void): void {
   Deno.test(name, async () => {
     const dir = await Deno.makeTempDir({ prefix: "bascule-status-" });
@@ -136,10 +136,10 @@ export function withDirectory(name: string, body: (dir: string) => Promise<void>
   });
 }
 
-/** What Workers load: the main module of a test is the test. */
+/** The module for Workers. It must be explicit because `Deno.mainModule` is the test file. */
 export const PROGRAM = import.meta.resolve("../../main.ts");
 
-/** A test with an API that carries commands out by `command`. */
+/** Registers a test that gets an API server, whose commands are handled by `command`. */
 export function withApi(
   name: string,
   body: (test: TestApi) => Promise<void>,

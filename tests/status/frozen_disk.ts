@@ -31,7 +31,7 @@ if (import.meta.main) {
     await pause(5);
   }
   assert.equal(JSON.parse(await journal.page(0)).length, texts.length);
-  // Fails if somebody else had to.
+  // This fails if a write blocked, so that the test's timeout had to thaw the file system.
   await sh(dir, "fsfreeze -u .");
   await Promise.all([journal.close(), logs.flush(60_000), ...votes]);
   for (const store of stores) store.close();

@@ -4,10 +4,10 @@ import { ran, testWhere } from "../shell.ts";
 
 testWhere(
   "which fsfreeze mkfs.ext4; unshare -m losetup -f",
-  "no log waits for a disk that stands still, and all is there afterwards",
+  "logging does not block on a frozen disk, and loses nothing",
   async (dir) => {
     const writer = shellLine(Deno.execPath(), "run", "-A", `${import.meta.dirname}/frozen_disk.ts`);
-    // A writer that waits cannot be killed: it is thawed.
+    // A process that is blocked on a frozen file system cannot be killed, so a timeout thaws it.
     const script = `truncate -s 8M image; mkfs.ext4 -q image; mkdir disk; mount -o loop image disk
       (${writer} disk && touch good) | (timeout 60 cat || :; fsfreeze -u disk || :); test -e good`;
     const [code, , said] = await ran(["unshare", "-m", "sh", "-ec", script], { cwd: dir });

@@ -258,7 +258,7 @@ Deno.test("/health passes only if the verdict is OK", () => {
   assert.equal(syncHealth(WELL.volumes, "node1", [lost]).well, false);
 });
 
-Deno.test("a group is well on the one node that runs all of it", () => {
+Deno.test("a group's health check fails on any node that does not run all of its resources", () => {
   const group = WELL.groups[0]!;
   const [first, ...rest] = group.resources;
   for (
@@ -279,7 +279,7 @@ Deno.test("a group is well on the one node that runs all of it", () => {
   ) assert.deepEqual(groupHealth(other, node), { well: false, text: why });
 });
 
-Deno.test("a witness knows of replicas what the record says", () => {
+Deno.test("a witness judges the health of replicas from the cluster state", () => {
   const seen = {
     ...WELL.volumes[0]!,
     role: "Unknown" as const,
@@ -325,7 +325,7 @@ Deno.test("a group is not down because its former active node still has it suspe
   assert.equal(ids(node({ node2: { findings } })), "OK");
 });
 
-Deno.test("a takeover names the node that takes the group, not the one that had it", () => {
+Deno.test("a failover in progress names the new active node, not the previous one", () => {
   assert.match(first(group({ state: "taking", owner: "node2" })).summary, /taken over by node1/);
 });
 

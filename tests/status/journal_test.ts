@@ -14,32 +14,35 @@ async function texts(journal: Journal, after = 0): Promise<string[]> {
   return (await entries(journal, after)).map(({ id, text }) => `${id} ${text}`);
 }
 
-withDirectory("what was decided is there after a restart, and ids go on", async (dir) => {
-  const first = Journal.open(dir, OPTIONS);
-  const entry = first.append(note("taken"));
-  assert.deepEqual({ ...entry, time: "" }, {
-    id: 1,
-    time: "",
-    level: "info",
-    rule: "take",
-    group: "web",
-    node: "a",
-    text: "taken",
-    known: { epoch: 4, sole: true },
-  });
-  assert.match(entry?.time ?? "", /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
-  assert.equal(first.append({ ...note("about b"), node: "b" })?.node, "b");
-  await first.close();
-  const second = Journal.open(dir, OPTIONS);
-  second.append(note("released"));
-  assert.deepEqual(await texts(second), ["1 taken", "2 about b", "3 released"]);
-  assert.deepEqual(await texts(second, 2), ["3 released"]);
-  assert.deepEqual(await texts(second, 99), []);
-  assert.equal(second.last, 3);
-  await second.close();
-});
+withDirectory(
+  "the event log keeps its entries and continues its ids after a restart",
+  async (dir) => {
+    const first = Journal.open(dir, OPTIONS);
+    const entry = first.append(note("taken"));
+    assert.deepEqual({ ...entry, time: "" }, {
+      id: 1,
+      time: "",
+      level: "info",
+      rule: "take",
+      group: "web",
+      node: "a",
+      text: "taken",
+      known: { epoch: 4, sole: true },
+    });
+    assert.match(entry?.time ?? "", /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
+    assert.equal(first.append({ ...note("about b"), node: "b" })?.node, "b");
+    await first.close();
+    const second = Journal.open(dir, OPTIONS);
+    second.append(note("released"));
+    assert.deepEqual(await texts(second), ["1 taken", "2 about b", "3 released"]);
+    assert.deepEqual(await texts(second, 2), ["3 released"]);
+    assert.deepEqual(await texts(second, 99), []);
+    assert.equal(second.last, 3);
+    await second.close();
+  },
+);
 
-withDirectory("what services write does not push decisions out", async (dir) => {
+withDirectory("the output of services does not displace entries of the event log", async (dir) => {
   const journal = Journal.open(dir, { node: "a", maxBytes: 1_000 });
   const taken = journal.append(note("take"));
   for (let line = 0; line < 100; line++) {
@@ -50,34 +53,37 @@ withDirectory("what services write does not push decisions out", async (dir) => 
   assert.deepEqual(readJournal(dir), [taken]);
 });
 
-withDirectory("debug notes are not kept", async (dir) => {
+withDirectory("debug events are not stored in the event log", async (dir) => {
   const journal = Journal.open(dir, OPTIONS);
   assert.equal(journal.append(note("tick", "debug")), undefined);
   assert.equal(journal.last, 0);
   await journal.close();
 });
 
-withDirectory("a line torn at any byte is dropped, all before it stay", async (dir) => {
-  const first = Journal.open(dir, OPTIONS);
-  first.append(note("one"));
-  first.append(note("two é"));
-  await first.close();
-  const path = `${dir}/journal.jsonl`;
-  const whole = Deno.readFileSync(path);
-  const line = whole.indexOf(0x0a) + 1;
-  for (let cut = line; cut < whole.length; cut++) {
-    Deno.writeFileSync(path, whole.subarray(0, cut));
-    const journal = Journal.open(dir, OPTIONS);
-    assert.deepEqual(await texts(journal), ["1 one"]);
-    journal.append(note("next"));
-    await journal.close();
-    const again = Journal.open(dir, OPTIONS);
-    assert.deepEqual(await texts(again), ["1 one", "2 next"]);
-    await again.close();
-  }
-});
+withDirectory(
+  "the event log drops a last line truncated at any byte, and keeps earlier lines",
+  async (dir) => {
+    const first = Journal.open(dir, OPTIONS);
+    first.append(note("one"));
+    first.append(note("two é"));
+    await first.close();
+    const path = `${dir}/journal.jsonl`;
+    const whole = Deno.readFileSync(path);
+    const line = whole.indexOf(0x0a) + 1;
+    for (let cut = line; cut < whole.length; cut++) {
+      Deno.writeFileSync(path, whole.subarray(0, cut));
+      const journal = Journal.open(dir, OPTIONS);
+      assert.deepEqual(await texts(journal), ["1 one"]);
+      journal.append(note("next"));
+      await journal.close();
+      const again = Journal.open(dir, OPTIONS);
+      assert.deepEqual(await texts(again), ["1 one", "2 next"]);
+      await again.close();
+    }
+  },
+);
 
-withDirectory("damaged lines are passed over", async (dir) => {
+withDirectory("the event log skips damaged lines", async (dir) => {
   const good = (id: number) =>
     JSON.stringify({ id, time: "t", level: "info", rule: "r", node: "a", text: "x", known: {} });
   Deno.writeTextFileSync(
@@ -90,51 +96,58 @@ withDirectory("damaged lines are passed over", async (dir) => {
   await journal.close();
 });
 
-withDirectory("the journal is bounded, and followers find what is still there", async (dir) => {
-  const journal = Journal.open(dir, { ...OPTIONS, maxBytes: 400_000 });
-  for (let n = 1; n <= 8000; n++) journal.append(note(`note ${n}`));
-  await journal.written();
-  const sizes = ["journal.jsonl", "journal.1.jsonl"].map((name) =>
-    Deno.statSync(`${dir}/${name}`).size
-  );
-  assert.ok(sizes.every((size) => size <= 400_000), `${sizes}`);
-  assert.deepEqual(await texts(journal, 7998), ["7999 note 7999", "8000 note 8000"]);
-  const oldest = await entries(journal, 0);
-  assert.equal(oldest.length, PAGE);
-  assert.ok(oldest[0]!.id > 1 && oldest[0]!.id < 7000, "from the files, not from memory");
-  assert.equal(oldest.at(-1)!.id, oldest[0]!.id + PAGE - 1);
-  await journal.close();
-  const again = Journal.open(dir, OPTIONS);
-  assert.equal(again.last, 8000);
-  await again.close();
-});
+withDirectory(
+  "the event log is limited in size, and serves older pages from its files",
+  async (dir) => {
+    const journal = Journal.open(dir, { ...OPTIONS, maxBytes: 400_000 });
+    for (let n = 1; n <= 8000; n++) journal.append(note(`note ${n}`));
+    await journal.written();
+    const sizes = ["journal.jsonl", "journal.1.jsonl"].map((name) =>
+      Deno.statSync(`${dir}/${name}`).size
+    );
+    assert.ok(sizes.every((size) => size <= 400_000), `${sizes}`);
+    assert.deepEqual(await texts(journal, 7998), ["7999 note 7999", "8000 note 8000"]);
+    const oldest = await entries(journal, 0);
+    assert.equal(oldest.length, PAGE);
+    assert.ok(oldest[0]!.id > 1 && oldest[0]!.id < 7000, "from the files, not from memory");
+    assert.equal(oldest.at(-1)!.id, oldest[0]!.id + PAGE - 1);
+    await journal.close();
+    const again = Journal.open(dir, OPTIONS);
+    assert.equal(again.last, 8000);
+    await again.close();
+  },
+);
 
-withDirectory("a disk that refuses is told once and stops nobody", async (dir) => {
-  const told: string[] = [];
-  const journal = Journal.open(`${dir}/state`, {
-    node: "a",
-    maxBytes: 1,
-    onFailure: (text) => told.push(text),
-  });
-  journal.append(note("one"));
-  Deno.removeSync(`${dir}/state`, { recursive: true });
-  journal.append(note("two"));
-  journal.append(note("three"));
-  await journal.written();
-  assert.equal(told.length, 1);
-  assert.match(told[0]!, /cannot write the event log .* Check the disk and its free space/);
-  assert.deepEqual(await texts(journal), ["1 one", "2 two", "3 three"]);
-  Deno.mkdirSync(`${dir}/state`);
-  Deno.writeTextFileSync(`${dir}/state/journal.jsonl`, "");
-  journal.append(note("four"));
-  await journal.close();
-  const again = Journal.open(`${dir}/state`, OPTIONS);
-  assert.deepEqual(await texts(again), ["4 four"]);
-  await again.close();
-});
+withDirectory(
+  "the event log reports a write failure once, and recovers when the disk works",
+  async (dir) => {
+    const told: string[] = [];
+    const journal = Journal.open(`${dir}/state`, {
+      node: "a",
+      maxBytes: 1,
+      onFailure: (text) => told.push(text),
+    });
+    journal.append(note("one"));
+    Deno.removeSync(`${dir}/state`, { recursive: true });
+    journal.append(note("two"));
+    journal.append(note("three"));
+    await journal.written();
+    assert.equal(told.length, 1);
+    assert.match(told[0]!, /cannot write the event log .* Check the disk and its free space/);
+    assert.deepEqual(await texts(journal), ["1 one", "2 two", "3 three"]);
+    Deno.mkdirSync(`${dir}/state`);
+    Deno.writeTextFileSync(`${dir}/state/journal.jsonl`, "");
+    journal.append(note("four"));
+    await journal.close();
+    const again = Journal.open(`${dir}/state`, OPTIONS);
+    assert.deepEqual(await texts(again), ["4 four"]);
+    await again.close();
+  },
+);
 
-withDirectory("old pages are not parsed on the thread that asks", async (dir) => {
-  // Breaks when a look at the past holds heartbeats up, or two who ask get each other's page.
+withDirectory("old pages of the event log are not parsed on the main thread", async (dir) => {
+  // Breaks when reading old events delays heartbeats, or concurrent requests get each other's
+  // pages.
   const journal = Journal.open(dir, OPTIONS);
   for (let n = 1; n <= 12_000; n++) journal.append(note(`note ${n}`));
   const { parse } = JSON;
@@ -151,7 +164,7 @@ withDirectory("old pages are not parsed on the thread that asks", async (dir) =>
   );
 });
 
-withDirectory("a page that cannot be read is an error for who asked, and no more", async (dir) => {
+withDirectory("an unreadable page of the event log fails only that request", async (dir) => {
   const journal = Journal.open(dir, OPTIONS);
   const broken = Journal.open(`${dir}/other`, { ...OPTIONS, moduleUrl: "data:text/javascript,x" });
   for (let n = 1; n <= 3000; n++) [journal, broken].forEach((each) => each.append(note(`${n}`)));
@@ -163,13 +176,16 @@ withDirectory("a page that cannot be read is an error for who asked, and no more
   await Promise.all([journal.close(), broken.close()]);
 });
 
-withDirectory("with too many files open a page is refused, and the process lives", async (dir) => {
-  const script = `
+withDirectory(
+  "a page request without free file descriptors fails instead of crashing",
+  async (dir) => {
+    const script = `
     import { PageReader } from "${import.meta.resolve("../../src/status/journal_pages.ts")}";
     const reader = new PageReader("${dir}", "${PROGRAM}");
     const held = [];
     try { for (;;) held.push(Deno.openSync("/dev/null")); } catch { held.pop().close(); }
     await reader.read(0, 1).catch(({ message }) => console.log(message));`;
-  const said = await must(["prlimit", "--nofile=200", Deno.execPath(), "eval", script]);
-  assert.match(said, /cannot read the event log .*: the agent has too many open files/);
-});
+    const said = await must(["prlimit", "--nofile=200", Deno.execPath(), "eval", script]);
+    assert.match(said, /cannot read the event log .*: the agent has too many open files/);
+  },
+);

@@ -17,7 +17,7 @@ function logged(level: "debug" | "info" | undefined, body: () => void): string[]
   return lines;
 }
 
-Deno.test("a note is one line: time, level, node, rule, group, text", () => {
+Deno.test("an event is logged as one line with its time, level, node, rule, group and text", () => {
   const lines = logged(undefined, () => {
     writeEventToLog(note("took it from node2"));
     writeEventToLog({
@@ -38,7 +38,7 @@ Deno.test("a note is one line: time, level, node, rule, group, text", () => {
   assert.match(lines[1]!, new RegExp(`${time} error   witness peer-dead +silent\n$`));
 });
 
-Deno.test("what a script said stays one line and steers no terminal; braces stay braces", () => {
+Deno.test("logged text has its control characters removed and its braces preserved", () => {
   const lines = logged("debug", () => {
     logText("debug", "a\nb\x1b[31mc {text} \r\x9b");
   });
@@ -46,7 +46,7 @@ Deno.test("what a script said stays one line and steers no terminal; braces stay
   assert.match(lines[0]!, /output +a b \[31mc \{text\} {1,2}\n$/);
 });
 
-Deno.test("after the end nothing is written", () => {
+Deno.test("nothing is logged after endLogging", () => {
   const lines = logged(undefined, () => {});
   writeEventToLog(note("late"));
   assert.deepEqual(lines, []);

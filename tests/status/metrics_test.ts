@@ -23,7 +23,7 @@ const writes: IoStatus = {
     total: latency([1, 0, 3, 1], 15),
     queue: latency([]),
     disk: latency([]),
-    // The last bucket holds whatever took longer.
+    // The last bucket counts all samples above the previous bucket.
     replica: latency([...Array<number>(27).fill(0), 2], 2e8),
   },
 };
@@ -50,7 +50,7 @@ Deno.test("released metrics keep their names, labels and values", () => {
   ) assert.ok(lines.includes(line), `${line} is missing in\n${lines.join("\n")}`);
 });
 
-Deno.test("latencies are histograms as collectors want them: cumulative, and complete", () => {
+Deno.test("latencies are exported as cumulative histograms with all buckets", () => {
   const told = metricsText(document).split("\n").filter((line) =>
     line.startsWith("bascule_request_duration_seconds")
   );

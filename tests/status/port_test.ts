@@ -1,4 +1,6 @@
-/** What the status port answers to whom: over real sockets, with its Worker. */
+/**
+ * Tests the responses and the access control of the status port, with real sockets and its Worker.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import type { StatusConfig } from "../../src/config/types.ts";
@@ -21,11 +23,11 @@ const WEB_RUNS: StatusDocument = {
 interface Rig {
   readonly port: number;
   readonly notes: string[];
-  /** Sends a request of these lines, and gives the whole answer. */
+  /** Sends a request that consists of these lines, and returns the complete response. */
   ask(...lines: string[]): Promise<string>;
   get(path: string): Promise<string>;
   listen(status: Partial<StatusConfig> | null): void;
-  /** Resolves with the next note. */
+  /** Resolves to the text of the next logged event. */
   noted(): Promise<string>;
 }
 
@@ -87,7 +89,7 @@ const event: JournalEntry = {
 };
 
 portTest(
-  "the page holds every text as text, and lets nothing but its own script run",
+  "the page escapes all text, and its policy allows only its own scripts",
   async ({ get }) => {
     const answer = await get("/");
     const [head = "", body = ""] = answer.split("\r\n\r\n");
@@ -103,7 +105,7 @@ portTest(
       const hash = createHash("sha256").update(content).digest("base64");
       assert.ok(policy.split(`${tag}-src`)[1]!.split(";")[0]!.includes(`'sha256-${hash}'`), tag);
     }
-    // The first view says all of it without the script.
+    // The initial HTML contains the full status without running the script.
     for (const text of ["node2", "resync to node2: 25 %", "witness is unreachable"]) {
       assert.ok(body.includes(text), text);
     }
@@ -114,7 +116,7 @@ portTest(
   [event],
 );
 
-portTest("each question has its code and a line that says why", async ({ get }) => {
+portTest("each path returns the expected status code and a reason", async ({ get }) => {
   const answers = async (path: string) => {
     const [head = "", body] = (await get(path)).split("\r\n\r\n");
     return `${head.split(" ")[1]} ${body}`;
@@ -145,15 +147,19 @@ portTest("each question has its code and a line that says why", async ({ get }) 
   assert.match(await answers("/v1/command"), /^404 /);
 });
 
-portTest("a load balancer's log says why: the first line does", async ({ get }) => {
-  const [first] = (await get("/health/groups/mail")).split("\r\n");
-  assert.equal(first, "HTTP/1.1 503 mail is stopped: EVIL?header: ? no candidate");
-}, {
-  ...DOCUMENT,
-  groups: [{ ...DOCUMENT.groups[1]!, reason: "EVIL\x00header:\r\n é no candidate" }],
-});
+portTest(
+  "the HTTP status line contains the sanitized reason for a load balancer's log",
+  async ({ get }) => {
+    const [first] = (await get("/health/groups/mail")).split("\r\n");
+    assert.equal(first, "HTTP/1.1 503 mail is stopped: EVIL?header: ? no candidate");
+  },
+  {
+    ...DOCUMENT,
+    groups: [{ ...DOCUMENT.groups[1]!, reason: "EVIL\x00header:\r\n é no candidate" }],
+  },
+);
 
-portTest("a port that somebody else has is named, and taken when it is free", async (rig) => {
+portTest("a port that is in use is reported, and is bound once it is free", async (rig) => {
   const other = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = other.addr;
   const refused = rig.noted();
@@ -164,7 +170,7 @@ portTest("a port that somebody else has is named, and taken when it is free", as
   assert.match(await served, /is listening on/);
 });
 
-portTest("nothing is changed over it: GET and HEAD alone are answered", async ({ ask }) => {
+portTest("the port is read-only, and rejects methods other than GET and HEAD", async ({ ask }) => {
   const command = JSON.stringify({ type: "standby", node: "node1", on: true });
   for (const method of ["POST", "PUT", "DELETE", "OPTIONS"]) {
     const length = `Content-Length: ${command.length}`;
@@ -181,7 +187,7 @@ portTest("nothing is changed over it: GET and HEAD alone are answered", async ({
   assert.match(head, /^HTTP\/1\.1 200 OK\r\n[^]*content-length: [1-9]\d+\r\n\r\n$/);
 });
 
-portTest("a page of a stranger cannot read it under a name of its own", async ({ ask }) => {
+portTest("an unknown Host header is rejected to prevent DNS rebinding", async ({ ask }) => {
   const codeFor = async (...headers: string[]) =>
     (await ask("GET /v1/status HTTP/1.1", ...headers)).split(" ")[1];
   for (
@@ -209,7 +215,7 @@ portTest("a page of a stranger cannot read it under a name of its own", async ({
   }
   assert.equal(await codeFor(), "400");
   assert.equal(await codeFor("Host: localhost", "Host: evil.net"), "400");
-  // Load balancers ask so.
+  // Load balancers send HTTP/1.0 requests without a Host header.
   assert.match(await ask("GET /health HTTP/1.0"), /^HTTP\/1\.1 503 /);
 });
 
@@ -248,7 +254,7 @@ portTest("the absolute form and leading empty lines are accepted", async ({ ask 
   }
 });
 
-portTest("who is in no network of allow gets no answer, and the log says who", async (rig) => {
+portTest("a client outside the allowed networks gets no response and is logged", async (rig) => {
   const served = rig.noted();
   rig.listen({ allow: [{ bytes: [192, 0, 2, 0], prefix: 24 }] });
   await served;
@@ -260,14 +266,14 @@ portTest("who is in no network of allow gets no answer, and the log says who", a
   );
 });
 
-portTest("another configuration moves it or closes it", async (rig) => {
+portTest("a configuration change moves, closes or reopens the port", async (rig) => {
   const port = freePort();
   const moved = rig.noted();
   rig.listen({ port, listen: `127.0.0.1:${port}` });
   await moved;
   assert.match(await exchange(port, "GET / HTTP/1.0\r\n\r\n"), /^HTTP\/1\.1 200 /);
   assert.equal(await rig.get("/"), "");
-  // Taken away and asked for again at once, as by two pushes.
+  // Close and immediately reopen the port, as two consecutive pushes would.
   rig.listen(null);
   const back = rig.noted();
   rig.listen({});
@@ -276,7 +282,7 @@ portTest("another configuration moves it or closes it", async (rig) => {
 });
 
 portTest(
-  "values of the configuration, which may be passwords, stay on the machine",
+  "configuration values, which may be passwords, are not revealed",
   async ({ get }) => {
     for (const path of ["/", "/page.json", "/v1/status"]) {
       const answer = await get(path);
@@ -300,7 +306,7 @@ portTest(
   }],
 );
 
-Deno.test("status port: an agent whose main thread stands still is not well", async () => {
+Deno.test("status port: health checks fail if the agent's main thread does not respond", async () => {
   const worker = new Worker(MAIN_MODULE, { type: "module", name: STATUS_PORT });
   const port = freePort();
   const served = Promise.withResolvers<void>();
@@ -309,7 +315,7 @@ Deno.test("status port: an agent whose main thread stands still is not well", as
       const status = { listen: "", host: "127.0.0.1", port, allow: [], names: [] };
       worker.postMessage({ type: "settings", settings: { status, nodes: [] } });
     } else if (data.type === "note") served.resolve();
-    // What it asks for is not given.
+    // The Worker's requests for a snapshot are deliberately ignored.
   };
   await served.promise;
   const answer = await exchange(port, "GET /health/groups/web HTTP/1.0\r\n\r\n");

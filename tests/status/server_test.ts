@@ -1,4 +1,4 @@
-/** What slow, greedy and broken clients can do to the server of the status port. */
+/** Tests the status port's HTTP server with slow, excessive and malformed requests. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -36,7 +36,7 @@ function silent(port: number): Promise<Deno.TcpConn> {
   return Deno.connect({ hostname: "127.0.0.1", port });
 }
 
-serverTest("a request comes in pieces, and only a whole one is answered", async (port) => {
+serverTest("a fragmented request is answered, but an incomplete one is not", async (port) => {
   const connection = await silent(port);
   for (const letter of GET) await connection.write(new TextEncoder().encode(letter));
   assert.match(await readAll(connection), /^HTTP\/1\.1 200 [^]*\r\n\r\n\/x y\n$/);
@@ -48,19 +48,19 @@ serverTest("a request comes in pieces, and only a whole one is answered", async 
   left.close();
 });
 
-serverTest("who sends slowly, or nothing, is left after a while", async (port) => {
+serverTest("a stalled client is disconnected after the timeout", async (port) => {
   const connection = await silent(port);
   await connection.write(new TextEncoder().encode("GET / HTTP/1.1\r\nX: "));
   assert.equal(await readAll(connection).catch(() => ""), "");
   connection.close();
 }, { timeoutMs: 200 });
 
-serverTest("a request without end is refused at 8 KiB", async (port) => {
+serverTest("a request larger than 8 KiB is rejected", async (port) => {
   const answer = await exchange(port, `GET / HTTP/1.1\r\nX: ${"x".repeat(8200)}`);
   assert.match(answer, /^HTTP\/1\.1 431 /);
 });
 
-serverTest("connections that ask nothing keep nobody out, and are never many", async (port) => {
+serverTest("idle connections are limited, and do not lock out other clients", async (port) => {
   const held: Socket[] = [];
   const ended = new Set<Socket>();
   for (const localAddress of ["127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5"]) {
@@ -71,18 +71,21 @@ serverTest("connections that ask nothing keep nobody out, and are never many", a
       held.push(socket);
     }
   }
-  // Of each client all but the newest 16 are gone, and then one for each who asks.
+  // Each client keeps only its 16 newest connections, and the new request displaces one more.
   assert.match(await exchange(port, GET), /^HTTP\/1\.1 200 /);
   for (let tries = 0; ended.size < 17 && tries < 500; tries++) {
     await sleep(10);
   }
   assert.equal(ended.size, 17);
-  assert.ok(held.slice(0, 4).every((socket) => ended.has(socket)), "the oldest stay");
+  assert.ok(
+    held.slice(0, 4).every((socket) => ended.has(socket)),
+    "the oldest connections must be closed",
+  );
   for (const socket of held) socket.destroy();
   await Promise.all(held.map((socket) => ended.has(socket) || once(socket, "close")));
 });
 
-serverTest("what is no HTTP gets an answer that says so", async (port) => {
+serverTest("a malformed request gets status 400", async (port) => {
   for (
     const text of [
       "\0\x01\r\n\r\n",
@@ -95,8 +98,8 @@ serverTest("what is no HTTP gets an answer that says so", async (port) => {
   }
 });
 
-serverTest("a request that is hard to read does not keep others waiting", async (port) => {
-  // A pattern that tries every way to part these spaces takes minutes.
+serverTest("a header with thousands of spaces does not stall the parser", async (port) => {
+  // A regular expression that backtracks over these spaces would take minutes.
   const spaces = " ".repeat(8000);
   const began = performance.now();
   assert.match(
@@ -108,7 +111,7 @@ serverTest("a request that is hard to read does not keep others waiting", async 
   assert.ok(took < 20_000, `${took} ms`);
 });
 
-serverTest("a client that goes away harms nobody", async (port) => {
+serverTest("the server keeps working after clients disconnect abruptly", async (port) => {
   for (let n = 0; n < 50; n++) {
     const connection = await silent(port);
     if (n % 2 === 0) await connection.write(new TextEncoder().encode(GET));

@@ -1,4 +1,4 @@
-/** PostgreSQL and nginx on ext4 on the volume, asked by a client behind the service address. */
+/** Runs PostgreSQL and nginx on an ext4 volume, with a client that uses the virtual IP address. */
 import assert from "node:assert/strict";
 import type { Lab } from "../lab.ts";
 import { type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
@@ -20,7 +20,7 @@ if [ ! -e /srv/db ]; then
 fi
 exec ${AS_NOBODY} ${BIN}/postgres -D /srv/db ${SETTINGS.map((each) => `-c '${each}'`).join(" ")}
 `;
-/** Notes each row with the time at which its commit was answered. */
+/** The client logs each inserted row with the time at which its commit was acknowledged. */
 const CLIENT = String.raw`
 for ((;;)); do
   ${PSQL} <<<'create table if not exists rows (id uuid);
@@ -44,13 +44,13 @@ export const PLAN: Plan = {
   packages: ["postgresql-15", "nginx", "dash"],
 };
 
-/** What the client was told is committed. */
+/** Returns the rows whose commits were acknowledged to the client. */
 export async function committed(lab: Lab): Promise<{ at: number; id: string }[]> {
   const noted = await lab.witness.must("cat /run/rows");
   return [...noted.matchAll(/^(\S+) (\S{36})$/gm)].map(([, at, id]) => ({ at: +at!, id: id! }));
 }
 
-/** Starts the client, if it does not run yet. */
+/** Waits for ten more commits, and first starts the client if necessary. */
 export async function waitForCommits(lab: Lab): Promise<void> {
   const count = async () => Number(await lab.witness.must("wc -l </run/rows"));
   await lab.witness.must("[ -e /run/rows ] || { : >/run/rows; bash /etc/db-client &>/dev/null & }");
@@ -94,7 +94,7 @@ async function play(lab: Lab): Promise<Figures> {
   };
 }
 
-/** Power cuts of whichever server is active, so of each in turn. */
+/** Each round cuts the power of the active server, so the servers alternate. */
 export const DATABASE: readonly Trial[] = [{
   name: "database",
   about:

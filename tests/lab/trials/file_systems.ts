@@ -1,10 +1,10 @@
-/** The life of a file system on the volume: it grows, loses its power, breaks, and is repaired. */
+/** Tests growing, power loss, damage and repair of a file system on the volume. */
 import assert from "node:assert/strict";
 import { COUNTERS, waitForCount } from "../counter.ts";
 import type { Lab } from "../lab.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
-/** What makes the kernel give up on each. */
+/** For each type, a command that makes the mounted file system fail. */
 const BREAK = {
   ext4: "mount -o remount,abort /srv",
   xfs: "xfs_io -x -c shutdown /srv",
@@ -43,7 +43,7 @@ async function cutPower(lab: Lab): Promise<void> {
 
 const LIVES = Object.values(COUNTERS).map((plan): Trial => ({
   name: `life-${plan.type}`,
-  about: "it grows under its mount, the kernel gives up on it, its server loses the power",
+  about: "the file system survives online growth, a forced shutdown and a power cut",
   plan,
   async play(lab) {
     await waitForCount(lab);
@@ -55,7 +55,7 @@ const LIVES = Object.values(COUNTERS).map((plan): Trial => ({
   },
 }));
 
-/** Each file system, then what is the same for all. */
+/** One trial per file system type, followed by the trials that do not depend on the type. */
 export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
   name: "repair",
   about: "damage keeps the group down, format refuses, and fsck brings it back",
@@ -71,12 +71,13 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
     await (await lab.owner()).must(
       `mkdir /srv/orphan && until mount -o remount,ro /srv; do sleep 1; done && ${damage}`,
     );
-    await lab.until("it has failed on both", async () => {
+    await lab.until("the group has failed on both servers", async () => {
       const failed = Object.values((await lab.status(lab.b))?.groups[0]?.failed ?? {});
       return failed.length === 2 && failed.some((why) => why.includes("volume fsck data"));
     });
     assert.match(await format(), /volume data already holds .*ext/);
-    // Without its magic number it is not blank, and with it again it can be repaired.
+    // Without its magic number, the volume must still not count as blank. Restoring the number
+    // makes it repairable.
     const magic = (bytes: string) =>
       `bascule volume fsck data -- bash -c 'printf "${bytes}" | dd of=$0 bs=1 seek=1080 conv=fsync'`;
     await lab.b.must(magic("xx"));
@@ -87,7 +88,7 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
   },
 }, {
   name: "devices",
-  about: "the first device is a stranger's, the second is open: the agent takes the third",
+  about: "the agent skips NBD devices that another program has connected or opened",
   plan: COUNTERS.ext4,
   async play(lab) {
     const next = lab.other(await lab.owner());
@@ -101,7 +102,7 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
     assert.match(await next.must("bascule volume status"), /volume data is \/dev\/nbd2 on \w+/);
     await next.must(`kill ${holder}nbd-client -d /dev/nbd0`);
     await waitForCount(lab);
-    // Disconnected by hand, it is connected anew where it is.
+    // A manually disconnected device is reconnected without a failover.
     await next.must("nbd-client -d /dev/nbd2");
     await waitForCount(lab);
     assert.equal(await lab.owner(), next);
@@ -128,7 +129,7 @@ export const FILE_SYSTEMS: readonly Trial[] = [...LIVES, {
   },
 }, {
   name: "demo",
-  about: "the demonstration shows the mount, with three more agents on the active server's kernel",
+  about: "the mount demo runs on an active server without disturbing its cluster",
   plan: { ...COUNTERS.ext4, memoryMiB: 1536 },
   async play(lab) {
     const owner = await lab.owner();

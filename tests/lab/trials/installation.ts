@@ -14,7 +14,7 @@ export const PUSH = Array(4).fill("bascule config push --copy").join(" || ");
 export const RELAX_TIMEOUTS = `sed -i 's/^deadtime.*/deadtime = "40s"/; ` +
   `s/^keepalive.*/keepalive = "3s"\\nrealtime = false/' /etc/bascule/bascule.toml`;
 
-/** The manual's addresses and disk, and the lab's. */
+/** Replacements that adapt the manual's addresses, disk and commands to the lab. */
 const HERE = [
   ["192.0.2.3", VIRTUAL_ADDRESS],
   [".9", ".3"],
@@ -70,7 +70,7 @@ async function serves(lab: Lab, word: string): Promise<void> {
   await lab.until("nginx serves from the volume", async () => (await get()).stdout === `${word}\n`);
 }
 
-/** As an upgrade does it. */
+/** Reinstalls the package, as an upgrade would, and checks that nginx keeps running. */
 async function reinstall(lab: Lab): Promise<void> {
   const owner = await lab.owner();
   const pids = () => owner.must("systemctl show --property MainPID bascule nginx");
@@ -81,7 +81,7 @@ async function reinstall(lab: Lab): Promise<void> {
   assert.equal(await pids(), before);
 }
 
-/** The package, `bascule init`, and a reboot. */
+/** Installs the package, runs `bascule init`, and reboots all nodes. */
 export const installationOn = (debian: Debian): Trial => ({
   name: "installation",
   about:
@@ -116,7 +116,10 @@ function timeOf(log: string, rule: string): number {
   return parseFloat(log.split("\n").find((line) => line.includes(` ${rule} `)) ?? assert.fail(log));
 }
 
-/** The quick start, and then the active node's client cable. The guest keeps its carrier. */
+/**
+ * Follows the quick start, and then cuts the active node's client network. The guest keeps its
+ * carrier.
+ */
 export const cableOn = (debian: Debian): Trial => ({
   ...installationOn(debian),
   name: "client-cable",

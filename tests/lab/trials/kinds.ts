@@ -1,4 +1,7 @@
-/** Debian's own units, init scripts, scripts of Heartbeat, OCF agents and podman, all unchanged. */
+/**
+ * Tests each resource kind with Debian's unmodified units, init scripts, Heartbeat scripts, OCF
+ * resource agents and podman.
+ */
 import assert from "node:assert/strict";
 import type { Debian } from "../debian.ts";
 import type { Guest } from "../guest.ts";
@@ -11,7 +14,10 @@ import { secondsOf, type Trial } from "../trial.ts";
 const { apache, container, ftp, linked, named, nfs, nginx, postgres, rsync } = SERVICES;
 const DEVICE = "/dev/nbd0";
 
-/** Programs start slowly where no processor helps. */
+/**
+ * Defines a resource with long timeouts, because programs start slowly without hardware
+ * virtualization.
+ */
 const slow = (kind: string, keys: string) =>
   `{ kind = "${kind}", ${keys}, start_timeout = "4m", stop_timeout = "2m", ` +
   'monitor_timeout = "2m", monitor_interval = "2m" }';
@@ -46,7 +52,7 @@ function planOf(debian: Debian, services: readonly Service[], resources: readonl
   };
 }
 
-/** Waits until a command of the witness succeeds, and prints this. */
+/** Waits until a command on the witness succeeds and its output contains `expected`. */
 async function answers(lab: Lab, command: string, expected = ""): Promise<void> {
   let said = "";
   await lab.until(command, async () => {
@@ -63,8 +69,11 @@ async function leaveWord(lab: Lab, owner: Guest, services: readonly Service[]): 
   return word;
 }
 
-/** A move, a move back, a power cut: after each, every client finds what was left before it. */
-function takeovers(
+/**
+ * Defines a trial with a move, a move back and a power cut. After each, every client must read the
+ * token stored before it.
+ */
+function failoverTrial(
   debian: Debian,
   name: string,
   what: string,
@@ -93,7 +102,7 @@ function takeovers(
         await lab.waitUntilNothingIsLeft(from);
         assert.doesNotMatch(await from.must("ss -Hltn"), /:(21|53|8[0-3]|873|2049|5432) /);
       }
-      return { [isCut ? "takeover" : "move"]: seconds };
+      return { [isCut ? "failover" : "move"]: seconds };
     },
   };
 }
@@ -104,7 +113,7 @@ const EXPORTED = {
 };
 
 const units = (debian: Debian) =>
-  takeovers(
+  failoverTrial(
     debian,
     "units",
     "nginx, PostgreSQL and the NFS server as units, apache2 by init.d, a container of podman",
@@ -120,8 +129,7 @@ const units = (debian: Debian) =>
 
 const GUARDED: Omit<Trial, "plan"> = {
   name: "units-guarded",
-  about:
-    "a killed container is back before its monitor is due; all end when their agent stays dead",
+  about: "a killed container restarts at once, and all services stop if their agent stays dead",
   async play(lab) {
     const owner = await lab.owner();
     const word = await leaveWord(lab, owner, []);
@@ -131,7 +139,8 @@ const GUARDED: Omit<Trial, "plan"> = {
     await supervise(owner, false);
     await killAgent(owner);
     await lab.waitForOwner(lab.other(owner));
-    // What waits for the dead agent's device runs no instruction any more.
+    // Processes in state D are ignored: they are blocked on the dead agent's device and cannot run
+    // again.
     const alive = await owner.run("pgrep -l -r R,S,T '^(nginx|apache2|postgres|busybox)$'");
     assert.deepEqual([alive.code, alive.stdout], [1, ""]);
     await supervise(owner, true);
@@ -145,7 +154,7 @@ const GUARDED: Omit<Trial, "plan"> = {
 };
 
 const heartbeat = (debian: Debian) =>
-  takeovers(
+  failoverTrial(
     debian,
     "heartbeat",
     "Filesystem, IPaddr and apache of Debian's heartbeat, and nginx of init.d, as haresources names them",
@@ -160,7 +169,7 @@ const heartbeat = (debian: Debian) =>
   );
 
 const ocf = (debian: Debian) =>
-  takeovers(debian, "ocf", "twelve OCF agents", [
+  failoverTrial(debian, "ocf", "twelve OCF agents", [
     nginx,
     apache,
     postgres,
@@ -199,7 +208,7 @@ const ocf = (debian: Debian) =>
     }),
   ]);
 
-/** Services as people have them. */
+/** Returns the trials that run real services from Debian's packages. */
 export function kindsOn(debian: Debian): Trial[] {
   const first = units(debian);
   return [first, { ...GUARDED, plan: first.plan }, heartbeat(debian), ocf(debian)];

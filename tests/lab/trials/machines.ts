@@ -1,4 +1,4 @@
-/** Containers, silent cables and clocks that stand still under a mounted volume. */
+/** Tests a mounted volume with a dead agent, a container, packet loss and a paused machine. */
 import assert from "node:assert/strict";
 import type { Guest } from "../guest.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
@@ -10,10 +10,10 @@ async function hasAddress(guest: Guest): Promise<boolean> {
   return (await guest.must("ip -o address")).includes(` ${VIRTUAL_ADDRESS}/`);
 }
 
-/** Each begins with the group on server a. */
+/** Each trial begins with the group on server a. */
 export const MACHINES: readonly Trial[] = [{
   name: "guard",
-  about: "the active agent is killed and nobody mends that: its programs and its address are gone",
+  about: "the guard removes the services and the address of an agent that stays dead",
   plan: PLAIN,
   async play(lab) {
     await lab.settle();
@@ -28,10 +28,11 @@ export const MACHINES: readonly Trial[] = [{
   },
 }, {
   name: "container",
-  about: "a container has a copy of the mount: a move takes along what nobody has synced",
+  about: "a move preserves unsynced data although a container has a copy of the mount",
   plan: PLAIN,
   async play(lab) {
-    // Breaks when the device goes while its file system lives on in another mount namespace.
+    // Breaks when the device is removed while its file system is still mounted in another
+    // namespace.
     await lab.settle();
     const container = "setsid unshare --mount --propagation private sleep 7777";
     await lab.a.must(`${container} </dev/null >/dev/null 2>&1 &`);
@@ -45,10 +46,10 @@ export const MACHINES: readonly Trial[] = [{
   },
 }, {
   name: "cables",
-  about: "a cable of the owner goes silent, then all: one owner, and every synced file is there",
+  about: "losing one link causes no failover, and losing all links loses no synced file",
   plan: PLAIN,
   async play(lab) {
-    // Breaks when one lost link moves a group, or an owner that nobody hears goes on serving.
+    // Breaks when the loss of one link moves a group, or an isolated active node keeps serving.
     await lab.settle();
     const files = new SyncedFiles();
     const { ended } = await keepWriting(lab, files);
@@ -76,11 +77,11 @@ export const MACHINES: readonly Trial[] = [{
   },
 }, {
   name: "standstill",
-  about: "the active server stands still and comes back: it lets go, and nothing synced is lost",
+  about: "a paused active server stops serving when it resumes, and no synced file is lost",
   emulated: true,
   plan: PLAIN,
   async play(lab) {
-    // Breaks when a machine whose clock stood still takes up its work where it was.
+    // Breaks when a machine whose clock was paused resumes serving after a failover.
     await lab.settle();
     const files = new SyncedFiles();
     const { ended } = await keepWriting(lab, files);

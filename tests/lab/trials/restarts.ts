@@ -1,4 +1,7 @@
-/** PostgreSQL under pgbench, and fio beside it, go on through restarts, upgrades and crashes of their agent. */
+/**
+ * Checks that PostgreSQL under pgbench, and fio, keep running through restarts, upgrades and
+ * crashes of the agent.
+ */
 import assert from "node:assert/strict";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
@@ -15,7 +18,10 @@ const FIO =
   "--time_based --runtime=2h";
 const PROGRAM = "/run/programs/bascule";
 
-/** A guest needs longer than a hold to start the program: the lease has to do. */
+/**
+ * The deadtime is long because a guest needs longer than a hold to start the agent, so the lease
+ * must cover the restart.
+ */
 const PLAN: Plan = {
   ...DATABASE,
   deadtime: 45,
@@ -35,7 +41,7 @@ const PLAN: Plan = {
   packages: [...DATABASE.packages, "fio"],
 };
 
-/** Of all services, and the number of the mount. */
+/** Returns the process ids of all services, and the mount's entry with its id. */
 function identities(server: Guest): Promise<string> {
   return server.must(
     "head -1 /srv/db/postmaster.pid; cat /run/nginx.pid; busybox pidof fio; " +
@@ -53,7 +59,7 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   const [before, first] = [await identities(owner), (await committed(lab)).length];
   const log = await lab.logFromNow(owner);
   await blow(owner);
-  // A reload succeeds even so.
+  // `systemctl reload` succeeds even if the restart was refused, so check the log.
   assert.doesNotMatch(await log(), /the agent was not restarted/);
   await lab.until(
     "the group runs again",
@@ -64,7 +70,7 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   assert.equal(await identities(owner), before);
   assert.doesNotMatch(await owner.must("dmesg"), TROUBLE);
   assert.doesNotMatch(await log(), /not-adopted|leftover|verify/);
-  // It ends with the first error, and with its connections.
+  // pgbench exits at its first error or lost connection, so it must still be running.
   assert.doesNotMatch(
     await lab.witness.must("busybox pidof pgbench && cat /run/pgbench"),
     /error|abort/,
@@ -75,7 +81,7 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   };
 }
 
-/** Another file, as a package would put it there. */
+/** Replaces the executable with a new file, as a package upgrade would, and reloads the unit. */
 function upgrade(owner: Guest): Promise<string> {
   return owner.must(
     "cp /usr/local/bin/bascule /dev/shm/new && mv /dev/shm/new /dev/shm/bascule && " +
@@ -83,7 +89,7 @@ function upgrade(owner: Guest): Promise<string> {
   );
 }
 
-/** With a request that the agent takes along. */
+/** Suspends the agent before killing it, so that it dies with I/O requests pending. */
 async function crash(owner: Guest): Promise<void> {
   await owner.must("systemctl kill --kill-whom=main --signal=STOP bascule; sleep 0.5");
   await killAgent(owner);
@@ -91,7 +97,7 @@ async function crash(owner: Guest): Promise<void> {
 
 const SAME = "under pgbench and fio: same pids, same mount, no error";
 
-/** On one cluster. */
+/** These trials share one cluster. */
 export const RESTARTS: readonly Trial[] = [{
   name: "adoption",
   about: `the agent is killed and its unit brings it back, ${SAME}`,

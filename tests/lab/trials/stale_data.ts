@@ -1,4 +1,7 @@
-/** Random blows: a reader never sees the past, and nothing stays behind. */
+/**
+ * Injects random faults, and checks that clients never read stale data and that no mounts or
+ * devices are left over.
+ */
 import { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
 import { COUNTERS, waitForCount } from "../counter.ts";
 import type { Guest } from "../guest.ts";
@@ -6,14 +9,16 @@ import type { Lab } from "../lab.ts";
 import { killAgent, supervise } from "../supervision.ts";
 import type { Trial } from "../trial.ts";
 
-/** Kills the agent, and systemd neither ends what it has left nor starts it again; gives what does. */
+/**
+ * Kills the agent with systemd's automatic restart disabled. Returns a function that restarts it.
+ */
 async function kill(guest: Guest): Promise<() => Promise<unknown>> {
   await supervise(guest, false);
   await killAgent(guest);
   return () => guest.must("systemctl restart bascule");
 }
 
-/** Silences all cables; gives what mends them. */
+/** Isolates a guest from both networks. Returns a function that reconnects it. */
 async function cut(lab: Lab, guest: Guest): Promise<() => Promise<unknown>> {
   await lab.isolate(guest, true);
   return () => lab.isolate(guest, false);
@@ -25,7 +30,10 @@ async function moveAway(lab: Lab): Promise<void> {
   await waitForCount(lab);
 }
 
-/** A blow to a server, mostly the active one, and its return: at once, or when the other has written. */
+/**
+ * Kills or isolates a server, usually the active one. It is restored either soon, or after the
+ * other server has written.
+ */
 async function blowAndReturn(lab: Lab, chance: SeededRandom): Promise<void> {
   const owner = await lab.owner();
   const victim = chance.is(0.85) ? owner : lab.other(owner);
@@ -36,7 +44,10 @@ async function blowAndReturn(lab: Lab, chance: SeededRandom): Promise<void> {
   await lab.waitInSync();
 }
 
-/** The agent stays dead, its mount stays, and for a while no other machine could answer the client. */
+/**
+ * Leaves the agent dead with its stale mount, and isolates the new active node, so that only the
+ * stale node could answer the client.
+ */
 async function killForGood(lab: Lab, chance: SeededRandom): Promise<void> {
   const victim = await lab.owner();
   const start = await kill(victim);
@@ -47,7 +58,7 @@ async function killForGood(lab: Lab, chance: SeededRandom): Promise<void> {
   await lab.sleep(chance.between(0.5, 1.5) * lab.plan.deadtime);
   await mend();
   await waitForCount(lab);
-  // The sequence is over; the next one needs its server.
+  // Restart the agent, because the next round needs both servers.
   await start();
   await lab.waitInSync();
 }
@@ -58,16 +69,16 @@ async function play(lab: Lab, round: number): Promise<void> {
   if (chance.is(0.2)) await moveAway(lab);
   if (chance.is(0.2)) await blowAndReturn(lab, chance);
   await (round % 3 === 0 ? killForGood : blowAndReturn)(lab, chance);
-  // Back to where the mount of the past was.
+  // Usually move the group back to the node that had the stale mount.
   await (chance.is(0.6) ? moveAway : waitForCount)(lab);
   await lab.waitUntilNothingIsLeft(lab.other(await lab.owner()));
   await lab.compareReplicas();
 }
 
-/** On each file system. */
+/** One trial per file system type. */
 export const STALE_DATA: readonly Trial[] = Object.values(COUNTERS).map((plan) => ({
   name: `stale-${plan.type}`,
-  about: "random kills, cuts, moves and returns: no number goes back, nothing is left",
+  about: "random kills, partitions and moves cause no stale read and leave no mount behind",
   plan,
   rounds: plan.type === "ext4" ? [40, 200] : [5, 25],
   play,

@@ -1,14 +1,17 @@
-/** Everything stops at once: the agents, the machines, or the network. */
+/** Tests stopping all agents, all machines or the whole network at the same time. */
 import assert from "node:assert/strict";
 import { COUNTERS, waitForCount } from "../counter.ts";
 import type { Lab } from "../lab.ts";
 import { killAgent, supervise } from "../supervision.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
-/** In the log of a kernel. */
+/** Matches I/O and file system errors in a kernel log. */
 export const TROUBLE = /I\/O error|Aborting journal|Remounting filesystem read-only|shut down/;
 
-/** What nobody has synced is there afterwards only if the stop was in order. */
+/**
+ * Checks that a stop is clean by writing a file without syncing it. The file survives only a clean
+ * unmount.
+ */
 async function aroundStop(lab: Lab, stopAndStart: () => Promise<void>): Promise<void> {
   for (const guest of [lab.a, lab.b]) await supervise(guest, true);
   await waitForCount(lab);
@@ -21,7 +24,7 @@ async function aroundStop(lab: Lab, stopAndStart: () => Promise<void>): Promise<
 
 const ALL_AGENTS = Object.values(COUNTERS).map((plan): Trial => ({
   name: `stops-${plan.type}`,
-  about: "all agents are stopped at once: unmounted in order, and released",
+  about: "stopping all agents at once unmounts the volume cleanly and releases the group",
   plan,
   rounds: plan.type === "ext4" ? [20, 50] : [1, 10],
   async play(lab) {
@@ -39,7 +42,6 @@ const ALL_AGENTS = Object.values(COUNTERS).map((plan): Trial => ({
   },
 }));
 
-/** Of agents, machines and links. */
 export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
   name: "crash",
   about: "the active agent is killed amid writes: its unit brings it back, and nothing is left",
@@ -48,7 +50,7 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
     await waitForCount(lab);
     const victim = await lab.owner();
     await supervise(victim, true);
-    // Breaks when systemd waits for a program whose request the agent has taken along.
+    // Breaks when systemd waits for a process that is blocked on a request to the dead agent.
     await victim.must("systemctl kill --kill-whom=main --signal=STOP bascule");
     await lab.sleep(2);
     await killAgent(victim);
@@ -61,7 +63,7 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
   },
 }, {
   name: "shutdown",
-  about: "all machines shut down together: both replicas are clean, and it all comes back",
+  about: "all machines shut down together: both replicas are clean, and the cluster restarts",
   plan: COUNTERS.ext4,
   async play(lab) {
     let shutdown = 0;
@@ -74,7 +76,7 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
   },
 }, {
   name: "silence",
-  about: "the links of all nodes are down for three minutes: no I/O error, and it goes on",
+  about: "the links of all nodes are down for three minutes: I/O waits and then resumes",
   plan: COUNTERS.ext4,
   async play(lab) {
     await waitForCount(lab);
@@ -87,7 +89,7 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
     assert.doesNotMatch(await owner.must("dmesg"), TROUBLE);
     for (const guest of lab.guests) await lab.isolate(guest, false);
     const recovery = await secondsOf(() => waitForCount(lab));
-    // The others may be quicker to take over than the owner is to be heard.
+    // The other server may take over before the old active node's heartbeats arrive again.
     const [{ code }, now] = [await write, await lab.owner()];
     if (now === owner) assert.equal(code, 0, "the write that waited has failed");
     if (code === 0) assert.equal(await now.must("cat /srv/late"), "late\n");

@@ -1,6 +1,6 @@
 /**
- * A watchdog of the machine's own, `i6300esb`, under the kernel's driver: what no other node can stop is ended
- * by a reset.
+ * Tests with the emulated `i6300esb` watchdog and its kernel driver that a reset stops resources
+ * that nothing else can stop.
  */
 import assert from "node:assert/strict";
 import type { Guest } from "../guest.ts";
@@ -8,15 +8,18 @@ import type { Lab } from "../lab.ts";
 import { PLAIN } from "../plan.ts";
 import type { Trial } from "../trial.ts";
 
-/** Its driver is there before the agent. */
+/** Loads the watchdog driver before the agent starts. */
 const DRIVER = "[Service]\nExecStartPre=/sbin/modprobe i6300esb\n";
-/** While the file is there, this resource withstands every stop. */
+/** While this file exists, every stop of the resource below fails. */
 const STUCK = "/run/stuck";
 const RESOURCE = `{ kind = "command", name = "stuck", start = ["/bin/true"], ` +
   `stop = ["/usr/bin/test", "!", "-e", "${STUCK}"] },`;
 const SERVICES = "pgrep -c -x tail || true";
 
-/** Gives all machines a watchdog, and group web a resource that may withstand its stop. */
+/**
+ * Configures a watchdog on all machines, and adds a resource to group web whose stop can be made to
+ * fail.
+ */
 async function arm(lab: Lab): Promise<void> {
   const edits = [
     String.raw`/^deadtime/a watchdog = "/dev/watchdog0"`,
@@ -33,7 +36,7 @@ async function arm(lab: Lab): Promise<void> {
   await lab.settle();
 }
 
-/** Waits until a machine has booted anew since it said this of itself. */
+/** Waits until the guest's boot id differs from `before`. */
 async function waitForReset(lab: Lab, guest: Guest, before: string): Promise<void> {
   await lab.until(`${guest.name} was reset`, async () => {
     const now = await guest.run(BOOT, 30_000).catch(() => null);
@@ -43,17 +46,17 @@ async function waitForReset(lab: Lab, guest: Guest, before: string): Promise<voi
 
 const BOOT = "cat /proc/sys/kernel/random/boot_id";
 
-/** Machines of their own: these trials change the configuration. */
+/** A separate plan gives these trials their own guests, because they change the configuration. */
 const PLAN = { ...PLAIN };
 
-/** Each begins with the group on server a. */
+/** Each trial begins with the group on server a. */
 export const WATCHDOG: readonly Trial[] = [{
   name: "watchdog",
   about: "the agent of the active server is killed and stays dead: the service runs once",
   plan: PLAN,
   emulated: true,
   async play(lab) {
-    // Breaks when what outlives its agent runs on beside the new owner's.
+    // Breaks when a service outlives its agent and runs at the same time as on the new active node.
     await arm(lab);
     assert.match(
       await lab.a.must("bascule status"),
@@ -74,11 +77,11 @@ export const WATCHDOG: readonly Trial[] = [{
   },
 }, {
   name: "self-fence",
-  about: "a stop fails for good: the machine resets itself, and says why before",
+  about: "a node that cannot stop a resource logs the reason and resets itself",
   plan: PLAN,
   emulated: true,
   async play(lab) {
-    // Breaks when a group is taken over though something of it may still run.
+    // Breaks when a group fails over although one of its resources may still be running.
     await arm(lab);
     const before = await lab.a.must(BOOT);
     await lab.a.must(`touch ${STUCK}`);
