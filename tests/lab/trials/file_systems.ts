@@ -19,7 +19,10 @@ async function grow(lab: Lab): Promise<void> {
   const edit = `s/^size = .*/size = "${lab.sizeMiB}MiB"/`;
   await lab.everywhere(`sed -i '${edit}' /etc/bascule/bascule.toml && sync`);
   const resize = "bascule volume resize data --filesystem";
-  assert.match((await lab.other(owner).run(resize)).stderr, new RegExp(`this on ${owner.name}`));
+  assert.match(
+    (await lab.other(owner).run(resize)).stderr,
+    new RegExp(`this command on ${owner.name}`),
+  );
   await owner.must(resize);
   assert.ok(await size() > before + (24 << 20), "the file system has not grown");
 }
