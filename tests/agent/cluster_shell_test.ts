@@ -1,4 +1,4 @@
-/** The order of effects around votes that a slow disk keeps waiting. */
+/** Tests the order of effects while a slow disk delays the writing of votes. */
 import assert from "node:assert/strict";
 import { DEADTIME, KEEPALIVE, makeConfig } from "../cluster/configs.ts";
 import { type ClusterPorts, ClusterShell } from "../../src/agent/cluster_shell.ts";
@@ -24,13 +24,13 @@ const LOG: readonly VoterLogRecord[] = [
   },
 ];
 
-/** The witness with a disk that makes votes durable when it is told to. */
+/** A witness whose disk completes a write only when the test calls `written`. */
 class Witness {
   now = 10_000;
   #pausedFor = 0;
-  /** What left, in order. */
+  /** The types of the messages sent so far, except heartbeats. */
   readonly sent: string[] = [];
-  /** Votes that the disk was given at a time. */
+  /** The number of votes in each write to the disk. */
   readonly batches: number[] = [];
   readonly rules: string[] = [];
   readonly failures: unknown[] = [];
@@ -75,7 +75,7 @@ class Witness {
     this.heartbeats = [];
   }
 
-  /** Time passes, and `a` is heard. */
+  /** Advances the time while heartbeats keep arriving from node `a`. */
   pass(milliseconds: number): void {
     for (let left = milliseconds; left > 0; left -= 50) {
       this.now += 50;
@@ -95,18 +95,18 @@ class Witness {
     this.#shell.dispatch({ type: "frame", link: 0, frame });
   }
 
-  /** Somebody asks for a vote that was not given yet. */
+  /** Delivers a PREPARE with a new ballot, which requires a vote. */
   ask(n: number): void {
     const ballot = { n, node: "a", incarnation: 1 };
     this.hear({ type: "PREPARE", register: "group:web", votersVersion: 1, ballot });
   }
 
-  /** A group runs here. */
+  /** Marks a group as running on this node. */
   own(group: string): void {
     this.#shell.state.groups.get(group)!.phase = "running";
   }
 
-  /** The disk has done what it was given last. */
+  /** Completes the pending write to the disk. */
   async written(): Promise<void> {
     this.#durable.shift()!();
     await new Promise((resolve) => setTimeout(resolve));
@@ -131,8 +131,8 @@ const HEARTBEAT: Heartbeat = {
   reach: {},
 };
 
-Deno.test("no answer leaves before its vote is durable, and votes that wait are written together", async () => {
-  // Breaks when a voter that loses its power takes back what it has answered.
+Deno.test("no answer is sent before its vote is durable, and queued votes are written together", async () => {
+  // Breaks when a power failure can make a voter forget a vote that it has sent.
   const witness = new Witness();
   for (const n of [10, 11, 12]) witness.ask(n);
   assert.deepEqual([witness.batches, witness.sent], [[1], []]);
@@ -143,16 +143,16 @@ Deno.test("no answer leaves before its vote is durable, and votes that wait are 
   assert.deepEqual(witness.failures, []);
 });
 
-Deno.test("a slow vote keeps nobody from hearing that its voter lives, and says nothing of it", async () => {
+Deno.test("heartbeats continue while a vote is written slowly, and do not include that vote", async () => {
   const witness = new Witness();
   witness.ask(10);
   witness.pass(DEADTIME - KEEPALIVE);
   const meanwhile = witness.heartbeats;
   assert.ok(meanwhile.length >= 3, `${meanwhile.length} heartbeats`);
   assert.ok(meanwhile.every(({ votes }) => votes!.now < 10), "the vote is not durable yet");
-  assert.ok(meanwhile.at(-1)!.voteTime! >= DEADTIME / 2, "who waits for it learns that it is slow");
+  assert.ok(meanwhile.at(-1)!.voteTime! >= DEADTIME / 2, "heartbeats must report the slow vote");
   witness.heartbeats = [];
-  // One that takes longer than anybody may be silent may take for ever.
+  // Heartbeats stop once the write has taken longer than deadtime, because the disk may be hung.
   witness.pass(3 * DEADTIME);
   const late = witness.heartbeats.length;
   assert.ok(late <= 2, `${late} heartbeats`);
@@ -163,7 +163,7 @@ Deno.test("a slow vote keeps nobody from hearing that its voter lives, and says 
   assert.ok(voteTime! >= 3 * DEADTIME);
 });
 
-Deno.test("who owns a group ends when its disk hangs, and who owns none waits", () => {
+Deno.test("an agent whose disk hangs exits if it runs a group, and otherwise keeps waiting", () => {
   const witness = new Witness();
   witness.ask(10);
   witness.pass(10 * DEADTIME);

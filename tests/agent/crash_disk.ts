@@ -1,18 +1,19 @@
 /**
- * A disk that crashes: records what production code does to the files of one directory, makes any one of
- * these operations fail, and rebuilds the directory as a power loss after any of them may leave it.
+ * Simulates disk failures and power losses. It records the operations of production code on the
+ * files of one directory, can make any one of them fail, and rebuilds every state that a power loss
+ * could leave.
  *
- * What is certain is what was synced: the content of a file by its own sync, a name (made, renamed) by
- * its directory's. Of what came later, in order, any part may have reached the disk, the last write only
- * up to any byte, perhaps with zeroes in its place. Only a write over bytes of one sector that are there
- * already is done or not done.
+ * Only synced changes are durable: a file's content after its own sync, and a creation or rename
+ * after a sync of the directory. Any prefix of the later operations may have reached the disk. The
+ * last write may be cut off at any byte, or be replaced by zeros. Only an overwrite within a single
+ * sector is atomic.
  */
 import { setImmediate } from "node:timers";
 
-/** Unit of power-safe writing, bytes. */
+/** The unit that is written atomically during a power loss, in bytes. */
 const SECTOR = 512;
 
-/** One thing done to the disk. */
+/** A recorded file operation. */
 type Operation =
   | { readonly what: "create"; readonly path: string; readonly file: number }
   | { readonly what: "truncate"; readonly file: number; readonly length: number }
@@ -34,7 +35,7 @@ interface Opened {
   position: number;
 }
 
-/** A directory whose files may crash. Everything outside `dir` is left alone. */
+/** Records the file operations in one directory. Files outside `dir` are not affected. */
 export class CrashDisk {
   readonly #dir: string;
   readonly operations: Operation[] = [];
@@ -43,7 +44,7 @@ export class CrashDisk {
   readonly #names = new Map<string, number>();
   #files = 0;
   readonly #sizes = new Map<number, number>();
-  /** Index of the operation that fails; -1: none does. */
+  /** The index of the operation that fails, or -1 for none. */
   #failing = -1;
   #short = false;
 
@@ -51,7 +52,10 @@ export class CrashDisk {
     this.#dir = dir;
   }
 
-  /** Runs `body` while the disk is watched. `failing`: this operation throws, `short`: half done. */
+  /**
+   * Runs `body` and records its operations. The operation at index `failing` throws. With `short`,
+   * it first writes half of its data.
+   */
   async watch(body: () => void | Promise<void>, failing = -1, short = false): Promise<void> {
     this.#failing = failing;
     this.#short = short;
@@ -135,13 +139,13 @@ export class CrashDisk {
     return handle;
   }
 
-  /** Before an operation is carried out: it is noted, or it fails. */
+  /** Called before each operation, to record it or make it fail. */
   #begin(operation: Operation, half?: (part: Uint8Array) => void): void {
     if (this.operations.length === this.#failing) {
       this.#failing = -1;
       if (this.#short && operation.what === "write") {
         const size = this.#sizes.get(operation.file) ?? 0;
-        // Room that is there already is not refused in part.
+        // An overwrite within one sector never fails halfway.
         if (!isWithinSector(operation, size)) {
           half?.(operation.bytes.subarray(0, operation.bytes.length >> 1));
         }
@@ -250,8 +254,8 @@ function applied(content: Uint8Array, operation: Operation): Uint8Array {
 }
 
 /**
- * One choice for each path at a time, the others at their oldest or newest: all pairs would be too many.
- * What a file holds that still has its temporary name is nobody's business.
+ * Varies one file at a time, with the others in their oldest or newest state, because all
+ * combinations would be too many. Temporary files are not varied, because nothing reads them.
  */
 function* combine(
   choices: readonly (readonly [path: string, contents: readonly Uint8Array[]])[],
@@ -275,7 +279,10 @@ export function materialize(contents: Contents, from: string, to: string): void 
   }
 }
 
-/** Runs `body` without waiting for the real disk: what it leaves is looked at, not crashed. */
+/**
+ * Runs `body` with syncs disabled, for speed. Use it when the result is only inspected and no crash
+ * is simulated.
+ */
 export function withoutSync<Result>(body: () => Result): Result {
   const file = Deno.FsFile.prototype;
   const { syncSync, syncDataSync } = file;

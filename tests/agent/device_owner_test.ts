@@ -1,8 +1,8 @@
-/** Whose an NBD device is, by a made-up sysfs. */
+/** Tests how the owner of an NBD device is determined, using a fake sysfs. */
 import assert from "node:assert/strict";
 import { DeviceOwner } from "../../src/agent/volumes/device_owner.ts";
 
-Deno.test("an agent knows its own devices from all others, and takes only free ones", () => {
+Deno.test("an agent recognizes its own NBD devices, and allocates only free ones", () => {
   // Breaks when two agents on one kernel disconnect each other's devices.
   const state = Deno.makeTempDirSync();
   const identity = { cluster: "web", node: "a", state, volume: "data" };
@@ -21,7 +21,7 @@ Deno.test("an agent knows its own devices from all others, and takes only free o
     assert.deepEqual(owner.own(), [6]);
     assert.match(owner.of(4)!, /^process 1\b/);
     assert.deepEqual([owner.free([]), owner.free([5])], [5, 7]);
-    // A kernel that keeps no names; one thread has connected both.
+    // An old kernel stores no backend identifiers, and both devices report the same pid.
     connect(7);
     connect(8);
     owner.remember(8);

@@ -9,7 +9,7 @@ function exported(keys: string, address = "unix:/run/data.sock"): string {
 }
 
 withDirectory(
-  "a group may use the socket, and a link in its place is not followed",
+  "an export's socket is opened to its group, and a symbolic link in its place is rejected",
   async (dir) => {
     const path = `${dir}/data.sock`;
     using _listener = Deno.listen({ transport: "unix", path });
@@ -21,7 +21,7 @@ withDirectory(
   },
 );
 
-Deno.test("an owner or a group that the machine does not know is named", async () => {
+Deno.test("an export's owner or group is reported if it does not exist on the machine", async () => {
   const unknown = async (keys: string) =>
     (await unknownOwners(configOf(exported(keys)).volumes)).join();
   assert.equal(await unknown('owner = "root", group = "root"'), "");
@@ -29,7 +29,7 @@ Deno.test("an owner or a group that the machine does not know is named", async (
   assert.match(await unknown('group = "no-such"'), /group no-such does not exist/);
 });
 
-Deno.test("modes that are wrong, open to all, or not a socket's own are named", () => {
+Deno.test("an export's mode is reported if it is malformed, world-writable, for TCP or in conflict", () => {
   const said = (keys: string, address?: string) => problemsOf(exported(keys, address)).join();
   assert.match(said("mode = 660"), /write mode = "0660"/);
   assert.match(said('mode = "666"'), /warning: any local user/);

@@ -6,7 +6,7 @@ import type { FenceMethod } from "../../src/config/types.ts";
 
 type Fenced = Extract<ClusterEvent, { type: "fenced" }>;
 
-/** Fences `b` by these methods and gives the answer. */
+/** Fences node `b` with these methods, and returns the resulting event. */
 async function fence(...methods: FenceMethod[]): Promise<Fenced> {
   const base = makeConfig({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" });
   const nodes = base.nodes.map((node) => node.name === "b" ? { ...node, fence: methods } : node);
@@ -29,7 +29,7 @@ const shell = (script: string, timeout = 5000): FenceMethod => ({
   timeout,
 });
 
-Deno.test("a fence command is told whom to switch off, and exit code 0 confirms", async () => {
+Deno.test("a fence command receives the target node, and exit code 0 confirms the fence", async () => {
   const { confirmed, detail } = await fence(
     shell('echo "$BASCULE_FENCE_ACTION $BASCULE_FENCE_NODE in $BASCULE_CLUSTER for $BASCULE_NODE"'),
   );
@@ -37,8 +37,8 @@ Deno.test("a fence command is told whom to switch off, and exit code 0 confirms"
   assert.match(detail, /off b in test for a/);
 });
 
-Deno.test("the password of a power switch is not told when it fails, or hangs", async () => {
-  // What is told stands in the status, on the status page and in mails.
+Deno.test("the error of a failed or hung fence command does not reveal a password in its arguments", async () => {
+  // The error appears in the status, on the status page and in mails.
   for (const method of [shell("exit 1 # hunter2"), shell("sleep 60 # hunter2", 100)]) {
     const { confirmed, detail } = await fence(method);
     assert.ok(!confirmed);
@@ -47,27 +47,27 @@ Deno.test("the password of a power switch is not told when it fails, or hangs", 
   }
 });
 
-Deno.test("another exit code confirms nothing and says what was said", async () => {
-  // Breaks when a command that merely ended counts.
+Deno.test("a nonzero exit code fails the fence, and the error includes the command's output", async () => {
+  // Breaks when any exit of the command counts as a confirmation.
   const { confirmed, detail } = await fence(shell("echo no power strip here >&2; exit 3"));
   assert.ok(!confirmed);
   assert.match(detail, /exited with code 3: no power strip here/);
 });
 
-Deno.test("a command that hangs is killed, and the next method is tried", async () => {
+Deno.test("a fence command that hangs is killed, and the next method is tried", async () => {
   const began = performance.now();
   const { confirmed } = await fence(shell("sleep 60", 200), shell("exit 0"));
   assert.ok(confirmed);
   assert.ok(performance.now() - began < 10_000);
 });
 
-Deno.test("a program that is not there confirms nothing", async () => {
+Deno.test("a fence fails if its program does not exist", async () => {
   const { confirmed, detail } = await fence({ command: ["/nowhere/power"], timeout: 1000 });
   assert.ok(!confirmed);
   assert.match(detail, /no such program/);
 });
 
-Deno.test("closing kills a running command and answers nothing", async () => {
+Deno.test("closing the fence runner kills a running command and reports no result", async () => {
   const base = makeConfig({ nodes: ["a", "b"], witnesses: [], quorum: "fencing" });
   const nodes = base.nodes.map((node) => ({
     ...node,

@@ -23,31 +23,34 @@ resources = ["volume:data",
   { kind = "process", name = "two", command = ["/bin/ldd"], health = ["${dir}/pipe"] }]
 `;
 
-withDirectory("a witness learns in turn what others have, but nothing of keys", async (dir) => {
-  const config = configOf(textFor(dir));
-  const witness = new FileDigests("w", () => config);
-  await witness.scan();
-  const beat = (node: string, incarnation = 1) =>
-    ({ node, incarnation, body: { type: "HEARTBEAT" } }) as Frame;
-  const machines = {
-    a: "echo one | tee start stop cert secret key; head -c 9 /dev/zero >binary; mkfifo pipe",
-    b: "echo two | tee cert secret key; rm stop",
-  };
-  for (const [node, script] of Object.entries(machines)) {
-    await sh(dir, script);
-    const digests = new FileDigests(node, () => config);
-    await digests.scan();
-    for (let turn = 0; turn < 2; turn++) witness.hear(digests.withDigests(beat(node)));
-  }
-  const status = (state: "online" | "offline") =>
-    witness.status([{ name: "a", state: "online" }, { name: "b", state }]);
-  const [one, two] = (await sh(dir, "sha256sum start cert | cut -c-12")).split("\n");
-  assert.deepEqual(status("online"), [
-    { path: `${dir}/start`, hashes: { a: one, b: one } },
-    { path: `${dir}/stop`, hashes: { a: one, b: "missing" } },
-    { path: `${dir}/cert`, hashes: { a: one, b: two } },
-  ]);
-  assert.deepEqual(status("offline")[2]?.hashes, { a: one });
-  witness.hear(beat("b", 2));
-  assert.deepEqual(status("online")[2]?.hashes, { a: one });
-});
+withDirectory(
+  "a witness learns the other nodes' file digests from heartbeats, except those of keys",
+  async (dir) => {
+    const config = configOf(textFor(dir));
+    const witness = new FileDigests("w", () => config);
+    await witness.scan();
+    const beat = (node: string, incarnation = 1) =>
+      ({ node, incarnation, body: { type: "HEARTBEAT" } }) as Frame;
+    const machines = {
+      a: "echo one | tee start stop cert secret key; head -c 9 /dev/zero >binary; mkfifo pipe",
+      b: "echo two | tee cert secret key; rm stop",
+    };
+    for (const [node, script] of Object.entries(machines)) {
+      await sh(dir, script);
+      const digests = new FileDigests(node, () => config);
+      await digests.scan();
+      for (let turn = 0; turn < 2; turn++) witness.hear(digests.withDigests(beat(node)));
+    }
+    const status = (state: "online" | "offline") =>
+      witness.status([{ name: "a", state: "online" }, { name: "b", state }]);
+    const [one, two] = (await sh(dir, "sha256sum start cert | cut -c-12")).split("\n");
+    assert.deepEqual(status("online"), [
+      { path: `${dir}/start`, hashes: { a: one, b: one } },
+      { path: `${dir}/stop`, hashes: { a: one, b: "missing" } },
+      { path: `${dir}/cert`, hashes: { a: one, b: two } },
+    ]);
+    assert.deepEqual(status("offline")[2]?.hashes, { a: one });
+    witness.hear(beat("b", 2));
+    assert.deepEqual(status("online")[2]?.hashes, { a: one });
+  },
+);

@@ -11,7 +11,10 @@ function promise(n: number): VoterLogRecord {
   return { kind: "promise", register: "cluster", ballot: { n, node: "a", incarnation: 1 } };
 }
 
-/** Takes all space, as a log does: what a file system keeps back for a moment, too. */
+/**
+ * Fills the file system, as a growing log would. The repetition also takes space that is reserved
+ * only temporarily.
+ */
 async function fill(path: string): Promise<void> {
   const script = 'for i in 1 2 3 4 5; do dd if=/dev/zero of="$0/log$i" bs=4k conv=fsync; done';
   const { stderr } = await run(["sh", "-c", script, path]);
@@ -21,7 +24,7 @@ async function fill(path: string): Promise<void> {
 for (const type of ["ext4", "xfs"] as const) {
   await deviceTest(
     type,
-    `a voter goes on and starts again on a full disk (${type})`,
+    `a voter keeps voting and can restart on a full disk (${type})`,
     async (loop) => {
       await must(["mount", loop.device, loop.path]);
       const dir = `${loop.path}/state`;

@@ -10,7 +10,7 @@ import type { CommandResource, ProcessResource } from "../../src/config/types.ts
 import { nameWith } from "../needs.ts";
 
 const unused = () => assert.fail("no group runs");
-/** For groups that are never started. */
+/** Stub ports for groups that are never started. */
 const NOTHING: GroupsPorts = {
   promote: unused,
   demote: unused,
@@ -22,8 +22,9 @@ const NOTHING: GroupsPorts = {
   vacate: unused,
 };
 
-Deno.test("what an earlier run left is left until it is known that nobody works on it", async () => {
-  // Breaks when maintenance that began while this agent was away does not save an operator's work.
+Deno.test("the cleanup at startup waits until maintenance mode ends", async () => {
+  // Breaks when an agent undoes an administrator's work because maintenance mode began while it was
+  // down.
   const done: string[] = [];
   const config = { ...configOf(edited()), groups: [] };
   const groups = new Groups(config, config.nodes[0]!.name, {
@@ -42,8 +43,9 @@ Deno.test("what an earlier run left is left until it is known that nobody works 
   groups.close();
 });
 
-Deno.test("what an earlier run left counts as running until it is stopped, at the latest by a cleanup", async () => {
-  // Breaks when a service that was mended long ago has the machine reset at the agent's next end.
+Deno.test("a leftover service that cannot be stopped counts as active until a cleanup stops it", async () => {
+  // Breaks when the watchdog resets the machine at the agent's next exit, although the service was
+  // fixed long ago.
   const dir = await Deno.makeTempDir();
   const base = configOf(edited());
   const script = (what: string) => ["/bin/sh", "-c", what];
@@ -118,11 +120,12 @@ Deno.test("a search ends although a stray copy cannot be stopped, and reports th
 Deno.test({
   ...nameWith(
     ["root"],
-    "processes of a killed agent are ended, those of an agent in a container are not",
+    "the cleanup kills a dead agent's processes, but not those of an agent in a container",
   ),
   async fn() {
-    // Breaks when the path of the state directory, the same in every container, is taken for proof; and when
-    // what an agent of commit 4ba41b5 left, with that path alone as its mark, runs on beside its successor.
+    // Breaks when agents are identified by the path of the state directory, which is the same in
+    // every container. Also breaks when processes that an agent of commit 4ba41b5 marked with only
+    // that path survive the cleanup.
     const dir = await Deno.makeTempDir();
     const base = configOf(edited());
     const id = "process:web";
@@ -162,7 +165,7 @@ Deno.test({
   },
 });
 
-Deno.test("a volume that waits for a silent replica is not stopped by force", async () => {
+Deno.test("a volume that waits for an unresponsive replica is not stopped by force", async () => {
   const dir = await Deno.makeTempDir();
   const base = configOf(edited());
   const { name: volume } = base.volumes[0]!;

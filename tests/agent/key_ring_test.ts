@@ -7,7 +7,7 @@ import { HEARTBEAT } from "../wire/heartbeat.ts";
 
 const CLUSTER = configOf(edited()).cluster;
 
-/** Two nodes whose heartbeats reach each other as long as they can be opened. */
+/** Two nodes with separate key files, whose heartbeats arrive if they can be authenticated. */
 class Pair {
   readonly notes: string[] = [];
   readonly rings: readonly [KeyRing, KeyRing];
@@ -31,7 +31,7 @@ class Pair {
     this.rings = [ring("a"), ring("b")];
   }
 
-  /** Both send a heartbeat; whether both are heard. */
+  /** Exchanges heartbeats, and returns whether both were accepted. */
   beat(): boolean {
     const [a, b] = this.rings;
     return [[a, b, "a", "b"] as const, [b, a, "b", "a"] as const].every(
@@ -52,36 +52,39 @@ class Pair {
   }
 }
 
-withDirectory("a key is changed while nodes go on hearing each other", async (directory) => {
-  // Breaks when a node seals with a key that another one does not have yet.
-  const pair = new Pair(directory);
-  const [a, b] = pair.rings;
-  assert.ok(pair.beat());
-  assert.equal(addKey(`${directory}/a`), 2);
-  a.read();
-  for (let i = 0; i < 3; i++) assert.ok(pair.beat());
-  assert.equal(a.keysFor("b").active, 1);
-
-  await Deno.copyFile(`${directory}/a`, `${directory}/b`);
-  b.read();
-  for (let i = 0; i < 3; i++) assert.ok(pair.beat());
-  assert.deepEqual([a.keysFor("b").active, b.keysFor("a").active], [2, 2]);
-  assert.ok(pair.notes.includes("a info a now uses key 2 for messages to b"));
-
-  const text = await Deno.readTextFile(`${directory}/a`);
-  for (const [index, node] of ["a", "b"].entries()) {
-    await Deno.writeTextFile(`${directory}/${node}`, text.replace(/^1 .*\n/m, ""));
-    pair.rings[index]!.read();
+withDirectory(
+  "nodes keep accepting each other's heartbeats during a key rotation",
+  async (directory) => {
+    // Breaks when a node signs with a key that its peer does not have yet.
+    const pair = new Pair(directory);
+    const [a, b] = pair.rings;
+    assert.ok(pair.beat());
+    assert.equal(addKey(`${directory}/a`), 2);
+    a.read();
     for (let i = 0; i < 3; i++) assert.ok(pair.beat());
-  }
-  assert.deepEqual([pair.held(0), pair.held(1)], [[2], [2]]);
-  pair.close();
-});
+    assert.equal(a.keysFor("b").active, 1);
+
+    await Deno.copyFile(`${directory}/a`, `${directory}/b`);
+    b.read();
+    for (let i = 0; i < 3; i++) assert.ok(pair.beat());
+    assert.deepEqual([a.keysFor("b").active, b.keysFor("a").active], [2, 2]);
+    assert.ok(pair.notes.includes("a info a now uses key 2 for messages to b"));
+
+    const text = await Deno.readTextFile(`${directory}/a`);
+    for (const [index, node] of ["a", "b"].entries()) {
+      await Deno.writeTextFile(`${directory}/${node}`, text.replace(/^1 .*\n/m, ""));
+      pair.rings[index]!.read();
+      for (let i = 0; i < 3; i++) assert.ok(pair.beat());
+    }
+    assert.deepEqual([pair.held(0), pair.held(1)], [[2], [2]]);
+    pair.close();
+  },
+);
 
 withDirectory(
-  "a wholly new key file, copied to one node after the other, cuts nobody off",
+  "replacing the whole key file on one node after the other disconnects neither",
   (directory) => {
-    // Breaks when the old key is forgotten while the other node has nothing else.
+    // Breaks when the old key is dropped while it is still the other node's only key.
     const pair = new Pair(directory);
     const [a, b] = pair.rings;
     assert.ok(pair.beat());
@@ -104,7 +107,7 @@ withDirectory(
 );
 
 withDirectory(
-  "a file that is still written, or is not good, changes nothing",
+  "a key file is not loaded while it is still being written or is invalid",
   async (directory) => {
     const pair = new Pair(directory);
     const [a] = pair.rings;

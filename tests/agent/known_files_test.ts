@@ -4,7 +4,7 @@ import { KnownFiles } from "../../src/agent/state/known_files.ts";
 import { withDirectory } from "../status/fixtures.ts";
 
 withDirectory(
-  "the next run reads the files and reservations that were kept last",
+  "a restarted agent reads the most recently stored files and reservations",
   async (state) => {
     const reservations = [{ group: "web", node: "a", config: "two", resources: ["0123abcd"] }];
     const files = new KnownFiles(state);

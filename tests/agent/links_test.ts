@@ -8,10 +8,12 @@ import { hasTool } from "../dataplane/fixtures.ts";
 import { SerialCable } from "../os/serial_cable.ts";
 import { until } from "../wait.ts";
 
-/** Where the first node listens, the second one at the next: the kernel gives these ports to nobody by chance. */
+/**
+ * The first node's port. The second node uses the next one. Both are outside the ephemeral range.
+ */
 const PORT = 26_940;
 
-/** The sample, whose first two nodes have one link each on this machine's loopback. */
+/** The sample configuration, reduced to two nodes with one loopback link each. */
 function onLoopback(hosts: readonly [string, string]): Config {
   const config = configOf(SAMPLE);
   const nodes = hosts.map((host, index) => ({
@@ -21,7 +23,7 @@ function onLoopback(hosts: readonly [string, string]): Config {
   return { ...config, nodes };
 }
 
-/** Bytes that wait to be read at a UDP port, proc_net_udp(5). */
+/** The number of bytes in the receive queue of a UDP port; see proc_net_udp(5). */
 function queued(table: string, port: number): number {
   const entry = Deno.readTextFileSync(table).split("\n").map((line) => line.trim().split(/\s+/))
     .find(([, local]) => local?.endsWith(`:${port.toString(16).toUpperCase()}`));
@@ -35,7 +37,7 @@ for (
     [["::1", "::1"], "/proc/net/udp6"],
   ] as const
 ) {
-  Deno.test(`a datagram to ${hosts[1]} has left when send returns: an fsync may follow`, async () => {
+  Deno.test(`a datagram to ${hosts[1]} is sent synchronously, so that a following fsync cannot delay it`, async () => {
     const config = onLoopback(hosts);
     const [one, other] = config.nodes;
     assert.ok(one && other);
@@ -51,7 +53,7 @@ for (
     });
     try {
       await Promise.all(bound.map(({ promise }) => promise));
-      // The very first one waits until the runtime has seen that the socket can be written to.
+      // The first datagram waits until the runtime has seen that the socket is writable.
       sender.send(other.name, () => new Uint8Array(10));
       await arrived.promise;
       sender.send(other.name, () => new Uint8Array(100));
@@ -63,8 +65,8 @@ for (
   });
 }
 
-Deno.test("a link whose address comes late is bound then", async () => {
-  // Breaks when an agent that starts before its network is up stays alone for ever.
+Deno.test("a link is bound as soon as its address becomes available", async () => {
+  // Breaks when an agent that starts before its network is up never joins the cluster.
   const config = onLoopback(["127.0.0.1", "127.0.0.2"]);
   const taken = dgram.createSocket("udp4");
   await new Promise<void>((resolve) => taken.bind(PORT, "127.0.0.1", resolve));
@@ -85,10 +87,9 @@ Deno.test("a link whose address comes late is bound then", async () => {
   }
 });
 
-const SERIAL =
-  "frames pass a serial cable, also after noise, and a line that is gone is found again";
+const SERIAL = "a serial link carries frames despite noise, and reports a removed device";
 
-/** The sample, whose first two nodes have nothing but this cable. */
+/** The sample configuration, reduced to two nodes whose only link is this cable. */
 function onCable({ ends }: SerialCable): Config {
   const config = configOf(SAMPLE);
   const nodes = ends.map((device, index) => ({
@@ -98,7 +99,7 @@ function onCable({ ends }: SerialCable): Config {
   return { ...config, nodes };
 }
 
-/** One end of a link, and what came there. */
+/** One end of a link, which records its received datagrams and state changes. */
 class End {
   readonly links: Links;
   readonly got: Uint8Array[] = [];
@@ -112,7 +113,7 @@ class End {
   }
 }
 
-const GETTY = "a line that a login prompt had is of use again when that is gone";
+const GETTY = "a serial link recovers after a login prompt has changed its settings";
 
 if (!hasTool("python3")) {
   for (const name of [SERIAL, GETTY]) {
@@ -129,17 +130,20 @@ if (!hasTool("python3")) {
       ends[0].links.send("b", () => frame);
       await until("it arrives", () => ends[1].got.length > 0);
       assert.deepEqual([...ends[1].got[0]!], [...frame]);
-      // A console, or a plug that is put in.
+      // Inject noise, as from a console or from plugging in the cable.
       Deno.writeTextFileSync(cable.ends[0], "login: \xdb\xc0\xc0");
       ends[1].links.send("*", () => frame);
       ends[0].links.send("*", () => frame);
       await until("both arrive", () => ends[0].got.length === 1 && ends[1].got.length === 2);
       await cable.remove();
-      await until("it is missed", () => ends.every(({ states }) => states.at(-1) !== null));
+      await until(
+        "the removal is reported",
+        () => ends.every(({ states }) => states.at(-1) !== null),
+      );
       assert.match(ends[0].states.at(-1)!, /EIO|ENOENT/);
     } finally {
       for (const { links } of ends) links.close();
-      // The kernel's poll ends by itself.
+      // Wait for the pending poll in the kernel to time out.
       await sleep(300);
     }
   });
@@ -150,12 +154,12 @@ if (!hasTool("python3")) {
     const ends = [new End(config, 0), new End(config, 1)] as const;
     try {
       await until("both are open", () => ends.every(({ states }) => states.at(-1) === null));
-      // As getty leaves it: what arrives waits for the end of a line, and goes back.
+      // Configure the line as getty does, with line buffering and echo.
       const { success } = await new Deno.Command("stty", {
         args: ["-F", cable.ends[1], "sane", "ixoff", "cstopb"],
       }).output();
       assert.ok(success);
-      await until("it is told", () => ends[1].states.length > 1);
+      await until("the changed settings are reported", () => ends[1].states.length > 1);
       assert.match(ends[1].states[1]!, /another program has changed .*"systemctl disable --now/);
       await until("it is open again", () => ends[1].states.at(-1) === null);
       const shown = await new Deno.Command("stty", { args: ["-a", "-F", cable.ends[1]] }).output();

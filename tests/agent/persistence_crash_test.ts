@@ -1,4 +1,4 @@
-/** Power is lost after, or the disk refuses, any single operation of what makes votes and runs durable. */
+/** Injects a power loss or a disk error at every operation that stores votes and incarnations. */
 import assert from "node:assert/strict";
 import { raiseIncarnation } from "../../src/agent/state/incarnation.ts";
 import { VoterStore } from "../../src/agent/state/voter_store.ts";
@@ -6,7 +6,7 @@ import type { VoterLogRecord } from "../../src/protocol/messages.ts";
 import { compactRecords } from "../../src/wire/voter_log.ts";
 import { CrashDisk, materialize, withoutSync } from "./crash_disk.ts";
 
-/** Records as a voter appends them: two registers, more than a rewrite keeps. */
+/** A typical sequence of voter records, some of which a compaction drops. */
 const RECORDS: readonly VoterLogRecord[] = [
   { kind: "identity", voterId: "5eed" },
   promise(1),
@@ -43,7 +43,10 @@ function withDirectory(name: string, body: (dir: string) => void | Promise<void>
   });
 }
 
-/** An agent's life, and another's: the log is rewritten at each opening and once while it runs. */
+/**
+ * Appends the records in two successive agent processes. The log is rewritten at each opening, and
+ * once while it is open.
+ */
 async function live(dir: string, answered: (count: number) => void): Promise<void> {
   let count = 0;
   for (const part of [RECORDS.slice(0, 3), RECORDS.slice(3)]) {
@@ -60,7 +63,7 @@ async function live(dir: string, answered: (count: number) => void): Promise<voi
   }
 }
 
-/** The state that these records lead to, comparable. */
+/** The state that these records produce, as a string for comparison. */
 function stateOf(records: readonly VoterLogRecord[]): string {
   return JSON.stringify(
     compactRecords(records).map((record) => JSON.stringify(record)).sort(),
@@ -68,10 +71,10 @@ function stateOf(records: readonly VoterLogRecord[]): string {
 }
 
 withDirectory(
-  "a power loss after any operation, at any byte, takes no answered vote back",
+  "a power loss after any operation, at any byte, loses no acknowledged vote",
   async (dir) => {
     const disk = new CrashDisk(`${dir}/state`);
-    /** How many records were answered after so many operations. */
+    /** The number of acknowledged records, indexed by the number of disk operations. */
     const answered: number[] = [];
     await disk.watch(() =>
       live(`${dir}/state`, (count) => {
@@ -103,7 +106,7 @@ withDirectory(
 );
 
 withDirectory(
-  "whatever operation the disk refuses, it is said, and no answered vote is lost",
+  "a disk error in any operation is reported, and loses no acknowledged vote",
   async (dir) => {
     const first = new CrashDisk(`${dir}/state`);
     await first.watch(() => live(`${dir}/state`, () => {}));
@@ -116,7 +119,7 @@ withDirectory(
         const what = JSON.stringify(operation);
         const body = () =>
           disk.watch(() => live(`${dir}/state`, (count) => sure = count), failing, short);
-        // Zeros to grow into are no more than a help.
+        // A failed preallocation is not an error.
         if (operation.what === "write" && operation.bytes.every((byte) => byte === 0)) await body();
         else await assert.rejects(body, /No space left on device/, what);
         const { store, records, lost } = VoterStore.open(`${dir}/state`);
@@ -130,7 +133,7 @@ withDirectory(
 );
 
 withDirectory(
-  "after a refused append the message names the fix, and nothing is appended",
+  "a failed append reports the fix, and later appends are refused",
   async (dir) => {
     const fix = /Repair the disk or free space on it, then start the agent again/;
     const opening = new CrashDisk(`${dir}/state`);
@@ -150,7 +153,7 @@ withDirectory(
   },
 );
 
-withDirectory("an incarnation is never given twice, wherever the power is lost", async (dir) => {
+withDirectory("an incarnation number is never reused, whenever the power fails", async (dir) => {
   const disk = new CrashDisk(`${dir}/state`);
   const given: number[] = [];
   await disk.watch(() => {
@@ -172,7 +175,7 @@ withDirectory("an incarnation is never given twice, wherever the power is lost",
   }
 });
 
-withDirectory("an incarnation is not given if the disk refuses any step of it", async (dir) => {
+withDirectory("no incarnation number is issued if any step of storing it fails", async (dir) => {
   for (const short of [false, true]) {
     for (let failing = 0; failing < 5; failing++) {
       materialize(new Map(), "", `${dir}/state`);
@@ -187,7 +190,7 @@ withDirectory("an incarnation is not given if the disk refuses any step of it", 
   }
 });
 
-withDirectory("an unreadable incarnation is refused with the fix, never guessed", (dir) => {
+withDirectory("a damaged incarnation file is rejected with instructions", (dir) => {
   for (const text of ["", "x\n", "-3\n", "1e999\n", "0\n"]) {
     Deno.writeTextFileSync(`${dir}/state/incarnation`, text);
     assert.throws(

@@ -4,11 +4,11 @@ import { Fragmenter, SHORT_DATAGRAM } from "../../src/agent/links/fragmentation.
 const BEAT = 200;
 const SILENCE = 3 * BEAT;
 
-/** Two ends that send each other a heartbeat of so many bytes, over a path that loses longer ones than `most`. */
+/** Two ends that exchange heartbeats over a path that drops datagrams longer than `most` bytes. */
 class Path {
   most = Infinity;
   now = 0;
-  /** Datagrams that left, and whole heartbeats that came to the second end. */
+  /** The numbers of datagrams sent, and of complete heartbeats received by the second end. */
   sent = 0;
   came = 0;
   readonly #ends: [Fragmenter, Fragmenter] = [
@@ -33,7 +33,7 @@ class Path {
     }
   }
 
-  /** The first end begins anew. */
+  /** Restarts the first end, which loses its state. */
   restart(): void {
     this.#ends[0] = new Fragmenter(SILENCE, this.now);
   }
@@ -43,13 +43,13 @@ class Path {
   }
 }
 
-Deno.test("heartbeats that are longer than the path takes arrive in pieces, until whole ones do", () => {
+Deno.test("heartbeats that exceed the path MTU are fragmented until whole ones arrive again", () => {
   const path = new Path();
   path.run(10 * BEAT, 30_000);
   assert.deepEqual(
     [path.came, path.sent, path.isNarrow],
     [10, 20, false],
-    "a good path has pieces",
+    "a working path must not use fragments",
   );
   path.most = 1472;
   path.run(5 * BEAT, 30_000);
@@ -59,15 +59,19 @@ Deno.test("heartbeats that are longer than the path takes arrive in pieces, unti
   path.most = Infinity;
   path.run(5000, 30_000);
   path.run(10 * BEAT, 30_000);
-  assert.deepEqual([path.came, path.sent, path.isNarrow], [10, 20, false], "it goes on in pieces");
+  assert.deepEqual(
+    [path.came, path.sent, path.isNarrow],
+    [10, 20, false],
+    "fragmentation must end",
+  );
 });
 
-Deno.test("an end that comes late over a narrow path is heard, and hears", () => {
+Deno.test("the heartbeats of a peer that starts late get through a path with a small MTU", () => {
   const path = new Path();
   path.most = 0;
   path.run(60_000, 30_000);
   path.run(10 * BEAT, 30_000);
-  assert.equal(path.sent, 20, "who is not there is asked for ever");
+  assert.equal(path.sent, 20, "requests to an absent peer must end");
   path.most = 1472;
   path.restart();
   path.run(5000, 30_000);
@@ -75,7 +79,7 @@ Deno.test("an end that comes late over a narrow path is heard, and hears", () =>
   assert.ok(path.came >= 5000 / BEAT);
 });
 
-Deno.test("short heartbeats go as they are, also after a cut", () => {
+Deno.test("short heartbeats are not fragmented, even after an outage", () => {
   const path = new Path();
   path.most = 0;
   path.run(5000, SHORT_DATAGRAM);

@@ -1,10 +1,10 @@
-/** What is told of datagrams that are none of the cluster's. */
+/** Tests how datagrams that do not belong to the cluster are logged. */
 import assert from "node:assert/strict";
 import { RefusedFrames } from "../../src/agent/links/refused_frames.ts";
 
 const DAY = 24 * 3_600_000;
 
-Deno.test("a machine with another key fills no journal, and is shown while it sends", () => {
+Deno.test("a machine with a different key does not flood the event log, and is reported while it sends", () => {
   const refused = new RefusedFrames();
   let lines = 0;
   for (let now = 0; now < DAY; now += 1000) if (refused.add("hmac", now)) lines++;
@@ -14,7 +14,7 @@ Deno.test("a machine with another key fills no journal, and is shown while it se
   assert.ok(!refused.hasOtherKey(DAY + 60_000));
 });
 
-Deno.test("what comes from elsewhere is no other key, and is news again after a calm", () => {
+Deno.test("unrelated traffic is not reported as a wrong key, and is logged again after a quiet period", () => {
   const refused = new RefusedFrames();
   assert.ok(refused.add("magic", 0));
   assert.ok(!refused.hasOtherKey(0));
@@ -22,8 +22,9 @@ Deno.test("what comes from elsewhere is no other key, and is news again after a 
   assert.ok(refused.add("magic", DAY));
 });
 
-Deno.test("who sends seldom fills no journal either", () => {
-  // Breaks when each pause between two datagrams passes for a calm: 8,640 lines a day at 10 s.
+Deno.test("infrequent refused datagrams do not flood the event log", () => {
+  // Breaks when every gap between two datagrams resets the rate limit, which gives 8,640 lines a
+  // day at 10 s.
   for (const every of [10_000, 60_000, 300_000]) {
     const refused = new RefusedFrames();
     let lines = 0;

@@ -1,4 +1,4 @@
-/** What an agent asks of its core before it restarts itself or a group. */
+/** Tests the conditions that an agent checks before it restarts itself or a group. */
 import assert from "node:assert/strict";
 import type { Groups } from "../../src/agent/groups/groups.ts";
 import { restartGroup } from "../../src/agent/restart/group_restart.ts";
@@ -13,8 +13,9 @@ function withStoppedGroup() {
   return { world, state: world.node("a").state! };
 }
 
-// Breaks when the attempts are used up in five seconds, and the node keeps its old file for good.
-Deno.test("a restart for a push waits for a group that is stopped, and then gives up in time", async () => {
+// Breaks when the attempts are used up in five seconds, and the node keeps its old configuration
+// permanently.
+Deno.test("an automatic restart after a push waits while a group is stopped, and then tries five times", async () => {
   const { world, state } = withStoppedGroup();
   assert.equal(ask(world, { type: "push", hash: state.pushed.hash }), null);
   world.until("a knows of the push", () => pushedConfig(state) !== null, 10 * DEADTIME);
@@ -30,7 +31,7 @@ Deno.test("a restart for a push waits for a group that is stopped, and then give
   assert.deepEqual([refusal, attempts], ["refused", [100, 101, 102, 103, 104]]);
 });
 
-Deno.test("a group that is stopped is not restarted, and the answer says how it starts", async () => {
+Deno.test("restarting a stopped group is refused with the command that starts it", async () => {
   const { state } = withStoppedGroup();
   const groups = { running: [] } as unknown as Groups;
   assert.match((await restartGroup(state, groups, "web"))!, /"bascule start web"/);

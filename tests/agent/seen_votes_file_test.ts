@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SeenVotesFile } from "../../src/agent/state/seen_votes_file.ts";
 
-Deno.test("what was seen of the voters is there in the next run, the newest of it", async () => {
+Deno.test("the file of seen votes keeps the newest value, and a damaged file reads as empty", async () => {
   const directory = await Deno.makeTempDir({ prefix: "bascule-seen-" });
   try {
     const file = new SeenVotesFile(directory);
@@ -14,7 +14,7 @@ Deno.test("what was seen of the voters is there in the next run, the newest of i
     await file.close();
     assert.deepEqual(file.read()["a"], own);
     await Deno.writeTextFile(`${directory}/seen-votes.json`, '{"w":');
-    assert.deepEqual(file.read(), {}, "a damaged one is worth as much as none");
+    assert.deepEqual(file.read(), {}, "a damaged file must read as empty");
   } finally {
     await Deno.remove(directory, { recursive: true });
   }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
 
-Deno.test("a group for which a machine was reset again and again has to rest after the boot", async () => {
+Deno.test("a group that has caused repeated self-fences is banned after the reboot", async () => {
   const folder = await Deno.makeTempDir();
   const boot = (id: number) => new SelfFences(folder, `boot ${id}`);
   const counts = (id: number, now: number) =>
@@ -10,16 +10,16 @@ Deno.test("a group for which a machine was reset again and again has to rest aft
   try {
     assert.deepEqual(counts(1, 0), []);
     boot(1).add("web", "it hangs", 0, 0);
-    // Once may have been chance.
+    // A single reset causes no ban.
     assert.deepEqual(counts(2, 1), []);
     boot(2).add("web", "it hangs", 0, HOUR);
     boot(2).add("mail", "it hangs", 0, HOUR);
     assert.deepEqual(counts(3, HOUR), [1]);
-    // A restart of the agent forgets it, the next reset does not.
+    // A restarted agent does not repeat the ban, but the next reset continues the count.
     assert.deepEqual(counts(3, HOUR), []);
     boot(3).add("web", "it hangs", 0, 2 * HOUR);
     assert.deepEqual(counts(4, 2 * HOUR), [2]);
-    // A person has mended it since.
+    // An administrator's cleanup resets the count.
     boot(4).add("web", "it hangs", 1, 3 * HOUR);
     assert.deepEqual(counts(5, 3 * HOUR), []);
     boot(5).add("web", "it hangs", 1, 24 * HOUR);

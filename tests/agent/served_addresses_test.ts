@@ -4,9 +4,10 @@ import { ServedAddresses } from "../../src/agent/state/served_addresses.ts";
 import { withDirectory } from "../status/fixtures.ts";
 
 withDirectory(
-  "an address is noted for the next run, and nobody waits for the disk",
+  "a served address is recorded in the background for the next agent process",
   async (dir) => {
-    // Breaks when a slow disk costs a node its lease at its first takeover: two syncs for each address.
+    // Breaks when two syncs per address on a slow disk cost a node its lease during its first
+    // failover.
     const all = ["192.0.2.3", "192.0.2.4", "2001:db8::3"];
     const served = new ServedAddresses(dir, all);
     for (const address of all) served.add(address);

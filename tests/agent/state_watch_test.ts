@@ -1,9 +1,9 @@
-/** The look at the state directory while the agent runs. */
+/** Tests the periodic check of the state directory. */
 import assert from "node:assert/strict";
 import { StateWatch } from "../../src/agent/state/state_watch.ts";
 import { e2eTest, must } from "../e2e/network.ts";
 
-/** Runs a test with a watch over `directory`; `next` gives the next thing that it notes. */
+/** Runs a test with a watch on `directory`. `next` resolves to the next logged event. */
 async function watched(
   directory: string,
   test: (watch: StateWatch, next: () => Promise<string>) => Promise<void>,
@@ -25,9 +25,9 @@ async function watched(
   }
 }
 
-Deno.test("a state directory that is deleted under its agent is told, and that it is back", async () => {
+Deno.test("the deletion of the state directory is reported, and so is its return", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-state-" });
-  // To delete it takes a moment, in which the watch writes.
+  // Rename the directory instead of deleting it, because the watch could write during a deletion.
   const away = `${directory}-away`;
   Deno.writeTextFileSync(`${directory}/voter.log`, "");
   try {
@@ -44,19 +44,19 @@ Deno.test("a state directory that is deleted under its agent is told, and that i
   }
 });
 
-e2eTest("a full disk under the state is told", ["mount"], async () => {
+e2eTest("a full disk under the state directory is reported", ["mount"], async () => {
   const directory = Deno.makeTempDirSync({ prefix: "bascule-state-" });
   await must(["mount", "-t", "tmpfs", "-o", "size=64k", "none", directory]);
   try {
     Deno.writeTextFileSync(`${directory}/voter.log`, "");
     await watched(directory, async (_, next) => {
       const filler = Deno.openSync(`${directory}/filler`, { write: true, create: true });
-      // What the watch itself had at the moment is free again a little later.
+      // Keep filling the disk, because the watch frees the space of its test file again.
       const fill = setInterval(() => {
         try {
           for (;;) filler.writeSync(new Uint8Array(4096));
         } catch {
-          // It is full.
+          // The disk is full.
         }
       }, 1);
       assert.match(await next(), /^error state-directory The disk of .* IS FULL/);

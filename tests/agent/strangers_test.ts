@@ -4,7 +4,7 @@ import { EventRateLimiter } from "../../src/status/event_rate_limit.ts";
 
 const note = (rule: Note["rule"]): Note => ({ level: "warning", rule, text: "no", known: {} });
 
-Deno.test("whoever is refused without end does not push the cluster's decisions out of the journal", () => {
+Deno.test("events about refused clients are rate-limited, but the cluster's decisions are not", () => {
   const strangers = new EventRateLimiter();
   const kept = (rule: Note["rule"], now: number) =>
     Array.from({ length: 1000 }, () => strangers.limit(note(rule), now))
@@ -15,5 +15,5 @@ Deno.test("whoever is refused without end does not push the cluster's decisions 
   assert.equal(kept("tls-handshake", 59_000).length, 0);
   assert.equal(kept("export-refused", 59_000).length, 10);
   assert.equal(kept("tls-handshake", 60_005).length, 10);
-  assert.equal(kept("take", 5).length, 1000, "what the cluster decides is always told");
+  assert.equal(kept("take", 5).length, 1000, "decisions must always be logged");
 });

@@ -1,4 +1,4 @@
-/** The Workers of a node's volumes, one at a time for each. */
+/** Tests that each volume has only one Worker at a time. */
 import assert from "node:assert/strict";
 import { VolumeWorker } from "../../src/dataplane/control/handle.ts";
 import { type VolumesInit } from "../../src/agent/volumes/volume_ports.ts";
@@ -6,7 +6,7 @@ import { Volumes } from "../../src/agent/volumes/volumes.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import type { VolumeReport } from "../../src/volume/types.ts";
 
-/** Stands for a Worker that does not end when it is told to, since its disk hangs. */
+/** A fake Worker that cannot be closed because its disk hangs. */
 class StuckWorker {
   onReport: (report: VolumeReport) => void = () => {};
   onFatal: (reason: string) => void = () => {};
@@ -17,7 +17,7 @@ class StuckWorker {
   }
 }
 
-/** Ends in order, and says until then how its replica is. */
+/** A fake Worker that closes cleanly, but sends another report while closing. */
 class TalkativeWorker extends StuckWorker {
   override close(): Promise<void> {
     this.onReport(FAILED);
@@ -27,7 +27,7 @@ class TalkativeWorker extends StuckWorker {
 
 const FAILED = { disk: "Diskless", role: "Secondary", peers: [] } as unknown as VolumeReport;
 
-/** How many Workers a volume has had some time after its disk failed. */
+/** Fails a volume's disk, and returns how many Workers have been started in total. */
 async function workersAfterFailure(Worker: new () => StuckWorker): Promise<number> {
   const { start } = VolumeWorker;
   const { setTimeout } = globalThis;
@@ -36,7 +36,7 @@ async function workersAfterFailure(Worker: new () => StuckWorker): Promise<numbe
     workers.push(new Worker());
     return workers.at(-1) as unknown as VolumeWorker;
   };
-  // Seconds pass in milliseconds.
+  // Run the timers a thousand times faster.
   globalThis.setTimeout =
     ((run: () => void, delay: number) =>
       setTimeout(run, delay / 1000)) as typeof globalThis.setTimeout;
@@ -53,7 +53,7 @@ async function workersAfterFailure(Worker: new () => StuckWorker): Promise<numbe
     workers[0]!.onReport(FAILED);
     const pass = (milliseconds: number) => sleep(milliseconds);
     for (let tries = 0; workers.length < 2 && tries < 1000; tries++) await pass(10);
-    // Another one would come as soon.
+    // A third Worker would start within this time.
     await pass(50);
     const count = workers.length;
     await volumes.close();
@@ -64,10 +64,10 @@ async function workersAfterFailure(Worker: new () => StuckWorker): Promise<numbe
   }
 }
 
-Deno.test("a disk whose Worker did not end gets one new Worker, not two", async () => {
+Deno.test("a Worker that fails to close is replaced by exactly one new Worker", async () => {
   assert.equal(await workersAfterFailure(StuckWorker), 2);
 });
 
-Deno.test("a disk that failed is opened again, whatever its last Worker says as it ends", async () => {
+Deno.test("a failed disk is reopened even if its old Worker reports while closing", async () => {
   assert.equal(await workersAfterFailure(TalkativeWorker), 2);
 });

@@ -20,7 +20,7 @@ function withDirectory(name: string, body: (dir: string) => void | Promise<void>
   });
 }
 
-/** Writes records as an agent does, and ends as a crash does: nothing is written at the end. */
+/** Appends records and closes the store. Closing writes nothing, so it is equivalent to a crash. */
 async function write(dir: string, ...records: readonly VoterLogRecord[]): Promise<void> {
   const { store } = VoterStore.open(dir);
   for (const record of records) await store.append(record);
@@ -38,7 +38,7 @@ withDirectory("a new voter has no state and no id", (dir) => {
   assert.deepEqual(read(dir), { records: [], voterId: null });
 });
 
-withDirectory("what was appended is there after a crash, many times over", async (dir) => {
+withDirectory("appended records survive repeated crashes", async (dir) => {
   await write(dir, IDENTITY);
   for (let n = 1; n <= 5; n++) {
     await write(dir, promise(n));
@@ -46,7 +46,7 @@ withDirectory("what was appended is there after a crash, many times over", async
   }
 });
 
-withDirectory("when append returns, log and mark agree on the disk", async (dir) => {
+withDirectory("the log and the mark agree on disk when an append returns", async (dir) => {
   const { store } = VoterStore.open(dir);
   for (let n = 1; n < 4; n++) {
     await store.append(promise(n));
@@ -56,7 +56,7 @@ withDirectory("when append returns, log and mark agree on the disk", async (dir)
   store.close();
 });
 
-withDirectory("a torn last record that was never answered for is cut", async (dir) => {
+withDirectory("a torn last record that was never acknowledged is removed", async (dir) => {
   await write(dir, IDENTITY, promise(1));
   const mark = Deno.readFileSync(`${dir}/voter.mark`);
   const size = Deno.statSync(`${dir}/voter.log`).size;
@@ -71,7 +71,7 @@ withDirectory("a torn last record that was never answered for is cut", async (di
   assert.equal(read(dir).torn, undefined);
 });
 
-withDirectory("a whole record whose mark was not written yet counts", async (dir) => {
+withDirectory("a complete record is kept even if its mark was not written", async (dir) => {
   await write(dir, IDENTITY);
   const { store } = VoterStore.open(dir);
   const before = Deno.readFileSync(`${dir}/voter.mark`);
@@ -82,7 +82,7 @@ withDirectory("a whole record whose mark was not written yet counts", async (dir
 });
 
 withDirectory(
-  "damage at any byte of answered state is lost state, moved aside, never believed",
+  "a log with damage in its acknowledged part is moved aside and reported as lost",
   async (dir) => {
     await write(dir, IDENTITY, promise(1), promise(2));
     const log = Deno.readFileSync(`${dir}/voter.log`);
@@ -103,22 +103,25 @@ withDirectory(
   },
 );
 
-withDirectory("a rolled-back log, a missing log or a missing mark is lost state", async (dir) => {
-  await write(dir, IDENTITY, promise(1));
-  const older = Deno.readFileSync(`${dir}/voter.log`);
-  await write(dir, promise(2));
-  await write(dir, promise(3));
-  Deno.writeFileSync(`${dir}/voter.log`, older);
-  assert.match(read(dir).lost?.reason ?? "", /generation/);
+withDirectory(
+  "a rolled-back log, a missing log or a missing mark counts as lost state",
+  async (dir) => {
+    await write(dir, IDENTITY, promise(1));
+    const older = Deno.readFileSync(`${dir}/voter.log`);
+    await write(dir, promise(2));
+    await write(dir, promise(3));
+    Deno.writeFileSync(`${dir}/voter.log`, older);
+    assert.match(read(dir).lost?.reason ?? "", /generation/);
 
-  await write(dir, IDENTITY, promise(1));
-  Deno.removeSync(`${dir}/voter.mark`);
-  assert.match(read(dir).lost?.reason ?? "", /mark/);
+    await write(dir, IDENTITY, promise(1));
+    Deno.removeSync(`${dir}/voter.mark`);
+    assert.match(read(dir).lost?.reason ?? "", /mark/);
 
-  await write(dir, IDENTITY, promise(1));
-  Deno.removeSync(`${dir}/voter.log`);
-  assert.match(read(dir).lost?.reason ?? "", /missing/);
-});
+    await write(dir, IDENTITY, promise(1));
+    Deno.removeSync(`${dir}/voter.log`);
+    assert.match(read(dir).lost?.reason ?? "", /missing/);
+  },
+);
 
 withDirectory(
   "a crash between the rename of a rewritten log and its mark loses nothing",
@@ -132,7 +135,7 @@ withDirectory(
 );
 
 withDirectory(
-  "a crash before the first mark is a new voter; a left-over rewrite is ignored",
+  "a crash before the first mark leaves a new voter, and an unfinished rewrite is ignored",
   async (dir) => {
     read(dir);
     Deno.truncateSync(`${dir}/voter.mark`, 0);
@@ -156,7 +159,7 @@ withDirectory("a long-running voter's log stays small", async (dir) => {
   assert.deepEqual(found.records, [IDENTITY, promise(100), promise(100, "group:mail")]);
 });
 
-withDirectory("a log grows into zeros, and its file does not while they last", async (dir) => {
+withDirectory("appends use the preallocated space, so the log file does not grow", async (dir) => {
   const { store } = VoterStore.open(dir, { rewriteAbove: 2000 });
   store.reserve();
   const { size } = Deno.statSync(`${dir}/voter.log`);
@@ -169,7 +172,7 @@ withDirectory("a log grows into zeros, and its file does not while they last", a
   assert.deepEqual(read(dir), { records: [IDENTITY, promise(100)], voterId: "5eed" });
 });
 
-withDirectory("two agents cannot keep one state", (dir) => {
+withDirectory("two agents cannot open the same state directory", (dir) => {
   const { store } = VoterStore.open(dir);
   try {
     assert.throws(() => VoterStore.open(dir), /locked by another process/);
@@ -205,7 +208,8 @@ withDirectory("after a failed write nothing more is appended", async (dir) => {
 withDirectory(
   "the log gets version 2 with the first record that an older program cannot read",
   async (dir) => {
-    // Breaks when such a program takes the log for damaged, or cannot be gone back to before any stop.
+    // Breaks when an older program considers the log damaged, or a downgrade is impossible although
+    // no group was ever stopped.
     const version = () => Deno.readFileSync(`${dir}/voter.log`)[7];
     await write(dir, IDENTITY);
     assert.equal(version(), 1);

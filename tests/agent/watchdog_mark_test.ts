@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { WatchdogMark } from "../../src/agent/fencing/watchdog_mark.ts";
 
-Deno.test("an agent knows what its predecessor left armed, but not one before the boot", async () => {
+Deno.test("the watchdog mark survives an agent restart, but not a reboot", async () => {
   const folder = await Deno.makeTempDir();
   try {
     const mark = new WatchdogMark(folder);

@@ -5,7 +5,7 @@ import type { Watchdog } from "../../src/os/device/watchdog.ts";
 
 const CONFIG: WatchdogConfig = { device: "/dev/watchdog0", timeout: 5000, required: false };
 
-/** A watchdog that writes down what it is told, and its keeper. */
+/** A watchdog keeper with a fake device that records its commands. */
 class Stand {
   readonly told: string[] = [];
   readonly rules: string[] = [];
@@ -13,14 +13,14 @@ class Stand {
   active = true;
   missing = false;
   stays = false;
-  /** The longest timeout of the device, seconds. */
+  /** The longest timeout that the device supports, in seconds. */
   longest = Infinity;
-  /** When it was fed last; its many feedings count as one in what it was told. */
+  /** When the device was last fed. Consecutive feedings appear only once in `told`. */
   fedAt = 0;
   #now = 0;
   keeper: WatchdogKeeper;
   readonly #config: Partial<WatchdogConfig>;
-  /** What agents leave their successors. */
+  /** The content of the watchdog mark, which survives a restart. */
   #left: number | null = null;
 
   constructor(config: Partial<WatchdogConfig> = {}) {
@@ -28,7 +28,7 @@ class Stand {
     this.keeper = this.#start();
   }
 
-  /** The agent was killed, or has ended, and is started again. */
+  /** Simulates a restart of the agent. */
   restart(): void {
     this.keeper = this.#start();
   }
@@ -64,7 +64,10 @@ class Stand {
     );
   }
 
-  /** Steps of the cluster core every 100 ms, from and to these times; gives what the watchdog was told. */
+  /**
+   * Simulates a step of the core every 100 ms between these times, and returns the device's
+   * commands.
+   */
   steps(from: number, to: number): string[] {
     this.told.length = 0;
     for (this.#now = from; this.#now <= to; this.#now += 100) this.keeper.stepped(this.#now);
@@ -75,11 +78,11 @@ class Stand {
 Deno.test("the watchdog is fed by steps of the core, and by nothing else", () => {
   const stand = new Stand();
   assert.deepEqual(stand.steps(0, 3000), ["arm 5", "feed"]);
-  // Nobody calls: the core hangs. One late step is enough again.
+  // The core hangs for a while. A single late step feeds the watchdog again.
   assert.deepEqual(stand.steps(7500, 7500), ["feed"]);
 });
 
-Deno.test("it is armed while something runs here, and before anything starts", () => {
+Deno.test("the watchdog is disarmed while nothing runs, and armed before a group starts", () => {
   const stand = new Stand();
   stand.steps(0, 1000);
   stand.active = false;
@@ -90,7 +93,7 @@ Deno.test("it is armed while something runs here, and before anything starts", (
   assert.deepEqual(stand.told, ["arm 5"]);
 });
 
-Deno.test("one that cannot be switched off is fed as long as the agent lives", () => {
+Deno.test("a watchdog that cannot be disarmed is fed as long as the agent runs", () => {
   const stand = new Stand();
   stand.stays = true;
   stand.steps(0, 1000);
@@ -99,7 +102,7 @@ Deno.test("one that cannot be switched off is fed as long as the agent lives", (
   assert.ok(stand.rules.includes("watchdog-stays"));
 });
 
-Deno.test("an end in order switches it off only if nothing is left running", () => {
+Deno.test("a clean exit disarms the watchdog only if no resource is still running", () => {
   const [clean, left] = [new Stand(), new Stand()];
   for (const { keeper } of [clean, left]) keeper.stepped(0);
   clean.active = false;
@@ -110,7 +113,7 @@ Deno.test("an end in order switches it off only if nothing is left running", () 
   assert.ok(left.rules.includes("watchdog-left"));
 });
 
-Deno.test("a node without the watchdog that it needs runs no group until it has it", () => {
+Deno.test("a node runs no group until its required watchdog can be armed", () => {
   const stand = new Stand({ required: true });
   stand.missing = true;
   stand.steps(0, 5000);
@@ -123,7 +126,7 @@ Deno.test("a node without the watchdog that it needs runs no group until it has 
   assert.equal(stand.keeper.status?.state, "armed");
 });
 
-Deno.test("a watchdog that is not required keeps nothing from starting", () => {
+Deno.test("a missing optional watchdog does not prevent a start", () => {
   const stand = new Stand();
   stand.missing = true;
   assert.equal(stand.keeper.arm(0), null);
@@ -131,7 +134,7 @@ Deno.test("a watchdog that is not required keeps nothing from starting", () => {
   assert.equal(stand.keeper.status?.state, "failed");
 });
 
-Deno.test("a machine that is to be reset gets no sign of life any more", async () => {
+Deno.test("the watchdog is no longer fed once a reset has been requested", async () => {
   const stand = new Stand({ timeout: 1000 });
   stand.keeper.stepped(0);
   const survived = stand.keeper.reset(100);
@@ -141,21 +144,21 @@ Deno.test("a machine that is to be reset gets no sign of life any more", async (
   assert.deepEqual(stand.told, ["expire", "restart"]);
 });
 
-Deno.test("without a watchdog a reset says at once that it does not happen", async () => {
+Deno.test("a reset returns immediately if there is no watchdog", async () => {
   const stand = new Stand();
   stand.missing = true;
   await stand.keeper.reset(0);
   assert.deepEqual(stand.told, []);
 });
 
-Deno.test("a device that has less time than it was asked for is fed in time", () => {
+Deno.test("a watchdog with a shorter timeout than requested is fed in time", () => {
   const stand = new Stand({ timeout: 600_000 });
   stand.longest = 1;
   assert.deepEqual(stand.steps(0, 600), ["arm 600", "feed"]);
   assert.equal(stand.fedAt, 600);
 });
 
-Deno.test("an agent that starts tries the device, and leaves it off while nothing runs", () => {
+Deno.test("a starting agent tests the watchdog, and leaves it disarmed while nothing runs", () => {
   const stand = new Stand();
   stand.active = false;
   assert.deepEqual(stand.steps(0, 5000), ["arm 5", "disarm"]);
@@ -164,7 +167,7 @@ Deno.test("an agent that starts tries the device, and leaves it off while nothin
   assert.equal(stand.keeper.inherited, false);
 });
 
-Deno.test("maintenance switches it off at once", () => {
+Deno.test("the watchdog is disarmed at the first step after maintenance mode begins", () => {
   const stand = new Stand();
   stand.steps(0, 0);
   stand.active = false;
@@ -172,7 +175,7 @@ Deno.test("maintenance switches it off at once", () => {
   assert.deepEqual(stand.steps(100, 100), ["disarm"]);
 });
 
-Deno.test("the next agent takes over what one that died left armed", () => {
+Deno.test("a restarted agent feeds the watchdog that a crashed agent left armed", () => {
   const stand = new Stand();
   stand.steps(0, 1000);
   stand.restart();
@@ -184,8 +187,9 @@ Deno.test("the next agent takes over what one that died left armed", () => {
   assert.equal(stand.keeper.inherited, false);
 });
 
-Deno.test("agents that die again and again do not keep alive what none of them stops", () => {
-  // Breaks when a service runs on beside the new owner's for as long as its agent crashes.
+Deno.test("an agent in a crash loop stops feeding the watchdog while resources are running", () => {
+  // Breaks when a service keeps running beside its copy on the new active node for as long as the
+  // agent keeps crashing.
   const stand = new Stand();
   stand.steps(0, 1000);
   let now = 1000;
@@ -198,12 +202,12 @@ Deno.test("agents that die again and again do not keep alive what none of them s
   for (let death = 1; death <= 5; death++) assert.equal(crash(500)[0], "arm 5");
   assert.deepEqual(crash(3000), []);
   assert.ok(stand.rules.includes("watchdog-left"));
-  // It has stopped all in time.
+  // The agent has stopped all resources before the watchdog fired.
   stand.active = false;
   assert.deepEqual(stand.steps(now + 100, now + 1100), ["arm 5", "disarm"]);
 });
 
-Deno.test("an agent that lived for long before it died is no young death", () => {
+Deno.test("crashes after a long uptime do not count as a crash loop", () => {
   const stand = new Stand();
   for (let day = 0; day < 10; day++) {
     assert.equal(stand.steps(day * 86_400_000, day * 86_400_000 + 40_000)[0], "arm 5");
@@ -211,8 +215,8 @@ Deno.test("an agent that lived for long before it died is no young death", () =>
   }
 });
 
-Deno.test("whenever an agent dies, nearly all of the timeout is left for the next one", () => {
-  // Breaks when a crash has a machine reset on which an agent takes three seconds to start.
+Deno.test("nearly the whole watchdog timeout remains whenever the agent dies", () => {
+  // Breaks when a crash resets a machine on which the agent takes three seconds to start.
   const stand = new Stand();
   stand.steps(0, 900);
   for (let death = 1000; death < 3000; death += 100) {

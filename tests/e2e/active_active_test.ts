@@ -7,7 +7,10 @@ import type { Node } from "./node.ts";
 const PORTS = { nginx: 80, dovecot: 143 };
 const SERVER = "Deno.serve({ port: +Deno.args[0] }, () => new Response(process.env.BASCULE_NODE))";
 
-/** Namespaces have neither devices nor units: in their place a server says on which node it runs. */
+/**
+ * The manual's groups. Namespaces have no devices or units, so those are replaced by servers that
+ * answer with their node's name.
+ */
 function groupsOfManual(): string {
   const { text } = blocksOf("docs/groups.md").find(({ text }) => text.includes("[groups.mail]"))!;
   return text.slice(text.indexOf("[groups.")).replaceAll("node1", "alpha").replaceAll(
@@ -34,7 +37,7 @@ async function clientSees(cluster: Cluster, web: Node, mail: Node): Promise<void
 }
 
 e2eTest(
-  "active/active: a group on each server, both on the one that is left, and back",
+  "active/active: each server runs one group, the survivor runs both, and the group fails back",
   [],
   () =>
     withCluster({ sizeMiB: 8, second: "mail" }, async (cluster) => {

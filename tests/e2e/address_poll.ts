@@ -13,18 +13,18 @@ import { interfaceByName } from "../../src/os/net/netlink.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 
-/** Between two questions, milliseconds. A kernel answers within one. */
+/** Milliseconds between two ARP requests. A kernel replies within a millisecond. */
 const PERIOD = 25;
 const REPLY = 2;
 
-/** Who answered one question. */
+/** The hosts that replied to one request. */
 export interface Answers {
-  /** Of the wall clock, milliseconds. */
+  /** The wall-clock time, in milliseconds. */
   readonly at: number;
   readonly macs: readonly string[];
 }
 
-/** Hardware address of whoever says, to the client alone, that it has `ip`. */
+/** Returns the sender's MAC address if the frame is a unicast ARP reply for `ip` to this client. */
 function answerer(frame: Uint8Array, own: Uint8Array, ip: Uint8Array): string | undefined {
   const same = (at: number, wanted: Uint8Array) =>
     wanted.every((byte, i) => frame[at + i] === byte);
@@ -37,7 +37,7 @@ async function main(): Promise<void> {
   const on = interfaceByName(name)!;
   const ip = ipBytes(asked);
   const question = arpProbe(on.mac!, ip);
-  // With the own address in it, it is a client's question and not the probe of a rival.
+  // With a sender address, this is an ordinary request instead of a duplicate address probe.
   question.set(ipBytes(self), 28);
   using socket = new PacketSocket(on, ETHERTYPE_ARP);
   let before = "";

@@ -1,4 +1,4 @@
-/** What a service address needs of a machine, and what the machine had before. */
+/** Tests virtual IP addresses on machines with a missing interface or an existing configuration. */
 import assert from "node:assert/strict";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -9,13 +9,13 @@ async function ip(cluster: Cluster, host: string, ...args: string[]): Promise<vo
 }
 
 e2eTest(
-  "an interface that comes late: the group starts as soon as it is there",
+  "a group starts as soon as its missing interface appears",
   [],
   () => {
     const late =
       `{ kind = "ip", address = "10.77.0.10/24", interface = "br0", start_timeout = "1s" }`;
     return withCluster({ resources: [late] }, async (cluster) => {
-      // Breaks when a cluster that boots faster than its bridges stands still for failure_timeout.
+      // Breaks when a cluster that boots faster than its bridges stays down for failure_timeout.
       const { alpha, beta, witness } = cluster;
       await cluster.createVolumes();
       for (const node of [alpha, beta, witness]) node.start();
@@ -34,7 +34,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a server has had the service address for years: it keeps it until the group starts there",
+  "a server keeps a statically configured service address until the group starts on it",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -79,7 +79,7 @@ e2eTest(
       assert.deepEqual([await owns("alpha"), await owns("beta")], [true, false]);
       assert.ok((await network.addresses("beta")).includes(network.address("beta", 0)));
 
-      // A boot brings it back.
+      // Simulate a boot, which adds the address again.
       await beta.stop();
       await ip(cluster, "beta", ...set);
       beta.start();

@@ -1,4 +1,4 @@
-/** The agent alone is killed: its machine lives on. */
+/** Tests in which the agent is killed while its machine keeps running. */
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
@@ -10,7 +10,7 @@ import type { Node } from "./node.ts";
 const SERVICE = ["sleep", "7654321"];
 const RESOURCE = `{ kind = "process", name = "app", command = ${JSON.stringify(SERVICE)} }`;
 
-/** Waits until the guard, or a new agent, has ended what the old one left. */
+/** Waits until the guard or a new agent has killed the old agent's service. */
 function swept(cluster: Cluster, node: Node, command?: readonly string[]): Promise<void> {
   return cluster.until(
     `nothing of the old agent runs on ${node.name}`,
@@ -19,7 +19,7 @@ function swept(cluster: Cluster, node: Node, command?: readonly string[]): Promi
 }
 
 e2eTest(
-  "kill -9 of the active agent alone: the group moves, and a new agent sweeps what is left",
+  "when the active agent is killed, the group fails over and its leftovers are cleaned up",
   [],
   () =>
     withCluster({ resources: [RESOURCE] }, async (cluster) => {
@@ -51,11 +51,12 @@ e2eTest(
 );
 
 e2eTest(
-  "an active agent is killed and started again at once: the group runs once, nothing is lost",
+  "when the active agent is killed and restarted at once, the group runs once and loses no data",
   [],
   () =>
     withCluster({ resources: [RESOURCE] }, async (cluster) => {
-      // Breaks when a new run believes that it owns what the old one had, or others wait for ever.
+      // Breaks when a restarted agent assumes that it still owns the group, or the other nodes wait
+      // forever.
       const { alpha } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
@@ -78,7 +79,7 @@ e2eTest(
 );
 
 e2eTest(
-  "kill -9 of an agent whose group has a service of the system: it ends with the lease",
+  "an init script's daemon is killed when the lease of its dead agent expires",
   [],
   async () => {
     const script = await Deno.makeTempFile({ prefix: "bascule-lsb-" });
@@ -87,7 +88,7 @@ e2eTest(
       await Deno.chmod(script, 0o755);
       const resource = `{ kind = "lsb", script = "${script}" }`;
       await withCluster({ resources: [resource] }, async (cluster) => {
-        // Breaks when a service that outlives its agent runs on two nodes for good.
+        // Breaks when a service that outlives its agent runs on two nodes permanently.
         const { alpha, beta } = cluster;
         await cluster.start();
         assert.equal(await services(cluster, alpha), 1);
@@ -112,23 +113,23 @@ e2eTest(
 );
 
 e2eTest(
-  "an agent is killed and started again while its service stops slowly: the group waits for that",
+  "a restarted agent waits for the slow stop of a leftover service before starting the group",
   [],
   () => {
     const slow = SCRIPT.replace("! runs || kill", "! runs || sleep 4; ! runs || kill");
     return withScript(slow, async (cluster) => {
-      // Breaks when the sweep stops what the group has started anew.
+      // Breaks when the cleanup stops the service that the group has just started again.
       const { alpha, beta } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
       await beta.stop();
-      // Else the guard may end the service before the sweep comes to it.
+      // Make alpha sole. Otherwise the guard might kill the service before the cleanup stops it.
       await cluster.until(
         "alpha is sole",
         async () => (await alpha.volume())?.upToDate.length === 1,
       );
       await alpha.kill();
-      // Without the list of what runs nothing is adopted.
+      // Removing the list of running resources prevents the adoption.
       Deno.removeSync(`${alpha.directory}/run/resources.web`);
       alpha.start();
       await cluster.waitForAnyOwner(epoch);
@@ -139,11 +140,11 @@ e2eTest(
 );
 
 e2eTest(
-  "an agent starts in maintenance: what runs is left alone until that ends",
+  "an agent that starts in maintenance mode leaves running services alone until it ends",
   [],
   () =>
     withScript(SCRIPT, async (cluster) => {
-      // Breaks when an operator who keeps a service up by hand loses it to a new agent.
+      // Breaks when a restarted agent stops a service that an administrator is running manually.
       const { alpha, beta } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
@@ -167,11 +168,12 @@ e2eTest(
 );
 
 e2eTest(
-  "the disk under an agent's state fails: its service ends before the agent does",
+  "an agent whose state disk fails stops its service before it exits",
   ["mkfs.ext4", "xfs_io", "losetup"],
   () =>
     withScript(SCRIPT, async (cluster) => {
-      // Breaks when what a script started runs on beside its successor: no new agent can start and end it.
+      // Breaks when the service keeps running after the failover. No new agent could start on that
+      // disk to stop it.
       const { alpha, beta } = cluster;
       const image = `${alpha.directory}/state.img`;
       await must(["truncate", "--size=16M", image]);
@@ -182,7 +184,7 @@ e2eTest(
         await cluster.start();
         assert.equal(await services(cluster, alpha), 1);
         await must(["xfs_io", "-x", "-c", "shutdown", alpha.state]);
-        // Any decision is written down by all voters.
+        // Any decision forces all voters to write to their logs.
         await beta.bascule("maintenance", "on");
         await beta.bascule("maintenance", "off", "--force");
         await cluster.waitForOwner(beta);

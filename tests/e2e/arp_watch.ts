@@ -14,11 +14,11 @@ import { type Network, run } from "./network.ts";
 export interface Claim {
   /** Hardware address of the sender. */
   readonly mac: string;
-  /** An answer to a question of the client, or an announcement that nobody asked for. */
+  /** Whether the frame is a reply to the client's request or a gratuitous announcement. */
   readonly kind: "answer" | "announcement";
 }
 
-/** Listens on the LAN as the client until it is ended. */
+/** Captures the ARP traffic on the client's interface. */
 export class ArpWatch {
   readonly claims: Claim[] = [];
   readonly #own: string;
@@ -40,7 +40,7 @@ export class ArpWatch {
     this.#reading = this.#read();
   }
 
-  /** Starts to listen, runs `test`, ends. */
+  /** Captures the traffic while `test` runs. */
   static async during(network: Network, test: (watch: ArpWatch) => Promise<void>): Promise<void> {
     const watch = new ArpWatch(network, await network.mac("client"));
     try {
@@ -50,16 +50,17 @@ export class ArpWatch {
     }
   }
 
-  /** Hardware addresses that claimed the address, each once for every time it took over. */
+  /** The sequence of MAC addresses that have claimed the address, without consecutive repeats. */
   get owners(): string[] {
     const macs = this.claims.map(({ mac }) => mac);
     return macs.filter((mac, index) => mac !== macs[index - 1]);
   }
 
-  /** Who answers now, asked by a few broadcasts from the client. Hardware addresses, each once. */
+  /** Sends a few broadcasts from the client, and returns the distinct MAC addresses that reply. */
   static async askWho(network: Network): Promise<string[]> {
     const command = ["arping", "-b", "-c", "3", "-I", "eth0", VIRTUAL_ADDRESS];
-    // Its exit code tells whether answers are as many as questions; those of others are seen too.
+    // Ignore the exit code. It compares the numbers of requests and replies, and arping also sees
+    // replies to other requests.
     const { stdout } = await run(network.on("client", command));
     const macs = [...stdout.matchAll(/reply from \S+ \[([0-9A-F:]{17})\]/g)];
     return [...new Set(macs.map((found) => found[1]!.toLowerCase()))];
@@ -88,7 +89,7 @@ export class ArpWatch {
       try {
         child.kill("SIGKILL");
       } catch {
-        // It ended by itself; then it missed something, and the test failed for that.
+        // The program has already exited. It then missed frames, which has failed the test.
       }
       await child.status;
     }

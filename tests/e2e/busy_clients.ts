@@ -7,21 +7,21 @@
 import assert from "node:assert/strict";
 import type { Cluster } from "./cluster.ts";
 
-/** Of each client, bytes. */
+/** The size of each client's part of the volume, in bytes. */
 const PART = 1 << 20;
 const PROGRAM = new URL("reconnecting_client.py", import.meta.url).pathname;
 
-/** How the volume is reached. */
+/** How the clients connect to the volume. */
 export interface Way {
-  /** For libnbd. */
+  /** The URI for libnbd. */
   readonly uri: string;
-  /** For QEMU's driver. */
+  /** The server options for QEMU's NBD driver. */
   readonly server: string;
   /** Directory of the clients' certificates; absent: no TLS. */
   readonly certificates?: string;
 }
 
-/** Whose client it is. */
+/** The client implementations. */
 export type Make = "libnbd" | "qemu-img" | "fio" | "nbdkit" | "nbdfuse";
 
 function scripts({ uri, server, certificates }: Way): Record<Make, string> {
@@ -60,14 +60,14 @@ function scripts({ uri, server, certificates }: Way): Record<Make, string> {
   };
 }
 
-/** Some of them, on the cluster's host `client`. */
+/** A set of busy clients that run on the host `client`. */
 export class BusyClients implements AsyncDisposable {
   readonly #cluster: Cluster;
   readonly #names: string[] = [];
   readonly #ends: Promise<unknown>[] = [];
   readonly #codes = new Map<string, number>();
 
-  /** Starts them. */
+  /** Starts one client of each given implementation. */
   constructor(cluster: Cluster, way: Way, makes: readonly Make[]) {
     this.#cluster = cluster;
     const { network } = cluster;
@@ -87,7 +87,7 @@ export class BusyClients implements AsyncDisposable {
     return this.#lines("libnbd").filter((line) => /^again [1-9]/.test(line)).length;
   }
 
-  /** Waits until each has verified all that it has written so far. */
+  /** Waits until each client has verified everything that it has written so far. */
   async goOn(): Promise<void> {
     const passes = (name: string) => this.#lines(name).filter((line) => line === "pass").length;
     for (const [name, before] of this.#names.map((name) => [name, passes(name)] as const)) {
@@ -98,14 +98,14 @@ export class BusyClients implements AsyncDisposable {
     }
   }
 
-  /** Lets them end; none may have seen an error. */
+  /** Stops the clients, and asserts that none has seen an error. */
   async finish(): Promise<void> {
     Deno.writeTextFileSync(`${this.#cluster.network.directory}/stop`, "");
     await this.#cluster.until("the clients end", () => this.#codes.size === this.#names.length);
     for (const [name, code] of this.#codes) assert.equal(code, 0, this.#lastWords(name));
   }
 
-  /** Ends what is left of them. */
+  /** Kills any remaining clients. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#cluster.network.killAll("client");
     await Promise.all(this.#ends);

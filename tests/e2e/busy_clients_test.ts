@@ -1,6 +1,7 @@
 /**
- * Clients with requests in flight while their node goes. By itself each way to the volume meets one event;
- * `BASCULE_CLIENT_ROUNDS` has each meet all of them so often, with more makes of clients.
+ * Tests clients with requests in flight while their server goes away. By default, each transport is
+ * tested with one event. `BASCULE_CLIENT_ROUNDS` runs that many rounds of all events, with more
+ * client implementations.
  */
 import assert from "node:assert/strict";
 import { makeCertificates } from "../dataplane/certificates.ts";
@@ -30,7 +31,7 @@ const restart: Event = async (_cluster, owner, round) => {
   owner.start();
 };
 
-/** Clients of a unix socket follow the group by this link. */
+/** The symbolic link through which Unix socket clients reach the active node. */
 function link({ network }: Cluster): string {
   return `${network.directory}/owner.sock`;
 }
@@ -57,11 +58,11 @@ async function tls(cluster: Cluster): Promise<Way> {
 
 for (const [reach, only] of [[unix, restart], [tcp, move], [tls, powerCut]] as const) {
   e2eTest(
-    `over ${reach.name}, clients with requests in flight see a pause when their node goes`,
+    `over ${reach.name}, clients with requests in flight only pause when their server goes away`,
     ["fio", "qemu-img", "qemu-io", "qemu-nbd", "nbdsh", "openssl", ...MORE],
     () =>
       withCluster({ sizeMiB: 16 }, async (cluster) => {
-        // Breaks when a request gets an error or no end, or an acknowledged write is lost.
+        // Breaks when a request fails or hangs, or an acknowledged write is lost.
         const way = await reach(cluster);
         await cluster.start();
         let owner = cluster.alpha;

@@ -1,4 +1,4 @@
-/** Programs of others on the export: copies and verified load. */
+/** Tests the export with third-party programs that copy and verify data. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { uri } from "./mounts.ts";
@@ -9,7 +9,8 @@ e2eTest(
   ["nbdcopy", "qemu-img", "qemu-io", "fio"],
   () =>
     withCluster({ sizeMiB: 32 }, async (cluster) => {
-      // Breaks when the export is not what other makes of clients expect, replicated or not.
+      // Breaks when the export does not behave as third-party clients expect, or their writes are
+      // not replicated.
       const { alpha, network } = cluster;
       await cluster.start();
       const source = `${network.directory}/source`;

@@ -1,4 +1,4 @@
-/** A dead server is replaced by a clone of the living one, as people do it. */
+/** Tests the common practice of replacing a dead server with a clone of the surviving one. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -6,7 +6,7 @@ import { e2eTest, must } from "./network.ts";
 const RECORD = 4096;
 
 e2eTest(
-  "a clone takes nothing over before it is made a replica of its own",
+  "a cloned server cannot take over until its disk has been made a separate replica",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -22,7 +22,8 @@ e2eTest(
       await cluster.waitForOwner(alpha);
       await cluster.waitInSync(alpha);
       await beta.kill();
-      // Answered when beta has left the in-sync set: its clone will be of what holds from then on.
+      // This write completes once beta has left the in-sync set, so the clone is made from the
+      // state after that.
       await write(0);
       await Deno.remove(beta.state, { recursive: true });
       await must(["cp", "-a", alpha.state, beta.state]);
@@ -34,7 +35,7 @@ e2eTest(
         async () => /a copy of the replica of alpha/.test((await beta.volume())?.failure ?? ""),
       );
 
-      // Before it holds the group's record it makes no majority with the witness.
+      // beta cannot form a majority with the witness until it has stored the group's record.
       await cluster.until("beta votes", () => {
         const votes = Deno.readTextFileSync(`${beta.state}/voter.log`);
         return Promise.resolve(/"accept","register":"group:web"/.test(votes));

@@ -27,9 +27,12 @@ import { Node } from "./node.ts";
 
 /** The address that moves with group web. */
 export const VIRTUAL_ADDRESS = "10.88.0.10";
-/** Milliseconds. Long enough that a loaded machine does not lose a node that lives. */
+/**
+ * The deadtime in milliseconds. It is long enough that a busy machine does not declare a live node
+ * dead.
+ */
 export const DEADTIME = 2000;
-/** Longest wait for any condition, milliseconds: no test depends on how long it really takes. */
+/** The timeout for any condition, in milliseconds. No test depends on the actual duration. */
 const PATIENCE = 60_000;
 const MIB = 1 << 20;
 
@@ -43,11 +46,11 @@ const SPARE: HostPlan = { name: "spare", number: 8, networks: [0, 1] };
 /** Address of the client. */
 export const CLIENT_ADDRESS = "10.88.0.100";
 
-/** What differs between the clusters of tests. */
+/** The settings in which test clusters differ. */
 export interface ClusterOptions {
-  /** Default 64. */
+  /** The size of the volume `data`. The default is 64. */
   readonly sizeMiB?: number;
-  /** Default C. */
+  /** The replication protocol. The default is C. */
   readonly protocol?: "A" | "B" | "C";
   /** TOML of `export`, the same for all volumes; default: none. */
   readonly export?: (network: Network) => string;
@@ -58,13 +61,13 @@ export interface ClusterOptions {
   /** More lines of `[cluster]` and of `[groups.web]`. */
   readonly cluster?: readonly string[];
   readonly group?: readonly string[];
-  /** Without a witness, in this quorum mode. */
+  /** Creates a two-node cluster without a witness, in this quorum mode. */
   readonly pair?: "fencing" | "survivor";
   /** One more machine, `spare`, that no configuration names yet. */
   readonly spare?: boolean;
 }
 
-/** Makes a cluster, hands it to `test`, and takes everything away again. */
+/** Creates a cluster, runs `test` with it, and cleans up. */
 export async function withCluster(
   options: ClusterOptions,
   test: (cluster: Cluster) => Promise<void>,
@@ -93,7 +96,7 @@ export class Cluster {
   readonly beta: Node;
   readonly witness: Node;
   readonly spare: Node | null;
-  /** Bytes of volume data. */
+  /** The size of the volume `data`, in bytes. */
   readonly size: number;
   readonly #volumes: readonly string[];
   readonly #pair: "fencing" | "survivor" | undefined;
@@ -112,7 +115,7 @@ export class Cluster {
     Deno.writeTextFileSync(this.configuration, this.#toml(options));
   }
 
-  /** Path of the one configuration. */
+  /** The path of the configuration file that all nodes share. */
   get configuration(): string {
     return `${this.network.directory}/bascule.toml`;
   }
@@ -122,12 +125,12 @@ export class Cluster {
     return `${this.network.directory}/key`;
   }
 
-  /** Path of a file; while it is there, the fence command fails. */
+  /** The path of a file that makes the fence command fail while it exists. */
   get fenceFault(): string {
     return `${this.network.directory}/no-fence`;
   }
 
-  /** What the fence command was asked, one `by action node` each. */
+  /** The calls of the fence command, each as `CALLER ACTION TARGET`. */
   get fences(): string[] {
     try {
       return Deno.readTextFileSync(`${this.network.directory}/fences`).trimEnd().split("\n");
@@ -136,7 +139,10 @@ export class Cluster {
     }
   }
 
-  /** Kills by id whatever runs on the machine, and confirms when nothing is left. */
+  /**
+   * Writes a fence command that kills all processes of the target host, and succeeds if none is
+   * left.
+   */
   #writeFence(): void {
     const { directory } = this.network;
     const script = `#!/bin/sh
@@ -150,7 +156,7 @@ sleep 0.2
     Deno.writeTextFileSync(`${directory}/fence`, script, { mode: 0o755 });
   }
 
-  /** All that have an agent: two or three, and the spare one. */
+  /** All nodes that can run an agent, including the spare one. */
   get nodes(): readonly Node[] {
     if (this.#pair !== undefined) return [this.alpha, this.beta];
     const three = [this.alpha, this.beta, this.witness];
@@ -167,7 +173,7 @@ sleep 0.2
     Deno.writeTextFileSync(this.configuration, text);
   }
 
-  /** Gives volume data the LAN as a second way between its replicas. */
+  /** Adds the LAN as a second replication path of the volume `data`. */
   replicateOverBoth(): void {
     this.reconfigure(...[this.alpha, this.beta].map(({ name }) => {
       const [lan, own] = ([0, 1] as const).map((n) => `"${this.network.address(name, n)}:6941"`);
@@ -175,7 +181,7 @@ sleep 0.2
     }));
   }
 
-  /** The node with data that is not `node`. */
+  /** Returns the other data node. */
   other(node: Node): Node {
     return node === this.alpha ? this.beta : this.alpha;
   }
@@ -203,7 +209,7 @@ sleep 0.2
     });
   }
 
-  /** Waits until one of the nodes runs the group, in an epoch above `epoch`, and gives it. */
+  /** Waits until a node runs the group in an epoch above `epoch`, and returns that node. */
   async waitForAnyOwner(epoch = 0): Promise<Node> {
     let owner: Node | undefined;
     await this.until(`a node runs the group in an epoch above ${epoch}`, async () => {
@@ -247,7 +253,7 @@ sleep 0.2
     return this.until("the data of both replicas are identical", () => this.sameData());
   }
 
-  /** Waits for a condition; fails with `what` when it does not come. */
+  /** Waits for a condition, and fails with `what` on a timeout. */
   async until(what: string, probe: () => boolean | Promise<boolean>): Promise<void> {
     const deadline = performance.now() + PATIENCE;
     do {

@@ -6,9 +6,9 @@
 import { type Cluster, type ClusterOptions, withCluster } from "./cluster.ts";
 import type { Node } from "./node.ts";
 
-/** What the script starts does not belong to the agent. */
+/** The daemon that the script starts. The agent does not supervise it. */
 export const DAEMON = ["sleep", "7654322"];
-/** An init script. When it ends, what it was asked for is done. */
+/** An init script that exits only when its action is complete. */
 export const SCRIPT = `#!/bin/sh
 pid=$BASCULE_RUNTIME_DIR/daemon.pid
 runs() { [ -e "$pid" ] && grep -qs "^State:.[RSD]" "/proc/$(cat "$pid")/status"; }

@@ -17,7 +17,7 @@ function installedVersion(): number {
   }
 }
 
-/** Starts, stops or looks for the database of the node on which the agent calls it. */
+/** The script that starts, stops or checks the database on the calling agent's node. */
 const script = (serveFile: string) =>
   `set -e
 cd "$BASCULE_RUNTIME_DIR/.."
@@ -49,7 +49,10 @@ status)
 esac
 `;
 
-/** The resource. `serveFile`: commands that show the export as the file `fuse/nbd`. */
+/**
+ * Returns the database resource as TOML. `serveFile` has the commands that expose the export as the
+ * file `fuse/nbd`.
+ */
 export function database(serveFile: string): string {
   const call = (verb: string) => JSON.stringify(["sh", "-c", script(serveFile), "database", verb]);
   return `{ kind = "command", name = "database", start = ${call("start")}, ` +
@@ -59,7 +62,7 @@ export function database(serveFile: string): string {
 /** Inserts numbered rows, one transaction each, and remembers which were committed. */
 export class Writer {
   readonly committed: number[] = [];
-  /** When each was answered. */
+  /** The time at which each commit was acknowledged. */
   readonly times: number[] = [];
   readonly #cluster: Cluster;
   #next = 1;
@@ -87,7 +90,7 @@ export class Writer {
   }
 }
 
-/** Asks the database at the address that moves, from the client's host. */
+/** Runs an SQL statement from the client host, through the virtual IP address. */
 function ask(cluster: Cluster, sql: string) {
   const where = `host=${VIRTUAL_ADDRESS} user=postgres connect_timeout=1 ` +
     "keepalives_idle=1 keepalives_interval=1 keepalives_count=2 tcp_user_timeout=2000";
@@ -95,7 +98,7 @@ function ask(cluster: Cluster, sql: string) {
   return run(cluster.network.on("client", ["timeout", "20", ...command, "--command", sql]));
 }
 
-/** Every committed row is there. */
+/** Asserts that every committed row exists. */
 export async function checkRows(cluster: Cluster, committed: readonly number[]): Promise<void> {
   let rows = new Set<number>();
   await cluster.until("the database answers", async () => {
@@ -120,7 +123,9 @@ export async function startDatabase(cluster: Cluster): Promise<void> {
   });
 }
 
-/** The programs that it takes, and what else is missing here. */
+/**
+ * The programs that the database tests need, and any other prerequisite that this machine lacks.
+ */
 export async function databaseNeeds(): Promise<string[]> {
   const server = await Deno.stat(`${BIN}/initdb`).then(() => [], () => ["postgresql"]);
   const programs = ["psql", "setpriv", "blkid", "mkfs.ext4"];

@@ -1,8 +1,8 @@
 /**
- * PostgreSQL as the service of a group: a database on the volume, started and stopped by the agent,
- * reached by its clients at the address that moves. Whatever ends its node, no committed row is lost.
+ * Runs PostgreSQL on a volume as the service of a group, with clients that use the virtual IP
+ * address. No committed row may be lost, however the group leaves its node.
  *
- * `BASCULE_TAKEOVERS` says how many takeovers.
+ * `BASCULE_TAKEOVERS` sets the number of failovers.
  */
 import { withCluster } from "./cluster.ts";
 import { checkRows, database, databaseNeeds, startDatabase, Writer } from "./database.ts";
@@ -14,7 +14,7 @@ import { sized } from "../size.ts";
 const TAKEOVERS = Number(Deno.env.get("BASCULE_TAKEOVERS") ?? sized(2, 4));
 const SHOW = Deno.env.has("BASCULE_TAKEOVERS");
 
-/** How a takeover comes about. Gives the node that has to take over, and what mends the other. */
+/** The ways to make the group leave its node, each with the action that restores that node. */
 const ENDS: readonly {
   readonly what: string;
   end(owner: Node): Promise<unknown>;
@@ -25,7 +25,7 @@ const ENDS: readonly {
 ];
 
 e2eTest(
-  `PostgreSQL on the volume: no committed row is lost over ${TAKEOVERS} takeovers`,
+  `PostgreSQL on a volume loses no committed row in ${TAKEOVERS} failovers`,
   await databaseNeeds(),
   () =>
     withCluster({ sizeMiB: 192, resources: [database(SERVE_FILE)] }, async (cluster) => {
@@ -45,7 +45,7 @@ e2eTest(
           const seconds = ((performance.now() - began) / 1000).toFixed(1);
           await checkRows(cluster, [...writer.committed]);
           if (SHOW) {
-            // deno-lint-ignore no-console -- what a run of some minutes shows of itself
+            // deno-lint-ignore no-console -- a long run reports its progress
             console.log(`${n + 1}: ${what}, ${seconds} s, ${writer.committed.length} rows`);
           }
           await mend(owner);

@@ -1,26 +1,29 @@
-/** A rehearsal on a running cluster: what it says, and that it leaves nothing behind. */
+/**
+ * Tests the output of `bascule drill` on a running cluster, and that it restores the original
+ * state.
+ */
 import assert from "node:assert/strict";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
 const PORT = 10809;
 const PROBE = `tcp://${VIRTUAL_ADDRESS}:${PORT}`;
-/** Clients on other machines reach the volume at the group's address: a service to be watched. */
+/** An export on the virtual IP address, which gives the drill a service to probe. */
 const served = () =>
   `{ address = "${PROBE}", tls = "none", allow = ["${VIRTUAL_ADDRESS.replace(/\d+$/, "0")}/24"] }`;
 
-/** It lets its group go when the file `go` is in the agent's runtime directory. */
+/** A resource whose stop waits until the file `go` exists in the agent's runtime directory. */
 const PATIENT = `{ kind = "command", name = "patient", start = ["true"], stop_timeout = "60s", ` +
   `stop = ["sh", "-c", 'while [ ! -e "$BASCULE_RUNTIME_DIR/go" ]; do sleep 0.05; done'] }`;
 
-/** The group runs on alpha, and no move of an operator's is on record. */
+/** Asserts that the group runs on alpha, and that no manual move is recorded. */
 async function asBefore({ alpha }: Cluster): Promise<void> {
   const group = await alpha.group();
   assert.deepEqual([group?.owner, group?.state, group?.movedTo], ["alpha", "running", null]);
 }
 
 e2eTest(
-  "a drill moves the group away and back, and says how long clients saw nothing",
+  "a drill moves the group away and back, and reports the clients' downtime",
   [],
   () =>
     withCluster({ export: served, group: [`failback = "now"`] }, async (cluster) => {
@@ -51,7 +54,7 @@ e2eTest(
       await asBefore(cluster);
       assert.equal(await cluster.epoch(alpha), epoch + 2);
 
-      // What could not stand it is not touched.
+      // A drill refuses to move a group that has no usable target.
       assert.equal((await alpha.bascule("standby", "beta")).code, 0);
       await cluster.until("the witness knows", async () =>
         (await witness.status())?.nodes.find(({ name }) =>
@@ -82,7 +85,7 @@ e2eTest(
 );
 
 e2eTest(
-  "an interrupted drill says where the group is, and takes its mark away",
+  "an interrupted drill reports where the group runs, and clears its manual move",
   [],
   () =>
     withCluster({ resources: [PATIENT] }, async (cluster) => {
@@ -106,7 +109,8 @@ e2eTest(
       ]);
       await cluster.until("it moves the group", () => said.includes("alpha → beta …"));
       drill.kill("SIGINT");
-      await cluster.until("it knows", () => errors.includes("Interrupted. "));
+      await cluster.until("the drill reports the interruption", () =>
+        errors.includes("Interrupted. "));
       await Deno.writeTextFile(`${alpha.directory}/run/go`, "");
       await heard;
       assert.equal((await drill.status).code, 1);

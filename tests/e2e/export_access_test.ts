@@ -1,4 +1,4 @@
-/** Local clients that are not root. */
+/** Tests the permissions that give unprivileged local clients access to an export. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";

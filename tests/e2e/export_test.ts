@@ -1,4 +1,4 @@
-/** Volumes served to other machines: one address, TLS, and the group moves under the clients. */
+/** Tests TLS exports on one virtual IP address, while the group moves with clients connected. */
 import assert from "node:assert/strict";
 import { makeCertificates } from "../dataplane/certificates.ts";
 import { QemuIo } from "../dataplane/qemu_io.ts";
@@ -16,7 +16,7 @@ function tlsExport(network: Network): string {
 }
 
 e2eTest(
-  "two volumes on the group's address, within TLS, and a move under qemu",
+  "two volumes share a TLS export on the virtual IP address, and QEMU survives a switchover",
   ["openssl", "nbdinfo", "qemu-io"],
   () =>
     withCluster({ export: tlsExport, second: "logs" }, async (cluster: Cluster) => {
@@ -37,7 +37,8 @@ e2eTest(
         const names = exports.map((entry: Record<string, unknown>) => entry["export-name"]);
         return names.join() === "data,logs";
       });
-      // Whoever is not on the list gets nothing, whatever he has; nor does who speaks in the clear.
+      // A host outside the allow list is refused despite its certificates, and so is a client
+      // without TLS.
       assert.notEqual((await run(network.on("beta", ["nbdinfo", uri("data")]))).code, 0);
       const plain = `nbd://${VIRTUAL_ADDRESS}:${PORT}/data`;
       assert.notEqual((await run(client("nbdinfo", plain))).code, 0);

@@ -4,11 +4,11 @@ import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
 
 e2eTest(
-  'with on_io_error = "hand-over" the group leaves a failed disk, and returns to a mended one',
+  'with on_io_error = "hand-over", the group leaves a failed disk and can return after its repair',
   ["losetup", "blockdev"],
   () =>
     withCluster({ sizeMiB: 8 }, async (cluster) => {
-      // Breaks when the group stays with a volume that answers nothing.
+      // Breaks when the group stays on a node whose volume serves no requests.
       const { alpha, beta } = cluster;
       cluster.reconfigure([`protocol = "C"`, `on_io_error = "hand-over"`]);
       const file = `${alpha.directory}/below`;

@@ -4,7 +4,7 @@ import { type Cluster, withCluster } from "./cluster.ts";
 import { MOUNT_TOOLS, mounted, mountMissing } from "./mounts.ts";
 import { e2eTest, must } from "./network.ts";
 
-/** How a file system is made, and checked without a change. */
+/** The size of a file system, and the command that checks it read-only. */
 interface FileSystem {
   readonly type: "ext4" | "xfs";
   readonly sizeMiB: number;
@@ -13,7 +13,7 @@ interface FileSystem {
 
 const FILE_SYSTEMS: readonly FileSystem[] = [
   { type: "ext4", sizeMiB: 64, check: "e2fsck -f -n" },
-  // It refuses to be smaller than 300 MiB.
+  // XFS needs at least 300 MiB.
   { type: "xfs", sizeMiB: 320, check: "xfs_repair -n" },
 ];
 
@@ -30,7 +30,7 @@ function fsynced(cluster: Cluster): string[] {
 for (const { type, sizeMiB, check } of FILE_SYSTEMS) {
   const tools = [...MOUNT_TOOLS, `mkfs.${type}`, check.split(" ")[0]!, ...await mountMissing(type)];
   e2eTest(
-    `${type} on the volume: power cut of its node; on the other every fsynced file is whole`,
+    `every fsynced file on ${type} is intact on the other node after a power cut`,
     tools,
     () => withCluster({ sizeMiB }, (cluster) => cutPower(cluster, type, check)),
   );

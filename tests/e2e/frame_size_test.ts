@@ -1,10 +1,13 @@
-/** A switch that takes shorter frames than the servers behind it send: greetings pass, data do not. */
+/**
+ * Tests a switch whose MTU is smaller than that of its servers, so that handshakes pass but data
+ * does not.
+ */
 import assert from "node:assert/strict";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
 
-/** The servers send frames of 9000 bytes to each other; the switch passes so many on to beta. */
+/** Sets the servers' MTU to 9000, and that of the switch port for beta to `towardsBeta`. */
 async function setFrames(
   { network }: Cluster,
   towardsBeta: number,
@@ -17,18 +20,18 @@ async function setFrames(
     await set("switch", `beta-${number}`, "mtu", `${towardsBeta}`);
     for (const name of ["alpha", "beta"]) {
       await set(name, `eth${number}`, "mtu", "9000");
-      // Else the kernel hands whole buffers over, and no frames.
+      // Disable segmentation offload. Otherwise the kernel passes whole buffers instead of frames.
       await set(name, `eth${number}`, "gso_max_segs", "1");
     }
   }
 }
 
 e2eTest(
-  "an address that greets and carries no data is left for the next one, and not taken again at once",
+  "replication switches to the next address if a path connects but carries no data",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a link that stood still is made anew where a connection can be had, for ever.
+      // Breaks when a stalled link keeps reconnecting over the same broken path.
       const { alpha } = cluster;
       cluster.replicateOverBoth();
       await setFrames(cluster, 9000);
@@ -38,9 +41,9 @@ e2eTest(
       await ledger.writeAll(client, blocks(0, 64));
       await setFrames(cluster, 1500);
       await ledger.writeAll(client, blocks(32, 64));
-      assert.equal((await alpha.volume())?.upToDate.length, 2, "a replica was given up");
+      assert.equal((await alpha.volume())?.upToDate.length, 2, "a replica was dropped");
       await cluster.until(
-        "the log says which way they go",
+        "the log names the second address",
         () => /uses 10\.88\.0\.2:6941, address 2 of 2/.test(alpha.log),
       );
       await ledger.verify(client);
@@ -50,18 +53,21 @@ e2eTest(
     }),
 );
 
-/** What the status of alpha says of the way to beta. */
+/** The problem with the path to beta, as alpha's status reports it. */
 async function pathOf({ alpha }: Cluster): Promise<string> {
   return (await alpha.volume())?.peers[0]?.path ?? "";
 }
 
 for (const echoes of [true, false]) {
   e2eTest(
-    `without another address packets are kept short${echoes ? "" : ", with echoes filtered, too"}`,
+    `replication over a single path with an MTU mismatch uses short packets${
+      echoes ? "" : ", with echoes filtered, too"
+    }`,
     ["nft"],
     () =>
       withCluster({}, async (cluster) => {
-        // Breaks when a link that stood still is made anew as it was: clients wait, replicas part for good.
+        // Breaks when a stalled link reconnects with the same packet size, so that clients wait and
+        // the replicas never resync.
         const { alpha, network } = cluster;
         await setFrames(cluster, 9000);
         await cluster.start();
@@ -88,18 +94,21 @@ for (const echoes of [true, false]) {
         await cluster.waitForSameData();
         if (!echoes) return;
         await setFrames(cluster, 9000);
-        await cluster.until("the way is wide again", async () => await pathOf(cluster) === "");
+        await cluster.until(
+          "the MTU mismatch has cleared",
+          async () => await pathOf(cluster) === "",
+        );
         await cluster.waitInSync(alpha);
       }),
   );
 }
 
 e2eTest(
-  "heartbeats that outgrow the path keep nobody from being heard, and the status says so",
+  "heartbeats larger than the path MTU still arrive, and the status reports the narrow links",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when they are lost: each node takes the other one for dead.
+      // Breaks when these heartbeats are lost, and each node declares the other dead.
       const { alpha } = cluster;
       // With many more groups, the heartbeats would be compressed and fit the path again.
       const groups = Array.from(

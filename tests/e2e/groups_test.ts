@@ -1,4 +1,4 @@
-/** Groups that a push brings and changes, and that an operator stops. */
+/** Tests groups that are added or changed by a push, or stopped by an administrator. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
@@ -7,7 +7,7 @@ const sleeper = (name: string, seconds: number) =>
   `{ kind = "process", name = "${name}", command = ["/bin/sleep", "${seconds}"] }`;
 
 e2eTest(
-  "a push adds a tied group and changes a resource; a stop leaves only the volume, also after a handover",
+  "a push adds a group and changes a resource, and a stopped group serves only its volume on either node",
   [],
   () =>
     withCluster({ resources: [sleeper("app", 86400)] }, async (cluster) => {

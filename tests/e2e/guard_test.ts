@@ -1,9 +1,10 @@
 /**
- * Agents are killed, stopped, hung and cut off, and nobody mends that before the other node runs the group.
- * BASCULE_GUARD_FAULTS says how often, BASCULE_SEED in which order.
+ * Kills, pauses, hangs and isolates agents, and repairs the fault only after the other node runs
+ * the group. BASCULE_GUARD_FAULTS sets the number of faults, and BASCULE_SEED their order.
  *
- * Every service appends its epoch to one file, again and again. So no clock judges: two copies ran if an older
- * epoch stands behind a newer one. Alpha has cgroups where the machine has, beta never.
+ * Every service keeps appending its epoch to one shared file, so the check needs no clock: two
+ * copies ran at once if an older epoch follows a newer one. Alpha uses cgroups if the machine has
+ * them, and beta never does.
  */
 import assert from "node:assert/strict";
 import { type Cgroup, makeCgroup, removeCgroup } from "../../src/os/process/cgroup.ts";
@@ -14,13 +15,16 @@ import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 
-/** In this order at first, by chance then. */
+/** The faults are first injected in this order, and then at random. */
 const FAULTS = ["kill", "stop", "hang", "cut", "restart", "stall"] as const;
 type Fault = typeof FAULTS[number];
 const COUNT = Number(Deno.env.get("BASCULE_GUARD_FAULTS") ?? 4);
 const SERVICES = 4;
 
-/** By its name a daemon that forks twice, or one like a container: own session, cgroup and environment. */
+/**
+ * Depending on its name, this script starts a double-forking daemon, or imitates a container with
+ * its own session, cgroup and environment.
+ */
 const SCRIPT = `#!/bin/bash
 name=\${0##*/}; pid=$BASCULE_RUNTIME_DIR/$name.pid
 runs() { [ -e $pid ] && grep -qs "^State:.[^Z]" /proc/$(<$pid)/status; }
@@ -39,16 +43,19 @@ status) runs || exit 3 ;;
 esac
 `;
 
-/** Holds the main thread of a process, and no other, until its input ends: PTRACE_SEIZE, PTRACE_INTERRUPT. */
+/**
+ * Stops only the main thread of a process, with PTRACE_SEIZE and PTRACE_INTERRUPT, until standard
+ * input is closed.
+ */
 const HANG = `import ctypes, sys
 for request in 0x4206, 0x4207: assert ctypes.CDLL(None).ptrace(request, int(sys.argv[1]), None, None) == 0
 sys.stdin.read()`;
 
-/** Reads on in the file that all services write to. */
+/** Follows the file to which all services write. */
 class Ticks {
   epoch = 0;
   node = "";
-  /** Of the newest epoch. */
+  /** The processes that have written in the newest epoch. */
   readonly pids = new Set<number>();
   readonly #path: string;
   #read = 0;
@@ -58,7 +65,7 @@ class Ticks {
     Deno.writeTextFileSync(path, "");
   }
 
-  /** Gives how many processes wrote since the last look. */
+  /** Checks the new lines, and returns how many processes have written since the last call. */
   look(): number {
     const text = Deno.readTextFileSync(this.#path).slice(this.#read);
     this.#read += text.lastIndexOf("\n") + 1;
@@ -78,7 +85,10 @@ class Ticks {
   }
 }
 
-/** The services come before the address, which a start might wait for. */
+/**
+ * Configures the services. They precede the address, because waiting for the address could delay
+ * their start.
+ */
 async function prepare(cluster: Cluster, cgroup: Cgroup | null): Promise<void> {
   const { network, network: { directory } } = cluster;
   await must(["mkfifo", `${directory}/silence`]);
@@ -112,7 +122,7 @@ async function prepare(cluster: Cluster, cgroup: Cgroup | null): Promise<void> {
   ];
 }
 
-/** Gives the mend. */
+/** Injects a fault, and returns the function that repairs it. */
 async function inflict(cluster: Cluster, node: Node, fault: Fault): Promise<() => unknown> {
   if (fault === "kill" || fault === "restart") {
     await node.kill();
@@ -179,7 +189,7 @@ function ownCgroup(): Cgroup | null {
   }
 }
 
-e2eTest(`${COUNT} faults of the owner's agent: two copies never run`, [
+e2eTest(`a service never runs on two nodes during ${COUNT} faults of the active agent`, [
   "python3",
   "nsenter",
   "bash",

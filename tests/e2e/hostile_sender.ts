@@ -29,7 +29,7 @@ if (import.meta.main) {
     try {
       for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
     } catch {
-      // The other side had heard enough.
+      // The peer has closed the connection.
     }
     connection.close();
   }

@@ -10,7 +10,7 @@ import { e2eTest, must } from "./network.ts";
 /** Bytes before the first packet of a pcap file, before each packet, and of its headers. */
 const [PCAP_HEADER, PACKET_HEADER, ETHERNET_IP_UDP] = [24, 16, 14 + 20 + 8];
 
-/** Heartbeats as they came from beta to alpha. */
+/** Captures ten real heartbeats from beta to alpha. */
 async function capture(cluster: Cluster): Promise<Uint8Array[]> {
   const { network } = cluster;
   const file = `${network.directory}/heartbeats.pcap`;
@@ -62,7 +62,7 @@ async function spoil(socket: string, bytes: Uint8Array): Promise<void> {
   try {
     await connection.write(bytes);
   } catch {
-    // The agent had heard enough.
+    // The agent has closed the connection.
   }
   connection.close();
 }
@@ -72,7 +72,8 @@ e2eTest(
   ["tcpdump"],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a decoder throws, a replay is a sign of life, or garbage holds up good clients.
+      // Breaks when a decoder throws, a replay counts as a heartbeat, or garbage blocks valid
+      // clients.
       const { alpha, network } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
@@ -105,7 +106,8 @@ e2eTest(
         incarnation: 1,
         seq: 1,
         protocol: 1,
-        // Never looked at: what is not of this cluster is dropped before its body is read.
+        // The body does not matter, because a frame of another cluster is dropped before it is
+        // parsed.
         body: body as never,
       });
       await send(cluster, [
@@ -125,7 +127,7 @@ e2eTest(
       const open: Deno.Conn[] = [];
       try {
         await spoil(alpha.socket, noise(100_000));
-        // A client flag that nobody knows; then the good magic with an option of 4 GiB.
+        // Send an unknown client flag, and then a valid magic with an option of 4 GiB.
         await spoil(alpha.socket, new Uint8Array(4).fill(0xff));
         await spoil(alpha.socket, Uint8Array.fromHex("0000000349484156454f505400000007ffffffff"));
         for (let each = 0; each < 5; each++) {

@@ -5,11 +5,11 @@ import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
-  "a key is added and the old one removed: nobody is silent, and replicas meet again",
+  "a key rotation interrupts no heartbeats, and the replicas reconnect with the new key",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a running agent, or its data plane, goes on with the keys of its start.
+      // Breaks when a running agent or its data plane keeps using the keys that it read at startup.
       const { alpha, nodes } = cluster;
       // Each node ends the link when it reads the file. Both reconnections may have to fit into an
       // eighth of the timeout, which by default is too short on a busy machine.
@@ -21,7 +21,7 @@ e2eTest(
 
       const added = await alpha.bascule("config", "key", "--add", cluster.key);
       assert.match(added.stdout, /key 2 added\. Copy the key file to every node/);
-      await cluster.until("each uses it for both others", () => said("key-change") === "2,2,2");
+      await cluster.until("every node uses the new key", () => said("key-change") === "2,2,2");
       const [ledger, client] = [new Ledger(), await alpha.nbd()];
       const load = ledger.load(client, blocks(0, 64));
       const sessions = () => alpha.journal().filter(({ rule }) => rule === "connected").length;
@@ -39,7 +39,8 @@ e2eTest(
       await client.close();
       await load;
       await cluster.waitInSync(alpha);
-      // On a busy machine a node is late now and then, whatever its keys are.
+      // Late heartbeats are not counted, because they occur on a busy machine regardless of the
+      // keys.
       for (
         const rule of ["peer-dead", "frames-refused", "key-revoked", "key-still-used", "shrink"]
       ) {

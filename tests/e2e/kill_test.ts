@@ -1,9 +1,9 @@
 /**
- * Agents are killed at random moments, one or both, under two loads at once: fio's verified one and
- * overlapping requests of any size. After each return to normal everything that was acknowledged is
- * there and both replicas are the same, byte for byte.
+ * Kills one or both agents at random moments under two concurrent workloads: fio with verification,
+ * and overlapping requests of any size. After each recovery, all acknowledged writes must exist and
+ * the replicas must be identical.
  *
- * `BASCULE_KILLS` says how many rounds, `BASCULE_SEED` which.
+ * `BASCULE_KILLS` sets the number of rounds, and `BASCULE_SEED` the random seed.
  */
 import assert from "node:assert/strict";
 import { errorMessage } from "../../src/base/errors.ts";
@@ -24,8 +24,8 @@ const SHOW = Deno.env.has("BASCULE_KILLS");
 function fio(node: Node, ...args: string[]): string[] {
   const uri = `nbd+unix:///data?socket=${node.socket}`;
   const region = ["--offset", `${HALF}`, "--size", `${HALF}`, "--bs=4k", "--verify=crc32c"];
-  // A job of its own process would outlive fio when that is killed.
-  // And the state of one that ends early would stay where the test was started.
+  // Use threads, because a job in a separate process would survive when fio is killed. Do not save
+  // the verify state, because an aborted job would leave it in the working directory.
   const fixed = ["--thread", "--name=load", "--ioengine=nbd", "--verify_state_save=0"];
   return ["fio", ...fixed, `--uri=${uri}`, ...region, ...args];
 }
@@ -55,12 +55,12 @@ class VerifiedLoad {
     this.#output = this.#child.output();
   }
 
-  /** Ends it; fails when it has read something wrong. */
+  /** Kills fio, and fails if it has reported a verification error. */
   async end(): Promise<void> {
     try {
       this.#child.kill("SIGKILL");
     } catch {
-      // It ended by itself when its connection did.
+      // fio has already exited because its connection was closed.
     }
     const { stdout, stderr } = await this.#output;
     const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
@@ -130,7 +130,7 @@ e2eTest(
   () =>
     withCluster({ sizeMiB: 2 * HALF / MIB }, async (cluster) => {
       // Breaks when a crash leaves the replicas different, or an acknowledged write is lost.
-      assert.ok(ROUNDS > 0, "BASCULE_KILLS is no number");
+      assert.ok(ROUNDS > 0, "BASCULE_KILLS is not a number");
       const random = new SeededRandom(SEED);
       const load = new OverlappingLoad(0, HALF, () => random.below(1 << 30) / (1 << 30));
       await cluster.start();
@@ -143,7 +143,7 @@ e2eTest(
           assert.ok(load.answered > before, "nothing was written");
           if (!SHOW) continue;
           const counts = `${load.answered - before} changes, ${load.judged} reads judged so far`;
-          // deno-lint-ignore no-console -- what a run of half an hour shows of itself
+          // deno-lint-ignore no-console -- a long run reports its progress
           console.log(`${done + 1}: ${what}; ${counts}`);
         }
       } catch (error) {

@@ -10,16 +10,16 @@ import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 const BLOCK = 4096;
 
 interface Entry {
-  /** Version of the newest write that was answered; 0: none. */
+  /** The version of the newest acknowledged write, or 0 if there is none. */
   acknowledged: number;
   /** Version of the newest write that was sent. */
   sent: number;
 }
 
-/** Blocks of a volume, numbered from its start. */
+/** Tracks the expected content of a volume's blocks, by block number. */
 export class Ledger {
   readonly #entries = new Map<number, Entry>();
-  /** Writes that were answered. */
+  /** The number of acknowledged writes. */
   acknowledged = 0;
 
   /** Writes the next version of a block. */
@@ -57,7 +57,9 @@ export class Ledger {
     await Promise.all(Array.from({ length: writers }, (_, first) => writer(first)));
   }
 
-  /** Every block is whole and holds what was acknowledged last, or something sent after it. */
+  /**
+   * Asserts that no block is torn, and that each holds its last acknowledged write or a later one.
+   */
   async verify(nbd: NbdConnection): Promise<void> {
     assert.ok(this.#entries.size > 0, "nothing was ever written");
     for (const [block, entry] of this.#entries) {
@@ -69,13 +71,13 @@ export class Ledger {
           `${entry.sent} was sent`,
       );
       if (version > 0) assert.deepEqual(found, content(block, version), `block ${block} is torn`);
-      // From now on this is its content, whatever became of the writes that were not answered.
+      // This read settles the outcome of any unacknowledged writes to the block.
       entry.acknowledged = entry.sent = version;
     }
   }
 }
 
-/** Numbers from `first` on. */
+/** Returns `count` consecutive block numbers, starting at `first`. */
 export function blocks(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, index) => first + index);
 }

@@ -3,24 +3,28 @@ import { run } from "./network.ts";
 import type { Node } from "./node.ts";
 import { whyNot } from "../needs.ts";
 
-/** What a mount takes, beside the programs of the file system. */
+/** The programs that these mounts need, in addition to those of the file system. */
 export const MOUNT_TOOLS = ["nbdfuse", "fusermount3", "mount", "losetup", "unshare"];
 
-/** The export of volume data on a node. */
+/** The NBD URI of the volume `data` on a node. */
 export function uri(node: Node): string {
   return `nbd+unix:///data?socket=${node.socket}`;
 }
 
 /**
- * Shell commands that show the export `$uri` as the file `fuse/nbd`, served by the process `$nbd`.
+ * Shell commands that expose the export `$uri` as the file `fuse/nbd`, served by the process
+ * `$nbd`.
  *
- * That one lives in a mount namespace of its own. In the one of a file system that is mounted from the file it
- * could be the last to go when everything is killed: it would unmount what it serves itself, and wait for
- * itself for ever, as would whoever looks at loop devices on this machine.
+ * That process has its own mount namespace. If it shared one with a file system mounted from the
+ * file, it could be the last to exit when everything is killed. It would then unmount a file system
+ * that it serves itself and deadlock, which also blocks every program that lists loop devices.
  */
 export const SERVE_FILE = serveFile('"$uri"');
 
-/** The same through nbdkit, which connects anew once a second while its requests wait. */
+/**
+ * Like {@linkcode SERVE_FILE}, but through nbdkit, which queues requests and reconnects once a
+ * second.
+ */
 export const SERVE_FILE_PATIENTLY = serveFile(
   '--command nbdkit --single --exit-with-parent --filter=retry nbd uri="$uri" ' +
     "retries=60 retry-delay=1 retry-exponential=no",
@@ -33,7 +37,7 @@ setsid unshare --mount --propagation unchanged nbdfuse fuse ${source} >>nbdfuse.
 for _ in $(seq 600); do [ -e fuse/nbd ] && break; kill -0 $nbd; sleep 0.1; done`;
 }
 
-/** Mounts the export, as a shell on the node; `$m` is the mount. */
+/** Returns a shell command that runs `prepare`, mounts the export on `$m`, and runs `work`. */
 export function mounted(node: Node, prepare: string, work: string): string[] {
   const script = `set -e
     cd "$1"; uri=$2

@@ -10,18 +10,21 @@
  */
 import { namespacesMissing } from "../os/namespace.ts";
 
-/** How a program that ran to its end went. */
+/** The exit code and output of a program. */
 export interface Outcome {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** Longest run of a helper program, milliseconds: far above what any needs. */
+/** The timeout of a helper program, in milliseconds. It is far more than any of them needs. */
 const PATIENCE = 60_000;
-/** Longest test beyond what it was asked for, milliseconds: what hangs fails by its name, the others go on. */
+/**
+ * Milliseconds by which a test may exceed its planned duration. A hung test then fails
+ * individually, and the others continue.
+ */
 const LONGEST = 15 * 60_000;
-/** Ends what the test left, as soon as nobody holds the other end of its standard input. */
+/** A script that cleans up after the test as soon as its standard input is closed. */
 const GUARDIAN = `read -r _
 directory=$1; shift
 for name in "$@"; do
@@ -38,8 +41,8 @@ done
 rm -rf "$directory"`;
 
 /**
- * Runs a program to its end; one that takes far too long is killed, and fails. What it started itself may
- * hold its output open for longer: that is not waited for.
+ * Runs a program until it exits. On a timeout, it kills the program and rejects, without waiting
+ * for descendants that hold the output open.
  */
 export async function run(command: readonly string[], patience = PATIENCE): Promise<Outcome> {
   const [program = "", ...args] = command;
@@ -71,8 +74,8 @@ export async function must(command: readonly string[], patience = PATIENCE): Pro
 }
 
 /**
- * An end-to-end test; where it cannot run, the list of tests names it with what it needs. `asked`: for how
- * many milliseconds it was asked to run.
+ * Registers an end-to-end test. If a prerequisite is missing, the test is listed as ignored with
+ * the reason. `asked` is its planned duration in milliseconds.
  */
 export function e2eTest(
   name: string,
@@ -90,13 +93,16 @@ export function e2eTest(
 export interface HostPlan {
   readonly name: string;
   readonly number: number;
-  /** On which networks it is, of 0 (the LAN) and 1 (between the servers). */
+  /** The host's networks: 0 is the LAN, and 1 connects the servers. */
   readonly networks: readonly (0 | 1)[];
 }
 
 /** The namespaces of one test. */
 export class Network {
-  /** For files of the test; removed with the network. Its path is short: sockets are put here. */
+  /**
+   * A directory for the test's files, which is removed with the network. Its path is short enough
+   * for Unix sockets.
+   */
   readonly directory: string;
   readonly #id: string;
   readonly #hosts: ReadonlyMap<string, HostPlan>;
@@ -166,7 +172,10 @@ export class Network {
     }
   }
 
-  /** Lets no packet pass between `host` and `others` any more; everybody else still hears them. */
+  /**
+   * Blocks all packets between `host` and `others`. Their traffic with the remaining hosts is not
+   * affected.
+   */
   async cut(host: string, others: readonly string[]): Promise<void> {
     await this.#blackholes("add", host, others);
   }
@@ -188,12 +197,12 @@ export class Network {
       try {
         Deno.kill(pid, "SIGKILL");
       } catch {
-        // It ended by itself meanwhile.
+        // The process has already exited.
       }
     }
   }
 
-  /** Ends all processes on the hosts and takes everything away. */
+  /** Kills all processes on the hosts, and removes the namespaces and files. */
   async remove(): Promise<void> {
     await this.#guardian.stdin.close().catch(() => {});
     await this.#guardian.status;
@@ -238,7 +247,9 @@ export class Network {
     }
   }
 
-  /** Both directions: a host sends nothing to a blackhole, and takes nothing that claims to be it. */
+  /**
+   * Adds or removes blackhole routes on both sides, so that traffic is blocked in both directions.
+   */
   async #blackholes(verb: "add" | "del", host: string, others: readonly string[]): Promise<void> {
     const pairs = others.flatMap((other) => [[host, other], [other, host]] as const);
     for (const [from, to] of pairs) {

@@ -1,15 +1,15 @@
-/** Clients on other machines, who ask for nothing while they wait for an answer. */
+/** Tests remote clients that send nothing while they wait for a reply. */
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
 const PORT = 10809;
 
-/** Connects, chooses the export, says no more, and ends with the connection. */
+/** A client that connects, selects the export, stays silent, and exits when the connection ends. */
 const WAITER = `exec 3<>/dev/tcp/${VIRTUAL_ADDRESS}/${PORT}
 printf '\\0\\0\\0\\3IHAVEOPT\\0\\0\\0\\1\\0\\0\\0\\4data' >&3
 head -c 28 <&3 >/dev/null && echo connected && cat <&3`;
 
-/** Runs `happens` under such a client, and waits for the client's end. */
+/** Runs `happens` while a silent client is connected, and waits for that client to exit. */
 async function endsWith(cluster: Cluster, happens: () => Promise<unknown>): Promise<void> {
   const [command, ...args] = cluster.network.on("client", ["bash", "-c", WAITER]);
   let said = "";
@@ -33,7 +33,7 @@ async function endsWith(cluster: Cluster, happens: () => Promise<unknown>): Prom
 }
 
 e2eTest(
-  "a client that waits for an answer learns that its connection is over, however its node goes",
+  "a silent client is disconnected by a switchover, a power cut and a partition",
   ["bash"],
   () =>
     withCluster({
@@ -43,16 +43,17 @@ e2eTest(
     }, async (cluster) => {
       const { alpha, beta, network } = cluster;
       await cluster.start();
-      // The group moves: the connection has to end before the address goes.
+      // In a switchover, the connection must be closed before the address is removed.
       await endsWith(cluster, () => alpha.bascule("move", "web", "beta"));
       await cluster.waitForOwner(beta);
       await cluster.waitInSync(beta);
-      // The old node says nothing any more: the new one has to know its clients.
+      // After a power cut, the old node sends nothing, so the new active node must know its
+      // clients.
       await endsWith(cluster, () => beta.powerCut());
       await cluster.waitForOwner(alpha);
       await beta.powerOn();
       await cluster.waitInSync(alpha);
-      // It is cut off from the others, and goes on without the address.
+      // In a partition, the old node keeps running but loses the address.
       await endsWith(cluster, () => network.cut("alpha", ["beta", "witness"]));
       await cluster.waitForOwner(beta);
     }),

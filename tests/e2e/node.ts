@@ -17,12 +17,12 @@ const STOP_PATIENCE = 60_000;
 export class Node {
   readonly name: string;
   readonly directory: string;
-  /** Its configuration; by itself the one that all read. */
+  /** The path of the node's configuration file. By default, all nodes share one. */
   file: string;
-  /** What stands before a command so that it runs on this node. */
+  /** The prefix that makes a command run on this node. */
   enter: readonly string[];
   readonly #network: Network;
-  /** The program that it has installed. */
+  /** The path of the node's bascule executable. */
   executable: string;
   #agent: Deno.ChildProcess | null = null;
   #paused = false;
@@ -53,12 +53,12 @@ export class Node {
     return `${this.directory}/state`;
   }
 
-  /** Unix socket of its export of volume data. */
+  /** The Unix socket that exports the volume `data`. */
   get socket(): string {
     return `${this.directory}/run/data.sock`;
   }
 
-  /** What all its agents have logged. */
+  /** The combined log of all agent processes of this node. */
   get log(): string {
     try {
       return Deno.readTextFileSync(`${this.directory}/agent.log`);
@@ -108,27 +108,31 @@ export class Node {
     this.#paused = false;
   }
 
-  /** SIGTERM: the agent hands over and ends. Gives its exit code; fails when it does not end. */
+  /**
+   * Sends SIGTERM, so that the agent hands over its groups and exits. Returns the exit code, and
+   * fails on a timeout.
+   */
   stop(): Promise<number> {
     return this.#end("SIGTERM");
   }
 
-  /** SIGKILL for the agent alone; what it started lives on until its lease ends. */
+  /** Sends SIGKILL to the agent only. Its services keep running until the lease expires. */
   async kill(): Promise<void> {
     await this.#end("SIGKILL");
   }
 
-  /** SIGSTOP: as a machine that is not scheduled. Every thread stands when this returns. */
+  /** Sends SIGSTOP, to imitate a paused machine. All threads have stopped when this returns. */
   pause(): void {
     Deno.kill(this.pid, "SIGSTOP");
     this.#paused = true;
-    // A thread that runs on another processor goes on until it is told: it could still answer.
+    // A thread on another processor keeps running until the signal reaches it, and could still
+    // reply.
     for (const deadline = Date.now() + 5000; !allStopped(this.pid);) {
       if (Date.now() > deadline) throw new Error(`the agent of ${this.name} does not stop`);
     }
   }
 
-  /** SIGCONT. */
+  /** Resumes a paused agent with SIGCONT. */
   resume(): void {
     Deno.kill(this.pid, "SIGCONT");
     this.#paused = false;
@@ -153,7 +157,7 @@ export class Node {
     return (await this.#network.pids(this.name)).includes(this.#agent.pid);
   }
 
-  /** What its agent says; null when none answers. */
+  /** The agent's status document, or null if the agent does not respond. */
   async status(): Promise<StatusDocument | null> {
     if (this.#agent === null || this.#paused) return null;
     try {
@@ -163,21 +167,21 @@ export class Node {
     }
   }
 
-  /** Its view of group web; null when it does not answer. */
+  /** The status of the group `web`, or null if the agent does not respond. */
   async group(): Promise<GroupStatus | null> {
     return (await this.status())?.groups.find(({ name }) => name === "web") ?? null;
   }
 
-  /** Its view of volume data; null when it does not answer. */
+  /** The status of the volume `data`, or null if the agent does not respond. */
   async volume(): Promise<VolumeStatus | null> {
     return (await this.status())?.volumes.find(({ name }) => name === "data") ?? null;
   }
 
-  /** Everything in its journal, all runs of its agent. */
+  /** All entries of the node's event log, including those of previous agent processes. */
   journal(): JournalEntry[] {
     try {
       const text = Deno.readTextFileSync(`${this.state}/journal.jsonl`);
-      // The last line may still be on its way.
+      // The last line may be incomplete.
       const whole = text.slice(0, text.lastIndexOf("\n") + 1).split("\n").filter((line) => line);
       return whole.map((line) => JSON.parse(line));
     } catch (error) {
@@ -186,7 +190,7 @@ export class Node {
     }
   }
 
-  /** Connects to its export of volume data. */
+  /** Connects to the node's export of the volume `data`. */
   nbd(): Promise<NbdConnection> {
     return NbdConnection.open(this.socket, "data");
   }
@@ -203,7 +207,7 @@ export class Node {
       try {
         agent.kill(which);
       } catch {
-        // It ended by itself.
+        // The agent has already exited.
       }
     };
     send(signal);

@@ -1,4 +1,7 @@
-/** What an operator does with a running cluster: maintenance, failback, pings, another configuration. */
+/**
+ * Tests the administration of a running cluster: maintenance mode, failback, ping targets and
+ * pushes.
+ */
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
 import { CLIENT_ADDRESS, type Cluster, DEADTIME, withCluster } from "./cluster.ts";
@@ -35,7 +38,7 @@ async function say(node: Node, ...args: string[]): Promise<string> {
 }
 
 e2eTest(
-  "in maintenance nothing is restarted or taken over; afterwards everything is",
+  "restarts and failovers are deferred until maintenance mode ends",
   [],
   () =>
     withCluster({ resources: [APP] }, async (cluster) => {
@@ -108,7 +111,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a push says what needs a restart, takes it over after that, and refuses what cannot be done",
+  "a push refuses unsafe changes, and reports changes that take effect after a restart",
   [],
   () =>
     withCluster({ resources: [APP] }, async (cluster) => {
@@ -192,7 +195,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a group goes back to its preferred node after a calm time, and says why",
+  "a group fails back once its preferred node has been healthy long enough, and the reason is logged",
   [],
   () =>
     withCluster({ group: [`failback = "5s"`] }, async (cluster) => {
@@ -211,19 +214,19 @@ e2eTest(
         rule === "failback"
       );
       assert.match(said?.text ?? "", /alpha is preferred and has been healthy for \d+ s/);
-      // Kept across restarts: the decision of the run before is still explained.
+      // The decision can still be explained after the agent has restarted.
       assert.equal(await beta.stop(), 0);
       beta.start();
       await cluster.until("beta is back", async () => (await beta.status()) !== null);
       await cluster.until(
-        "it remembers why",
+        "beta still explains the failback",
         async () => /failback: alpha is preferred/.test(await say(beta, "explain", "web")),
       );
     }),
 );
 
 e2eTest(
-  "a failure bars the group from a node for a time, shown with the time that is left",
+  "a failure bans a node temporarily, and the remaining time is shown",
   [],
   () =>
     withCluster(

@@ -1,11 +1,11 @@
-/** What an operator says, and what the command line answers. */
+/** Tests administrative commands and their output. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
-  "standby, unstandby and move do what they say, or say why not",
+  "standby, unstandby and move take effect, or fail with a reason",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -71,11 +71,11 @@ e2eTest(
 );
 
 e2eTest(
-  "people are alerted of a takeover by the command that the pushed configuration names",
+  "a failover runs the alert command of a pushed configuration",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when nobody hears at three in the morning what happened.
+      // Breaks when an unattended failover alerts no one.
       const { alpha, beta, network } = cluster;
       await cluster.start();
       const told = `${network.directory}/told`;

@@ -20,37 +20,40 @@ interface Change {
   readonly id: number;
   readonly first: number;
   readonly end: number;
-  /** It left zeroes. */
+  /** Whether the change fills its sectors with zeros. */
   readonly zero: boolean;
   readonly begun: number;
-  /** When it was answered; Infinity: not yet, or never. */
+  /** When the change was acknowledged, or Infinity if it has not been. */
   answered: number;
 }
 
 interface Look {
   readonly first: number;
   readonly end: number;
-  /** Changes that began while it was under way. */
+  /** The changes that began while this read was in flight. */
   readonly meanwhile: Change[];
 }
 
 /** Writes that overlap, and what each sector may hold after them. */
 export class OverlappingLoad {
-  /** Changes that were answered. */
+  /** The number of acknowledged changes. */
   answered = 0;
-  /** Reads that were judged. */
+  /** The number of verified reads. */
   judged = 0;
   readonly #offset: number;
   readonly #sectors: number;
   readonly #random: () => number;
-  /** Per sector, what may be read there. */
+  /** For each sector, the changes whose data a read may return. */
   readonly #possible: Change[][];
   readonly #looks = new Set<Look>();
   #clock = 0;
   #changes = 0;
   #stopped = false;
 
-  /** Over `bytes` bytes of zeroes at `offset`. `random` gives numbers from 0 to below 1. */
+  /**
+   * Works on `bytes` bytes at `offset`, which must initially be zero. `random` returns numbers in
+   * [0, 1).
+   */
   constructor(offset: number, bytes: number, random: () => number) {
     this.#offset = offset;
     this.#sectors = bytes / SECTOR;
@@ -59,7 +62,7 @@ export class OverlappingLoad {
     this.#possible = Array.from({ length: this.#sectors }, () => [nothing]);
   }
 
-  /** Goes on, `depth` requests at a time, until `stop` or the end of the connection. */
+  /** Keeps `depth` requests in flight until `stop` is called or the connection ends. */
   async run(nbd: NbdConnection, depth: number): Promise<void> {
     this.#stopped = false;
     const lane = async () => {
@@ -75,7 +78,7 @@ export class OverlappingLoad {
     this.#stopped = true;
   }
 
-  /** Reads everything; nothing may be under way. What is found is what must be found from now on. */
+  /** Verifies all sectors while no request is in flight. Later reads must return the same data. */
   async verify(nbd: NbdConnection): Promise<void> {
     for (let first = 0; first < this.#sectors; first += LONGEST) {
       const end = Math.min(this.#sectors, first + LONGEST);
@@ -88,7 +91,7 @@ export class OverlappingLoad {
     }
   }
 
-  /** One request; false when the connection is of no more use. */
+  /** Issues one random request. Returns false if the connection has failed. */
   async #step(nbd: NbdConnection): Promise<boolean> {
     const first = Math.floor(this.#random() * this.#sectors);
     const longest = Math.min(LONGEST, this.#sectors - first);
@@ -169,7 +172,10 @@ export class OverlappingLoad {
     this.answered++;
   }
 
-  /** The change that left what stands in the `nth` sector of `data`. */
+  /**
+   * Returns the change that wrote the `nth` sector of `data`, and fails if it is not among
+   * `possible`.
+   */
   #judge(sector: number, possible: readonly Change[], data: Uint8Array, nth: number): Change {
     const words = new DataView(data.buffer, data.byteOffset + nth * SECTOR, SECTOR);
     const [place, id] = [words.getUint32(0), words.getUint32(4)];

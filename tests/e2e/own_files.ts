@@ -1,12 +1,15 @@
-/** Gives each node of a cluster files of its own, and an sshd that ssh starts on a pipe: nothing listens. */
+/**
+ * Gives each node of a cluster its own files and its own sshd. ssh starts that sshd on a pipe, so
+ * no port is opened.
+ */
 import { dirname } from "node:path";
 import { basculeExecutable } from "../executable.ts";
 import { sh } from "../shell.ts";
 import type { Cluster } from "./cluster.ts";
 
 /**
- * From now on each node sees its own folder `etc` in that of the network, with the key in it. `ETC` in the
- * configuration stands for that. Gives the option for ssh.
+ * Gives each node a private directory `etc`, with a copy of the key, at the same path. `ETC` in the
+ * configuration is replaced by that path. Returns the `--ssh-config` option.
  */
 export async function withOwnFiles(cluster: Cluster): Promise<string> {
   const { directory: dir } = cluster.network;

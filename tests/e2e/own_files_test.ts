@@ -1,4 +1,7 @@
-/** What is in files on each node: logs, scripts, the key. One cluster, since its start takes longest. */
+/**
+ * Tests the files that each node has: logs, scripts and the key. The checks share one cluster,
+ * because its start is slow.
+ */
 import assert from "node:assert/strict";
 import { shellLine } from "../../src/base/quote.ts";
 import { sh } from "../shell.ts";
@@ -10,7 +13,7 @@ import { withOwnFiles } from "./own_files.ts";
 const SERVICE = '{ kind = "process", name = "chatty", command = ["sh", "ETC/serve"] }';
 
 e2eTest(
-  "logs are kept apart, scripts compared, and the key rotated under writes",
+  "resource logs are stored separately, scripts are compared, and the key is rotated under load",
   ["ssh", "sshd"],
   () =>
     withCluster({ resources: [SERVICE] }, async (cluster) => {
@@ -47,7 +50,7 @@ async function showsLogs(cluster: Cluster): Promise<void> {
   assert.equal(all.match(/^[-\d]+ [:.\d]+ process:chatty GET/gm)?.length, 5000);
   assert.equal(alpha.log.match(/GET/g)?.length, 100);
   assert.ok(!JSON.stringify(alpha.journal()).includes("GET"));
-  // It ends with its reader.
+  // `logs -f` exits when its reader closes the pipe.
   const follow = `${shellLine(...logs("chatty", "-f", "--json", "--last=1"))} |
     (read first; echo later >>${alpha.directory}/etc/serve.says; grep -m1 later)`;
   const { resource, text } = JSON.parse(await must(["sh", "-c", follow]));

@@ -1,4 +1,6 @@
-/** Two machines without a witness: one has the other switched off, or takes its silence for death. */
+/**
+ * Tests two-node clusters, in which a node either fences a silent peer or assumes that it is dead.
+ */
 import assert from "node:assert/strict";
 import { SerialCable } from "../os/serial_cable.ts";
 import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
@@ -7,7 +9,7 @@ import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
 
-/** Does something at the export of a node. */
+/** Runs `work` with a connection to a node's export. */
 async function at<T>(node: Node, work: (nbd: NbdConnection) => Promise<T>): Promise<T> {
   const nbd = await node.nbd();
   try {
@@ -17,7 +19,7 @@ async function at<T>(node: Node, work: (nbd: NbdConnection) => Promise<T>): Prom
   }
 }
 
-/** The block that this write fills. */
+/** Fills the block at `offset` with one byte value. */
 function fill(node: Node, offset: number, byte: number): Promise<void> {
   return at(node, (nbd) => nbd.write(offset, new Uint8Array(4096).fill(byte)));
 }
@@ -33,7 +35,10 @@ function joint(cluster: Cluster, node: Node): Promise<void> {
   });
 }
 
-/** Until the node has heard its peer go on for so many milliseconds more, by its own count. */
+/**
+ * Waits until the node's own statistics show heartbeats from its peer for this many more
+ * milliseconds.
+ */
 async function heartbeatsFor(cluster: Cluster, node: Node, milliseconds: number): Promise<void> {
   const heard = async () => {
     const { counts, stepMs } = (await node.status())!.nodes.find(({ silence }) => silence)!
@@ -45,18 +50,20 @@ async function heartbeatsFor(cluster: Cluster, node: Node, milliseconds: number)
 }
 
 e2eTest(
-  "fencing: a silent node is killed first, and only then replaced; nothing is lost",
+  "fencing: an unreachable node is fenced before its peer continues, and no write is lost",
   [],
   () =>
     withCluster({ pair: "fencing" }, async (cluster) => {
-      // Breaks when the survivor takes without a confirmed fence, or the node that returns stays apart.
+      // Breaks when the survivor takes over without a confirmed fence, or the fenced node cannot
+      // rejoin.
       const { alpha, beta, network } = cluster;
       await cluster.start();
       await joint(cluster, beta);
       const ledger = new Ledger();
       await at(alpha, (nbd) => ledger.writeAll(nbd, blocks(0, 64)));
 
-      // The owner lives, and serves clients that reach it: only the nodes do not hear each other.
+      // Cut only the connection between the nodes. The active node stays up and reachable for
+      // clients.
       Deno.writeTextFileSync(cluster.fenceFault, "");
       await network.cut("alpha", ["beta"]);
       await cluster.until(
@@ -67,11 +74,12 @@ e2eTest(
       );
       assert.ok(!await holdsAddress(cluster, alpha), "alpha froze");
       assert.ok(!await holdsAddress(cluster, beta), "beta took nothing");
-      // Between two attempts.
+      // Poll, because the message appears only between two fence attempts.
       await cluster.until("the status says so", async () =>
         /could not be fenced/.test((await beta.bascule("status")).stdout));
 
-      // Alpha fences first, as it owns the group: beta is dead, alpha goes on where it was.
+      // Alpha normally fences first because it is the active node, and then continues to run the
+      // group.
       const epoch = await cluster.epoch(alpha);
       const before = cluster.fences.length;
       Deno.removeSync(cluster.fenceFault);
@@ -81,7 +89,7 @@ e2eTest(
       const loser = cluster.other(winner);
       await cluster.waitForOwner(winner);
       assert.ok(cluster.fences.length > before);
-      assert.ok(!await loser.alive(), "never two");
+      assert.ok(!await loser.alive(), "the fenced node must be down");
       assert.equal((await winner.status())?.quorum.solo, winner.name);
       assert.ok(await cluster.epoch(winner) >= epoch);
       await at(winner, async (nbd) => {
@@ -89,11 +97,11 @@ e2eTest(
         await ledger.writeAll(nbd, blocks(64, 32));
       });
 
-      // Behind the cut the loser boots: it waits, and switches nobody off.
+      // The fenced node boots while the partition lasts. It must wait without fencing its peer.
       await loser.kill();
       const asked = cluster.fences.length;
       loser.start();
-      // That no time ends this wait is shown in simulated time, by `fencing_test.ts`.
+      // `fencing_test.ts` shows in simulated time that this wait never times out.
       await cluster.until("it says so", async () =>
         /is waiting for its peer/.test((await loser.bascule("status")).stdout));
       assert.equal(cluster.fences.length, asked);
@@ -116,7 +124,7 @@ e2eTest(
 );
 
 e2eTest(
-  "fencing: a person's word stands for a fence that cannot be confirmed",
+  "fencing: confirm-off allows a failover when the fence fails",
   [],
   () =>
     withCluster({ pair: "fencing" }, async (cluster) => {
@@ -142,16 +150,17 @@ e2eTest(
 );
 
 e2eTest(
-  "survivor: a cut pair serves twice; one side ends when they hear each other, its data stay apart",
+  "survivor: both sides of a partition serve, one stops when it heals, and neither loses its data",
   [],
   () =>
     withCluster({ pair: "survivor" }, async (cluster) => {
-      // Breaks when both go on after the cut, when nothing says so, or when one side is overwritten.
+      // Breaks when both keep serving after the partition, the split brain is not reported, or one
+      // side is overwritten.
       const { alpha, beta, network } = cluster;
       await cluster.start();
       await joint(cluster, beta);
       assert.match(alpha.log, /a network partition causes split brain/);
-      // At the cable: the address would be seen to be in use else.
+      // Pull the cables. Otherwise beta would detect that the address is in use.
       await network.plug("alpha", false);
       await cluster.waitForOwner(beta);
       await cluster.until("both serve", async () =>
@@ -175,7 +184,7 @@ e2eTest(
         [...alpha.journal(), ...beta.journal()].some(({ rule }) =>
           rule === "split-brain"
         ));
-      // Each side has its own; nothing was merged.
+      // Each side still has its own data, and nothing was merged.
       const own = winner === alpha ? 0xaa : 0xbb;
       assert.equal(
         (await at(winner, (nbd) =>
@@ -184,7 +193,7 @@ e2eTest(
       );
       assert.equal(Deno.readFileSync(loser.disk)[0], own === 0xaa ? 0xbb : 0xaa);
 
-      // A person gives one side up.
+      // An administrator discards the data of one side.
       const given = await loser.bascule("volume", "discard", "data", "--yes");
       assert.equal(given.code, 0, given.stderr);
       await cluster.waitInSync(winner);
@@ -193,7 +202,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a promotion is forced where nothing else is left, and the old side joins without its data",
+  "the last node serves after a forced promotion, and the old Primary rejoins after a discard",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -222,14 +231,15 @@ e2eTest(
       await alpha.powerOn();
       await cluster.until("all vote again", async () => (await beta.status())?.quorum.votes === 3);
       await cluster.until(
-        "alpha's data are apart",
+        "the split brain is detected",
         async () => (await beta.volume())?.connection === "StandAlone",
       );
       await cluster.until("alpha knows", async () => (await alpha.group())?.owner === "beta");
       assert.equal(Deno.readFileSync(alpha.disk)[0], 0xaa, "alpha's data are kept");
-      // A moment ago it went on by itself; until the two have met again it knows of no other data.
+      // Retry, because alpha has just been running alone and detects the split brain only once the
+      // replicas reconnect.
       await cluster.until(
-        "alpha's data are given up",
+        "alpha's data is discarded",
         async () => (await alpha.bascule("volume", "discard", "data", "--yes")).code === 0,
       );
       await cluster.waitInSync(beta);
@@ -242,7 +252,7 @@ e2eTest(
   ["python3"],
   () =>
     withCluster({ pair: "survivor" }, async (cluster) => {
-      // Breaks when the two servers' own line carries too little for a lease, or is not heard.
+      // Breaks when the serial link is ignored, or is too slow to renew a lease.
       const { alpha, beta, network } = cluster;
       const cable = await SerialCable.lay();
       try {

@@ -1,4 +1,4 @@
-/** Nodes that live and cannot hear one another, and nodes that are not scheduled: never two owners. */
+/** Tests that partitions and paused agents never lead to two active nodes. */
 import assert from "node:assert/strict";
 import { ArpWatch } from "./arp_watch.ts";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
@@ -9,7 +9,7 @@ import type { Node } from "./node.ts";
 /** A block that no ledger uses. */
 const APART = 12_000 * 4096;
 
-/** A write whose end is told, but not waited for. */
+/** Tracks the outcome of a write without waiting for it. */
 function startWrite(write: Promise<void>): { outcome: string } {
   const told = { outcome: "waits" };
   write.then(() => told.outcome = "acknowledged", () => told.outcome = "refused");
@@ -23,7 +23,7 @@ function addressGone(cluster: Cluster, node: Node): Promise<void> {
   );
 }
 
-/** The deposed node has given everything back, and the volume is the other's. */
+/** Waits until the former active node is Secondary, has removed the address, and is in sync. */
 async function checkDeposed(cluster: Cluster, deposed: Node, owner: Node): Promise<void> {
   await cluster.until(
     `${deposed.name} is Secondary`,
@@ -35,7 +35,7 @@ async function checkDeposed(cluster: Cluster, deposed: Node, owner: Node): Promi
 }
 
 e2eTest(
-  "the active node is cut off from all nodes but not from clients: it lets go before the other takes",
+  "an isolated active node that clients can still reach stops serving before the other takes over",
   ["arping", "tcpdump"],
   () =>
     withCluster({}, async (cluster) => {
@@ -79,11 +79,12 @@ e2eTest(
 );
 
 e2eTest(
-  "the active agent is stopped by SIGSTOP: when it wakes it finds itself deposed",
+  "an active agent that is paused by SIGSTOP steps down when it resumes",
   ["arping", "tcpdump"],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when leases rest on timers of a process that may not run, or a late write is answered.
+      // Breaks when leases depend on the timers of a paused process, or a late write is
+      // acknowledged.
       const { alpha, beta, network } = cluster;
       await cluster.start();
       const [macAlpha, macBeta] = [await network.mac("alpha"), await network.mac("beta")];
@@ -96,7 +97,7 @@ e2eTest(
         alpha.pause();
         const write = startWrite(client.write(APART, new Uint8Array(4096).fill(0xee)));
         await cluster.waitForOwner(beta);
-        // The kernel took it away: nobody renewed it.
+        // The kernel removes the address because it is no longer renewed.
         await addressGone(cluster, alpha);
         const survivor = await beta.nbd();
         await ledger.verify(survivor);
@@ -117,11 +118,12 @@ e2eTest(
 );
 
 e2eTest(
-  "the witness can only help: without it all goes on; alone, an owner serves only as sole",
+  "two data nodes serve without the witness, and a single node serves only as the sole replica",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when the witness is needed while both nodes live, or an owner shrinks without a majority.
+      // Breaks when the witness is needed while both data nodes are up, or the in-sync set shrinks
+      // without a majority.
       const { alpha, beta, witness, network } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
@@ -139,13 +141,15 @@ e2eTest(
       await ledger.writeAll(client, blocks(0, 64));
       await client.flush();
 
-      // Without a majority the lost replica cannot be taken off the record: the write waits.
+      // Without a majority, the lost replica cannot be removed from the in-sync set, so the write
+      // waits.
       await beta.powerCut();
       const write = startWrite(ledger.write(client, 3));
       await addressGone(cluster, alpha);
       assert.equal(write.outcome, "waits");
 
-      // The witness is back: the record says that alpha alone is up to date, and all goes on.
+      // When the witness returns, alpha is recorded as the only up-to-date replica, and the write
+      // completes.
       await witness.powerOn();
       await cluster.until("the write ends", () => write.outcome !== "waits");
       assert.equal(write.outcome, "acknowledged");
@@ -154,7 +158,7 @@ e2eTest(
       });
       await cluster.waitForOwner(alpha);
 
-      // Nobody else could take over now, so alpha needs nobody.
+      // No other node could take over now, so alpha needs no majority.
       await witness.powerCut();
       await sees(witness, "offline");
       await ledger.writeAll(client, blocks(0, 64));
@@ -162,7 +166,7 @@ e2eTest(
       await ledger.verify(client);
       await cluster.waitForOwner(alpha);
       assert.ok((await network.addresses("alpha")).includes(VIRTUAL_ADDRESS));
-      assert.equal(await cluster.epoch(alpha), epoch, "there was no takeover");
+      assert.equal(await cluster.epoch(alpha), epoch, "there must be no failover");
       await client.disconnect();
 
       await witness.powerOn();
@@ -173,11 +177,11 @@ e2eTest(
 );
 
 e2eTest(
-  "the replicas' network fails: writes go on over the next address, long before the peer is given up",
+  "when the replication network fails, writes continue over the next address without dropping the peer",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a link waits for its kernel, which asks a dead cable ever more rarely.
+      // Breaks when a link relies on TCP retransmissions, whose intervals keep growing.
       const { alpha, beta, network } = cluster;
       cluster.replicateOverBoth();
       cluster.reconfigure([`[volumes.data]`, `[volumes.data]\ntimeout = "1h"`]);
@@ -190,7 +194,7 @@ e2eTest(
         const write = startWrite(ledger.writeAll(client, blocks(32, 64)));
         await cluster.until("the writes end", () => write.outcome !== "waits");
         assert.equal(write.outcome, "acknowledged");
-        assert.equal((await alpha.volume())?.upToDate.length, 2, "a replica was given up");
+        assert.equal((await alpha.volume())?.upToDate.length, 2, "a replica was dropped");
         await network.plug(node.name, true, [1]);
         await cluster.waitInSync(alpha);
       }

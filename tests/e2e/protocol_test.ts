@@ -1,4 +1,4 @@
-/** Protocols A and B: what was flushed is on both disks all the same. */
+/** Tests that flushed data is on both disks even with protocols A and B. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";

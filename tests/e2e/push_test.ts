@@ -1,4 +1,7 @@
-/** Pushes that servers miss, come by, or are moved by; and what `status` says of a standby. */
+/**
+ * Tests pushes that a server misses, that add a server or that change addresses, and the status of
+ * a passive node.
+ */
 import assert from "node:assert/strict";
 import { type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
@@ -11,7 +14,10 @@ function shows(cluster: Cluster, node: Node, text: RegExp): Promise<void> {
   );
 }
 
-/** Beta is switched off, and keeps the file that it has now. */
+/**
+ * Stops beta, and gives it a private copy of the current configuration so that it misses later
+ * changes.
+ */
 async function forgetBeta(cluster: Cluster): Promise<void> {
   const { alpha, beta } = cluster;
   beta.file = `${beta.directory}/old.toml`;
@@ -31,7 +37,7 @@ async function push(node: Node): Promise<string> {
 }
 
 e2eTest(
-  "a server that returns with its old file does not get the group, and all say why",
+  "a server that returns with an outdated configuration cannot take the group, and the status explains why",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -52,7 +58,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a new server gets its replica without a restart, and the replaced one is told",
+  "a new server gets its replica without a restart, and the replaced one reports that it is not a member",
   [],
   () =>
     withCluster({ spare: true }, async (cluster) => {
@@ -81,7 +87,7 @@ e2eTest(
 );
 
 e2eTest(
-  "replicas stay together while their agents are restarted for other addresses",
+  "replicas stay in sync while their agents are restarted with new addresses",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -98,7 +104,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a standby that lacks its card shows before the takeover, until it has it",
+  "a missing interface on the passive node is reported in advance until it appears",
   [],
   () =>
     withCluster({
@@ -116,7 +122,8 @@ e2eTest(
       const ip = (words: string) => must(network.on("beta", ["ip", ...words.split(" ")]));
       await ip("link add ens3 up type veth peer name ens4");
       await ip("link set ens4 up");
-      await cluster.until("that is over", async () => (await alpha.group())?.unready === undefined);
+      await cluster.until("the interface is no longer missing", async () =>
+        (await alpha.group())?.unready === undefined);
       await must(alpha.command("move", "web", "beta"));
       await cluster.waitForOwner(beta);
       assert.match(await ip("address show dev ens3"), /fe80::1\/64/);

@@ -1,11 +1,11 @@
 /**
- * Three agents, and everything that can happen to them, at random: SIGKILL, SIGSTOP and SIGCONT, cables
- * pulled, nodes cut apart. A client writes numbered blocks all the time and reads all of them back
- * after each takeover; another asks the network who has the address. What the simulator says of the
- * pure parts is true of real processes.
+ * Injects random faults into three agents: SIGKILL, SIGSTOP and SIGCONT, pulled cables and
+ * partitions. One client writes numbered blocks continuously and verifies them after each failover.
+ * Another polls which host has the address. This checks the simulator's guarantees with real
+ * processes.
  *
- * `BASCULE_FAULT_SECONDS` says how long, `BASCULE_SEED` what happens. The choices follow from the
- * seed, the moments at which they fall do not.
+ * `BASCULE_FAULT_SECONDS` sets the duration, and `BASCULE_SEED` the sequence of faults. Their exact
+ * timing is not reproducible.
  */
 import assert from "node:assert/strict";
 import { errorMessage } from "../../src/base/errors.ts";
@@ -37,7 +37,7 @@ class AddressPoll {
     this.#reading = this.#read();
   }
 
-  /** Everybody who had the address, each once for every time that it took over. */
+  /** The sequence of MAC addresses that have held the address, without consecutive repeats. */
   get owners(): string[] {
     const macs = this.answers.flatMap((each) => each.macs);
     return macs.filter((mac, index) => mac !== macs[index - 1]);
@@ -59,7 +59,7 @@ class AddressPoll {
   }
 }
 
-/** Who serves in the highest epoch now, if anybody says that he does. */
+/** The node that reports running the group in the highest epoch, or null. */
 async function server(cluster: Cluster): Promise<{ node: Node; epoch: number } | null> {
   let best: { node: Node; epoch: number } | null = null;
   for (const node of [cluster.alpha, cluster.beta]) {
@@ -71,10 +71,10 @@ async function server(cluster: Cluster): Promise<{ node: Node; epoch: number } |
   return best;
 }
 
-/** The client that writes: to whoever serves, until it is told to stop. */
+/** A client that keeps writing to the current active node until it is stopped. */
 class Writer {
   readonly ledger = new Ledger();
-  /** How often it found everything that was acknowledged at a new owner. */
+  /** The number of failovers after which all acknowledged writes were verified. */
   verified = 0;
   #over = false;
 
@@ -91,7 +91,7 @@ class Writer {
       try {
         nbd = await found.node.nbd();
       } catch {
-        // It fell since it was asked.
+        // The node has failed since it reported its status.
         await sleep(50);
         continue;
       }
@@ -102,7 +102,7 @@ class Writer {
         epoch = found.epoch;
         await this.ledger.load(nbd, BLOCKS);
       })().finally(() => ended = true);
-      // A refusal or the end of the connection; a block that is wrong is passed on below.
+      // I/O errors and disconnects are expected. A verification failure is rethrown below.
       work.catch(() => {});
       while (!ended && !this.#over && !await this.#moved(cluster, found.epoch)) await sleep(100);
       await nbd.close();
@@ -116,7 +116,10 @@ class Writer {
     this.#over = true;
   }
 
-  /** Requests at an owner that hangs are answered never, or when it learns that it was replaced. */
+  /**
+   * Whether the group has moved on. Requests to a hung node are not answered until it learns that
+   * it was replaced.
+   */
   async #moved(cluster: Cluster, epoch: number): Promise<boolean> {
     const now = await server(cluster);
     return now !== null && now.epoch > epoch;
@@ -176,7 +179,7 @@ async function wreak(cluster: Cluster, random: SeededRandom, story: string[]): P
     const first = nodes.splice(random.below(nodes.length), 1)[0]!;
     const second = nodes[random.below(nodes.length)]!;
     const faults = [fault(cluster, first, random)];
-    // Two cuts of one pair would be undone twice.
+    // Avoid two simultaneous partitions, because the same pair of nodes could be reconnected twice.
     if (random.is(0.3)) {
       const other = fault(cluster, second, random);
       if (!(other.what.startsWith("cut") && faults[0]!.what.startsWith("cut"))) faults.push(other);
@@ -188,7 +191,7 @@ async function wreak(cluster: Cluster, random: SeededRandom, story: string[]): P
     }
     await sleep(random.below(5000));
     for (const each of faults) {
-      say(`mend: ${each.what}`);
+      say(`repair: ${each.what}`);
       await each.end();
       await sleep(random.below(500));
     }
@@ -204,7 +207,7 @@ async function live(cluster: Cluster, story: string[]): Promise<void> {
   const writing = writer.run(cluster);
   try {
     await Promise.race([wreak(cluster, new SeededRandom(SEED), story), writing]);
-    // Everything is mended: it all comes back by itself.
+    // All faults have been repaired, so the cluster must recover without intervention.
     const owner = await cluster.waitForAnyOwner();
     await cluster.waitInSync(owner);
     writer.stop();
@@ -223,25 +226,25 @@ async function live(cluster: Cluster, story: string[]): Promise<void> {
   for (const { name } of [cluster.alpha, cluster.beta]) names.set(await network.mac(name), name);
   for (const { at, macs } of poll.answers) {
     assert.ok(macs.length <= 1, `${new Date(at).toISOString()}: both nodes have the address`);
-    for (const mac of macs) assert.ok(names.has(mac), `a stranger has the address: ${mac}`);
+    for (const mac of macs) assert.ok(names.has(mac), `an unknown host has the address: ${mac}`);
   }
   assert.ok(writer.ledger.acknowledged > 100, `${writer.ledger.acknowledged} writes acknowledged`);
   const owners = poll.owners.map((mac) => names.get(mac)).join(", then ");
   // deno-lint-ignore no-console -- what happened differs from run to run, and so does what it proves
   console.log(
     `${story.length} events; ${writer.ledger.acknowledged} writes acknowledged; all read back at ` +
-      `${writer.verified} takeovers; the address was at ${owners}`,
+      `${writer.verified} failovers; the address was at ${owners}`,
   );
 }
 
 e2eTest(
   `${SECONDS} s of random kills, stops, cuts and pulled cables (seed ${SEED}): nothing that was ` +
-    "acknowledged is lost, and never two nodes have the address",
+    "acknowledged is lost, and two nodes never have the address at once",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when anything that keeps P1 to P4 holds in the simulator only.
-      assert.ok(SECONDS > 0, "BASCULE_FAULT_SECONDS is no number");
+      // Breaks when the guarantees P1 to P4 hold only in the simulator.
+      assert.ok(SECONDS > 0, "BASCULE_FAULT_SECONDS is not a number");
       const story: string[] = [];
       try {
         await live(cluster, story);

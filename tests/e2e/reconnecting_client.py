@@ -1,7 +1,7 @@
-"""A program on libnbd that outlives its server: URI OFFSET BYTES STOP_FILE.
+"""A libnbd client that survives the loss of its server. Arguments: URI OFFSET BYTES STOP_FILE.
 
-libnbd never connects again. So this keeps what has no answer, takes a new handle, and asks again.
-Sixteen requests are under way at all times. Each block is read before it is written anew, so that
+libnbd does not reconnect, so this program opens a new handle and repeats the unanswered requests.
+Sixteen requests are in flight at all times. Each block is read before it is written again, so that
 no later write hides a lost one. Prints a line for each pass over its blocks.
 """
 import collections
@@ -70,7 +70,7 @@ def main():
         try:
             return work(handle, due, asked)
         except nbd.Error as error:
-            # Any other error is the server's answer, or this program's fault.
+            # Any other error is an error reply from the server, or a bug in this program.
             is_over = handle.aio_is_dead() or handle.aio_is_closed()
             if not is_over or error.errno in ("EIO", "ESHUTDOWN", "ENOSPC"):
                 raise

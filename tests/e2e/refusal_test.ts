@@ -1,4 +1,7 @@
-/** What cannot be: a second agent, a missing disk, a disk that holds something, an old copy of one. */
+/**
+ * Tests the refusal of a second agent, a missing disk, a disk with existing data, and an old copy
+ * of a disk.
+ */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -36,11 +39,11 @@ e2eTest(
 );
 
 e2eTest(
-  "disks that will not do are refused with the reason; the running agent takes a good one when it comes",
+  "unsuitable disks are refused with a reason, and a running agent opens a valid one when it appears",
   ["mkfs.ext4", "losetup"],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when data of others are overwritten, or a disk that comes later needs a restart.
+      // Breaks when existing data is overwritten, or a disk that appears later needs a restart.
       const { alpha, beta, nodes } = cluster;
       for (const node of nodes) node.start();
       await cluster.until("the agents say what to do", () =>
@@ -58,7 +61,7 @@ e2eTest(
         assert.equal(outcome.code, 1, outcome.stdout);
         assert.match(outcome.stderr, words);
       };
-      // Somebody's filesystem.
+      // A disk with an existing file system.
       await must(["truncate", "-s", "128M", alpha.disk]);
       await must(["mkfs.ext4", "-q", "-F", alpha.disk]);
       const untouched = await must(["sha256sum", alpha.disk]);
@@ -92,11 +95,11 @@ e2eTest(
 );
 
 e2eTest(
-  "an old copy of a disk is refused, and served when a person says that nothing else is left",
+  "an old copy of a disk is refused until an administrator forces its promotion",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when the words of the status lead to the loss of the last copy, or nowhere.
+      // Breaks when the advice in the status destroys the last copy, or does not work.
       const { alpha, beta } = cluster;
       await cluster.start();
       const ledger = new Ledger();

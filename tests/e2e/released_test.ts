@@ -1,4 +1,7 @@
-/** What earlier releases stored: the folder `released` has the files of clusters that were killed at work. */
+/**
+ * Tests the data of earlier releases. The folder `released` has the files of clusters that were
+ * killed while running.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -191,7 +194,8 @@ async function openReleased(release: string): Promise<void> {
 }
 
 for (const release of RELEASES) {
-  // Breaks when an upgrade cannot read, or reads otherwise, what the program before it wrote.
-  const name = `a cluster of ${release} that was killed at work: both nodes have all of it`;
+  // Breaks when a new version cannot read, or misreads, the data of an earlier version.
+  const name =
+    `a cluster of ${release} that was killed while running is recovered with all its data`;
   e2eTest(name, ["xz"], () => openReleased(release));
 }

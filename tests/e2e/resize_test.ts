@@ -1,4 +1,4 @@
-/** A volume grows under its clients; a node that was away follows when it is back. */
+/** Tests growing a volume with clients connected, and while one node is down. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
@@ -11,7 +11,8 @@ e2eTest(
   ["cmp"],
   () =>
     withCluster({ sizeMiB: 64 }, async (cluster) => {
-      // Breaks when metadata that move lose what they knew, or a replica is written beyond its end.
+      // Breaks when relocating the metadata loses information, or a replica is written beyond its
+      // end.
       const { alpha, beta } = cluster;
       await cluster.start();
       const ledger = new Ledger();

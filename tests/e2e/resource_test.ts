@@ -4,7 +4,7 @@ import { withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
 
-/** Hangs in `start` or `stop` where a file of that name lies beside the agent's sockets. */
+/** A command that hangs if the file `hang-start` or `hang-stop` exists in the runtime directory. */
 function script(verb: "start" | "stop"): string[] {
   const line = `[ ! -e "$BASCULE_RUNTIME_DIR/hang-${verb}" ] || sleep 7654321`;
   return ["sh", "-c", line];
@@ -20,11 +20,12 @@ function hang(node: Node, verb: "start" | "stop"): void {
 }
 
 e2eTest(
-  "a start script that hangs: the group fails here, runs there; hangs there too: says so",
+  "a hung start script moves the group to the other node, and is reported if it hangs on both",
   [],
   () =>
     withCluster({ resources: [RESOURCE] }, async (cluster) => {
-      // Breaks when a timeout does not end a script, or a failed group is tried for ever or lost from view.
+      // Breaks when a timeout does not kill a script, or a failed group is retried forever or not
+      // reported.
       const { alpha, beta, nodes } = cluster;
       hang(alpha, "start");
       await cluster.createVolumes();
@@ -38,12 +39,12 @@ e2eTest(
       await cluster.waitInSync(beta);
 
       hang(beta, "start");
-      await cluster.until("beta may take the group from itself", async () => {
+      await cluster.until("a move to the banned node is refused", async () => {
         return (await beta.bascule("move", "web", "alpha")).code === 1;
       });
       const cleanup = await beta.bascule("cleanup", "web");
       assert.equal(cleanup.code, 0, cleanup.stderr);
-      // Nobody can start it any more once it leaves beta.
+      // Once the group leaves beta, no node can start it.
       await beta.bascule("move", "web", "alpha");
       await cluster.until("both nodes say why they cannot run it", async () => {
         const group = await alpha.group();
@@ -60,11 +61,11 @@ e2eTest(
 );
 
 e2eTest(
-  "a stop script that hangs is ended, and the group moves all the same",
+  "a hung stop script is killed, and the group still moves",
   [],
   () =>
     withCluster({ resources: [RESOURCE] }, async (cluster) => {
-      // Breaks when the ladder of a stop ends before the volume is given up, so that nobody can take over.
+      // Breaks when the stop gives up before the volume is demoted, so that no node can take over.
       const { alpha, beta } = cluster;
       await cluster.start();
       hang(alpha, "stop");

@@ -1,8 +1,10 @@
 /**
- * PostgreSQL under pgbench, and fio beside it, go on through restarts and upgrades of their agent.
+ * Tests that PostgreSQL under pgbench, and fio, keep running through restarts and upgrades of their
+ * agent.
  *
- * The lab plays the same on the kernel's device, in guests that are too slow to tell the pause. Here ext4 stands on
- * a file behind nbdkit. `deno task restarts` has BASCULE_RESTARTS rounds with a short lease, and prints the pauses.
+ * The lab runs the same test on a kernel device, but its guests are too slow to measure the pause.
+ * Here, ext4 is on a file behind nbdkit. `deno task restarts` runs BASCULE_RESTARTS rounds with a
+ * short lease, and prints the pauses.
  */
 import assert from "node:assert/strict";
 import { lives } from "../resource/fixtures.ts";
@@ -19,11 +21,14 @@ const FIO = "fio --name=load --thread --filename=mnt/fio --size=2M --bs=4k --rw=
   "--direct=1 --verify=crc32c --verify_backlog=16 --verify_fatal=1 --verify_state_save=0 " +
   `--rate_iops=200 --time_based --runtime=${LONGEST}`;
 
-/** It ends with its first error. */
+/** A resource that runs fio, which exits at its first error. */
 const LOAD = `{ kind = "process", name = "fio", restarts = 0, ` +
   `command = ["sh", "-c", "cd $BASCULE_RUNTIME_DIR/..; echo $$ >fio.pid; exec ${FIO}"] }`;
 
-/** Of the database, fio and pgbench, which all have to run, and the line of the mount. */
+/**
+ * Asserts that PostgreSQL, fio and pgbench are running, and returns their pids and the mount's
+ * entry.
+ */
 async function identities({ alpha, network }: Cluster): Promise<string[]> {
   const root = `/proc/${alpha.pid}/root${alpha.directory}`;
   const files = [
@@ -41,14 +46,17 @@ async function identities({ alpha, network }: Cluster): Promise<string[]> {
   return [...pids.map(String), mount];
 }
 
-/** It ends with the namespace of the client. */
+/** Starts pgbench, which is killed when the client's namespace is removed. */
 async function startPgbench({ network }: Cluster): Promise<void> {
   const script = `cd ${network.directory} && ${PGBENCH} -i -q postgres && ` +
     `{ ${PGBENCH} -n -c 2 -R 50 -T ${LONGEST} postgres >pgbench.log 2>&1 & echo $! >pgbench.pid; }`;
   await must(network.on("client", ["sh", "-c", script]), 120_000);
 }
 
-/** Does something to alpha's agent, and gives the longest time between two commits, in milliseconds. */
+/**
+ * Disrupts alpha's agent, checks that the services survive, and returns the longest gap between
+ * commits in milliseconds.
+ */
 async function survives(cluster: Cluster, writer: Writer, blow: () => Promise<unknown>) {
   const { alpha, network } = cluster;
   const commits = async () => {
@@ -70,7 +78,7 @@ async function survives(cluster: Cluster, writer: Writer, blow: () => Promise<un
 }
 
 e2eTest(
-  "PostgreSQL under pgbench, and fio, go on through restarts and upgrades of their agent",
+  "PostgreSQL under pgbench, and fio, keep running through restarts and upgrades of their agent",
   [...await databaseNeeds(), "nbdkit", "fio"],
   () =>
     withCluster(

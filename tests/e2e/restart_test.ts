@@ -1,8 +1,9 @@
 /**
- * An agent is restarted in place, upgraded, or killed and started again, and its services go on.
+ * Tests that services keep running when their agent is restarted in place, upgraded, or killed and
+ * started again.
  *
- * Here the lease is long, so that a busy machine changes nothing. `deno task restarts` has BASCULE_RESTARTS rounds
- * with short ones, and prints the pauses.
+ * The lease is long, so that a busy machine does not affect the result. `deno task restarts` runs
+ * BASCULE_RESTARTS rounds with short leases, and prints the pauses.
  */
 import assert from "node:assert/strict";
 import { HOLD } from "../../src/cluster/register/windows.ts";
@@ -15,7 +16,10 @@ import type { Node } from "./node.ts";
 import { install, ROUNDS, say, show, startByLink } from "./restarts.ts";
 import { request } from "../../src/api/client.ts";
 
-/** A program that notes its pid and prints on and on; `word` changes nothing but the configuration. */
+/**
+ * A resource that records its pid and prints continuously. `word` exists only to vary the
+ * configuration.
+ */
 function service(name: string, word = "one"): string {
   const script = `echo $$ >$BASCULE_RUNTIME_DIR/${name}; while echo ${word}; do sleep 0.5; done`;
   return `{ kind = "process", name = "${name}", command = ["/bin/sh", "-c", "${script}"] }`;
@@ -25,7 +29,7 @@ const DAEMON = `{ kind = "command", name = "daemon", ` +
   `start = ["/bin/sh", "-c", "setsid sleep 9999 & echo $! >$BASCULE_RUNTIME_DIR/daemon"], ` +
   `stop = ["/bin/sh", "-c", "kill $(cat $BASCULE_RUNTIME_DIR/daemon); true"] }`;
 
-/** 0: it does not run. */
+/** The pid of a service, or 0 if it is not running. */
 function pidOf(node: Node, name: string): number {
   try {
     const pid = Number(Deno.readTextFileSync(`${node.directory}/run/${name}`));
@@ -53,12 +57,16 @@ async function refused(node: Node, why: RegExp, ...words: string[]): Promise<voi
   assert.match(stderr, why);
 }
 
-/** Does something to alpha's agent amid writes, and gives their pause in milliseconds. */
+/**
+ * Disrupts alpha's agent during writes, checks that the services survive, and returns the pause in
+ * milliseconds.
+ */
 async function survives(cluster: Cluster, blow: () => Promise<unknown>): Promise<number> {
   const { alpha, network } = cluster;
   const [pids, epoch, ledger] = [pidsOf(alpha), await cluster.epoch(alpha), new Ledger()];
   let nbd = await alpha.nbd();
-  // An earlier ledger has used these blocks, and the load may not reach them all before the blow.
+  // An earlier ledger has used these blocks, and the load may not reach them all before the
+  // disruption.
   await ledger.writeAll(nbd, blocks(0, 64));
   const writes = async () => {
     await ledger.load(nbd, blocks(0, 64));
@@ -83,7 +91,7 @@ async function survives(cluster: Cluster, blow: () => Promise<unknown>): Promise
 async function upgrade(cluster: Cluster): Promise<void> {
   const path = install(cluster, null);
   await refused(cluster.alpha, /NBD clients of data/);
-  // As if the old program had not known a key.
+  // Imitate an older version that did not know one of the configuration keys.
   const list = `${cluster.alpha.directory}/run/resources.web`;
   Deno.writeTextFileSync(list, Deno.readTextFileSync(list).replaceAll('"restarts"', '"other"'));
   assert.match(await say(cluster.alpha, "restart", "--disconnect"), /web kept running/);
@@ -96,7 +104,7 @@ async function crash({ alpha }: Cluster): Promise<void> {
 }
 
 e2eTest(
-  "services go on through an upgrade and a crash of their agent, and stop with it",
+  "services survive an upgrade and a crash of their agent, and stop when it shuts down",
   [],
   () =>
     withServices("20s", async (cluster) => {
@@ -108,7 +116,8 @@ e2eTest(
       await survives(cluster, () => upgrade(cluster));
       await say(alpha, "maintenance", "on");
       await survives(cluster, () => crash(cluster));
-      // Breaks when what was stopped by hand passes for adopted, or a signal ends the new program.
+      // Breaks when a manually stopped service counts as adopted, or a signal kills the new
+      // program.
       Deno.kill(pidOf(alpha, "app"), "SIGKILL");
       const signals = setInterval(() => Deno.kill(alpha.pid, "SIGHUP"), 50);
       const report = await say(alpha, "restart").finally(() => clearInterval(signals));
@@ -128,7 +137,7 @@ e2eTest(
 );
 
 e2eTest(
-  "only what was changed or named restarts, with what stands on it",
+  "a restart or a push restarts only the affected resource and those after it",
   [],
   () =>
     withServices("20s", async (cluster) => {
@@ -179,7 +188,7 @@ e2eTest(
       await cluster.until("beta has restarted itself", () => beta.log.includes("adopted mail"));
       assert.deepEqual([...pidsOf(alpha), pidOf(beta, "mail")], pids);
 
-      // Breaks when a group stays barred for resources that it has no more.
+      // Breaks when a group stays banned because of resources that have been replaced.
       cluster.reconfigure(["echo $$ >$BASCULE_RUNTIME_DIR/mail", "exit 7"], [
         `"mail", c`,
         `"mail", restarts = 0, c`,
@@ -196,7 +205,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a program that hangs after its rehearsal loses the group when the hold ends",
+  "if the new program hangs after its dry run, the group fails over when the hold expires",
   [],
   () =>
     withServices("2s", async (cluster) => {
@@ -210,7 +219,7 @@ e2eTest(
       const asked = Date.now();
       const ask = () =>
         request(`${alpha.directory}/run`, "POST", "/v1/command", { type: "restart" });
-      await cluster.until("the voters are quick enough", () => ask().then(() => true, () => false));
+      await cluster.until("the restart is accepted", () => ask().then(() => true, () => false));
       const began = Date.now();
       await cluster.waitForOwner(beta);
       assert.deepEqual(pidsOf(alpha), [0, 0, 0]);
@@ -229,14 +238,14 @@ const MEASURED = [
 
 for (const [name, deadtime, rounds, blow] of ROUNDS > 0 ? MEASURED : []) {
   e2eTest(
-    `${name} at a deadtime of ${deadtime}`,
+    `measures the pause of writes per ${name} at a deadtime of ${deadtime}`,
     [],
     () =>
       withServices(deadtime, async (cluster) => {
         const pauses = [];
         while (pauses.length < rounds) {
           pauses.push(await survives(cluster, () => blow(cluster)));
-          // Else it would be a crash loop.
+          // Reset the crash count, because a fourth crash would count as a crash loop.
           if (name === "crash" && pauses.length % 3 === 0) await say(cluster.alpha, "restart");
           await cluster.waitInSync(cluster.alpha);
         }

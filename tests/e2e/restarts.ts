@@ -1,13 +1,13 @@
-/** What the tests of restarts in place share. */
+/** Helpers for the tests of restarts in place. */
 import assert from "node:assert/strict";
 import { printLine } from "../../src/cli/base/output.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Node } from "./node.ts";
 
-/** So many rounds are measured; 0: none. */
+/** The number of rounds to measure. 0 disables the measurements. */
 export const ROUNDS = Number(Deno.env.get("BASCULE_RESTARTS") ?? 0);
 
-/** Alpha's agent is started by a link, which an upgrade lets lead elsewhere. */
+/** Starts alpha's agent through a symbolic link, which an upgrade can redirect. */
 export async function startByLink(cluster: Cluster, start = () => cluster.start()): Promise<void> {
   const { alpha, beta, network } = cluster;
   Deno.symlinkSync(alpha.executable, alpha.executable = `${network.directory}/bascule`);
@@ -15,7 +15,10 @@ export async function startByLink(cluster: Cluster, start = () => cluster.start(
   alpha.executable = beta.executable;
 }
 
-/** Puts a script in the program's place; null: a copy of the program. Gives its path. */
+/**
+ * Points the link at a new script, or at a copy of the executable if `script` is null. Returns the
+ * new file's path.
+ */
 export function install(
   { network: { directory }, beta }: Cluster,
   script: string | null,
@@ -31,7 +34,7 @@ export function install(
   return path;
 }
 
-/** A command that has to succeed. */
+/** Runs a bascule command that must succeed, and returns its output. */
 export async function say(node: Node, ...words: string[]): Promise<string> {
   const { code, stdout, stderr } = await node.bascule(...words);
   assert.equal(code, 0, stderr);

@@ -1,15 +1,15 @@
-/** A Secondary that stands still, with all its connections open. */
+/** Tests a Secondary that is paused while its connections stay open. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
-  "a Secondary that is stopped by a signal holds the application up for a moment only",
+  "a paused Secondary blocks the application's writes only briefly",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a peer that answers nothing is waited for.
+      // Breaks when the Primary keeps waiting for an unresponsive peer.
       const { alpha, beta } = cluster;
       await cluster.start();
       const ledger = new Ledger();

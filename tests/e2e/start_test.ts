@@ -1,17 +1,18 @@
-/** A cluster that starts from nothing, and what it says of itself. */
+/** Tests the first start of a cluster, and its status output. */
 import assert from "node:assert/strict";
 import type { LinkStatus } from "../../src/status/types.ts";
 import { VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 
 e2eTest(
-  "a cluster starts cold, and status says so to programs and people",
+  "a new cluster starts, and its status is correct as JSON and as text",
   ["nbdinfo"],
   () =>
     withCluster({
       resources: [`{ kind = "process", name = "app", command = ["sleep", "infinity"] }`],
     }, async (cluster) => {
-      // Breaks when the parts do not find together, or a key of the status document is renamed.
+      // Breaks when the components do not work together, or a key of the status document is
+      // renamed.
       await cluster.start();
       const { alpha, beta, witness, network } = cluster;
 
@@ -84,14 +85,15 @@ e2eTest(
 );
 
 e2eTest(
-  "an agent that systemd does not hear goes on, and its services know nothing of systemd",
+  "an agent keeps running if it cannot notify systemd, and hides systemd's variables from services",
   [],
   async () => {
     const names = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "LISTEN_FDS"];
     const app =
       `{ kind = "process", name = "app", command = ["sh", "-c", "env; echo all; exec sleep 7654321"] }`;
     await withCluster({ resources: [app] }, async (cluster) => {
-      // Agents inherit this from here, as from systemd. Nobody serves the socket.
+      // The agents inherit these variables as they would from systemd, but nothing listens on the
+      // socket.
       Deno.env.set("NOTIFY_SOCKET", `${cluster.network.directory}/notify`);
       Deno.env.set("WATCHDOG_USEC", "30000000");
       Deno.env.set("LISTEN_FDS", "1");
@@ -113,11 +115,12 @@ e2eTest(
 );
 
 e2eTest(
-  "a server boots with its replication cable dead and its peer gone: it serves",
+  "a server serves after booting with its replication cable unplugged and its peer down",
   [],
   () =>
     withCluster({ cluster: [`initdead = "4s"`] }, async (cluster) => {
-      // Breaks when a disk with every write is not used, since an interface without a carrier has no address.
+      // Breaks when an up-to-date replica is not used because its replication address is missing
+      // without a carrier.
       const { alpha, beta, network } = cluster;
       await cluster.start();
       await Promise.all([alpha.powerCut(), beta.powerCut()]);

@@ -1,4 +1,4 @@
-/** What load balancers and browsers on other machines are told, before, during and after a takeover. */
+/** Tests the responses to load balancers and browsers before, during and after a failover. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { e2eTest, must, type Network } from "./network.ts";
@@ -12,7 +12,7 @@ const answer = await fetch(Deno.args[0], { signal: AbortSignal.timeout(2000) }).
 console.log(answer.trim());
 `;
 
-/** What `host` is told: code and text. */
+/** Requests a URL from `host`, and returns the status code and the body. */
 async function ask(network: Network, host: string, url: string): Promise<string> {
   const command = [Deno.execPath(), "eval", "--quiet", ASK, url];
   return (await must(network.on(host, command))).trim();

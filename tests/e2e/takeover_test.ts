@@ -1,4 +1,7 @@
-/** The active node is lost, or leaves: the other goes on with every acknowledged write. */
+/**
+ * Tests that the other node continues with every acknowledged write when the active node fails or
+ * shuts down.
+ */
 import assert from "node:assert/strict";
 import { ArpWatch } from "./arp_watch.ts";
 import { withCluster } from "./cluster.ts";
@@ -6,8 +9,8 @@ import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
-  "power cut of the active node: the other has every acknowledged write and the address; " +
-    "the returned one gets only what changed",
+  "after a power cut, the other node has the address and every acknowledged write, " +
+    "and only changed blocks are resynced",
   ["arping", "tcpdump"],
   () =>
     withCluster({}, async (cluster) => {
@@ -79,7 +82,8 @@ e2eTest(
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a planned stop is treated as a loss: a wait for deadtime, or a resync for nothing.
+      // Breaks when a planned stop is treated as a failure, with a wait for deadtime or an
+      // unnecessary resync.
       const { alpha, beta } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
@@ -99,7 +103,7 @@ e2eTest(
       await ledger.verify(survivor);
       await survivor.disconnect();
 
-      // It left in order: nothing was written since, so nothing has to be copied.
+      // Alpha stopped cleanly and nothing has been written since, so no resync is needed.
       const before = beta.journal().length;
       alpha.start();
       await cluster.waitInSync(beta);

@@ -1,10 +1,10 @@
-/** What an operator does with the replicas of a running cluster. */
+/** Tests the `volume` commands on a running cluster. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { e2eTest } from "./network.ts";
 
 e2eTest(
-  "verify finds and repairs, disconnect and connect hold, discard is refused without a split",
+  "verify repairs a difference, disconnect and connect work, and discard requires a split brain",
   [],
   () =>
     withCluster({}, async (cluster) => {
@@ -19,7 +19,7 @@ e2eTest(
       } finally {
         await client.close();
       }
-      // One bit of the replica, behind its back.
+      // Flip one bit directly in the replica's backing file.
       const file = Deno.openSync(beta.disk, { read: true, write: true });
       const byte = new Uint8Array(1);
       file.seekSync(5000, Deno.SeekMode.Start);

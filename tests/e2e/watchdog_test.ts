@@ -5,8 +5,8 @@ import { SCRIPT, services, withScript } from "./daemon.ts";
 import { e2eTest, must } from "./network.ts";
 
 /**
- * The watchdog of alpha: it reads a pipe, as a device counts signs of life, and ends the machine for a death
- * without a word (the pipe ends, and its last letter is not V), or when it is asked to (R).
+ * A fake watchdog for alpha that reads from a pipe. It kills the host's processes if the pipe is
+ * closed without the magic character V, or if it receives R, which requests a reset.
  */
 const WATCHER = `
 letter=V
@@ -16,11 +16,16 @@ done
 echo "$letter" >"$1.fired"
 for pid in $(ip netns pids "$2"); do kill -9 "$pid"; done`;
 
-/** While `stuck` is in the agent's runtime directory, this withstands every way to stop it. */
+/**
+ * A resource that cannot be stopped while the file `stuck` exists in the agent's runtime directory.
+ */
 const STUCK = `{ kind = "command", name = "stuck", start = ["true"], ` +
   `stop = ["sh", "-c", '[ ! -e "$BASCULE_RUNTIME_DIR/stuck" ]'] }`;
 
-/** Tests with this watchdog, a service that outlives its agent and one that may not stop. */
+/**
+ * Runs a test with the fake watchdog, a service that outlives its agent, and a resource that can
+ * get stuck.
+ */
 async function withWatchdog(
   group: readonly string[],
   test: (cluster: Cluster, said: (what: "fired" | "last") => string) => Promise<void>,
@@ -54,19 +59,19 @@ async function withWatchdog(
 }
 
 e2eTest(
-  "an agent is killed and stays dead: its watchdog ends what it left, and the service runs once",
+  "the watchdog resets the machine of a dead agent, and the service runs on only one node",
   [],
   () =>
     withWatchdog([], async (cluster, said) => {
-      // Breaks when what outlives its agent runs on beside the new owner's.
+      // Breaks when a service outlives its agent and runs beside its copy on the new active node.
       const { alpha, beta } = cluster;
       await cluster.start();
       await cluster.until("only alpha's is armed", async () => {
         const states = [alpha, beta].map(async (node) => (await node.status())?.watchdog?.state);
         return (await Promise.all(states)).join() === "armed,off";
       });
-      // Both write to one pipe: it is alpha's sign of life that must come last.
-      await cluster.until("alpha speaks alone", () => said("last") === ".");
+      // Both nodes write to the same pipe, so wait until alpha has fed it last.
+      await cluster.until("only alpha feeds the watchdog", () => said("last") === ".");
       assert.equal(said("fired"), "");
       await alpha.kill();
       await cluster.waitForOwner(beta);
@@ -81,7 +86,7 @@ e2eTest(
   [],
   () =>
     withWatchdog([], async (cluster, said) => {
-      // Breaks when a first try, or an upgrade, resets a machine that runs nothing.
+      // Breaks when a trial start or an upgrade resets a machine that runs nothing.
       const { alpha } = cluster;
       await cluster.createVolumes();
       alpha.start();
@@ -92,7 +97,7 @@ e2eTest(
 );
 
 e2eTest(
-  "a group cannot be stopped: the machine is reset, says so before, and the other takes over",
+  "a node that cannot stop its group announces a self-fence and resets, and the other takes over",
   [],
   () =>
     withWatchdog(['on_stop_failure = "self-fence"'], async (cluster, said) => {
@@ -114,7 +119,7 @@ e2eTest(
 );
 
 e2eTest(
-  "an agent that leaves something running ends at once, as its watchdog counts",
+  "an agent that leaves its watchdog armed exits without waiting for alerts",
   [],
   () =>
     withWatchdog([], async (cluster, said) => {
@@ -130,13 +135,13 @@ e2eTest(
       await alpha.stop();
       const left = alpha.journal().find(({ rule }) => rule === "watchdog-left");
       const took = Date.now() - Date.parse(left?.time ?? "");
-      // One that leaves nothing gives its alerts 5 s.
+      // After a clean stop, the agent would wait 5 s for its alerts.
       assert.ok(took < 4900, `${took} ms`);
     }),
 );
 
 e2eTest(
-  "a program that is nowhere installed resets no machine",
+  "a resource whose program is not installed causes no self-fence",
   [],
   () =>
     withWatchdog(['on_stop_failure = "self-fence"'], async (cluster, said) => {
@@ -149,14 +154,14 @@ e2eTest(
       await cluster.createVolumes();
       for (const node of cluster.nodes) node.start();
       const over = /^(released|self-fence)$/;
-      await cluster.until("it is over at alpha", () =>
+      await cluster.until("alpha has released the group or fenced itself", () =>
         alpha.journal().some(({ rule }) => over.test(rule)));
       assert.equal(said("fired"), "");
     }),
 );
 
 e2eTest(
-  "machines without the watchdog that they need run no group, and say so",
+  "nodes without their required watchdog run no group, and report why",
   [],
   () =>
     withScript(SCRIPT, async (cluster) => {

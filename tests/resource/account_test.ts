@@ -10,7 +10,7 @@ withDirectory(
   async (dir) => {
     await installLauncher(dir);
     await Deno.chmod(dir, 0o777);
-    // In place of a change to this machine's /etc/group.
+    // A fake `id` avoids changing this machine's /etc/group.
     await Deno.writeTextFile(`${dir}/id`, "#!/bin/sh\necho 65534 4242\n", { mode: 0o755 });
     const path = Deno.env.get("PATH")!;
     Deno.env.set("PATH", `${dir}:${path}`);
@@ -38,12 +38,15 @@ withDirectory(
   { needsRoot: true, needs: ["cc"] },
 );
 
-withDirectory("what a stop command leaves gets the stop signal", async (dir, ends) => {
-  const start = sh("trap '' TERM; setsid sh -c 'echo $$ >pid; sleep 60; :' >/dev/null 2>&1 &");
-  const config = { ...BASE, start, stop: sh("true"), directory: dir, stopSignal: 10 };
-  const kind = new CommandKind(config, testContext({ instance: dir }));
-  await kind.start(never());
-  const pid = ends(await numberIn(`${dir}/pid`));
-  await kind.stop(never(), false);
-  assert.ok(!lives(pid));
-});
+withDirectory(
+  "processes that survive the stop command receive the stop signal",
+  async (dir, ends) => {
+    const start = sh("trap '' TERM; setsid sh -c 'echo $$ >pid; sleep 60; :' >/dev/null 2>&1 &");
+    const config = { ...BASE, start, stop: sh("true"), directory: dir, stopSignal: 10 };
+    const kind = new CommandKind(config, testContext({ instance: dir }));
+    await kind.start(never());
+    const pid = ends(await numberIn(`${dir}/pid`));
+    await kind.stop(never(), false);
+    assert.ok(!lives(pid));
+  },
+);

@@ -1,5 +1,6 @@
 /**
- * Agents and scripts of others that hold an address, each tried in a network namespace of its own.
+ * Runs third-party resource agents and scripts that add an address, each in its own network
+ * namespace.
  *
  * Usage, in such a namespace: agent_namespace.ts NAME
  */
@@ -15,14 +16,14 @@ import { namespacesMissing } from "../os/namespace.ts";
 const COMMON = { ...TIMES, startTimeout: 20_000, stopTimeout: 20_000, monitorInterval: 1_000 };
 
 const RESOURCES: Readonly<Record<string, ResourceConfig>> = {
-  "Heartbeat's own IPaddr2": {
+  "Heartbeat's IPaddr2 script adds and removes its address": {
     kind: "heartbeat",
     id: "heartbeat:IPaddr2::10.9.0.5/24/v0",
     ...COMMON,
     script: "IPaddr2",
     args: ["10.9.0.5/24/v0"],
   },
-  "the OCF agent IPaddr2": {
+  "the resource agent IPaddr2 adds and removes its address": {
     kind: "ocf",
     id: "ocf:address",
     ...COMMON,

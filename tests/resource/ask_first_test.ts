@@ -1,4 +1,7 @@
-/** What comes before a start where the status does not simply say yes or no: matrix_test.ts has those. */
+/**
+ * Tests starts of services whose status is missing or ambiguous. matrix_test.ts covers the clear
+ * cases.
+ */
 import assert from "node:assert/strict";
 import type { CommandResource } from "../../src/config/types.ts";
 import { CommandKind } from "../../src/resource/kinds/command.ts";
@@ -6,7 +9,7 @@ import { LsbKind } from "../../src/resource/kinds/lsb.ts";
 import { stopStrays } from "../../src/resource/sweep.ts";
 import { lives, never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 
-/** The resource in a new run of the agent. */
+/** Creates the resource as a restarted agent would. */
 function run(dir: string, change: Partial<CommandResource> = {}, context = {}): CommandKind {
   const [start, stop] = [sh("echo start >>calls"), sh("echo stop >>calls")];
   const config = {
@@ -23,7 +26,7 @@ function run(dir: string, change: Partial<CommandResource> = {}, context = {}): 
 const calls = (dir: string) => Deno.readTextFileSync(`${dir}/calls`).trim().split("\n");
 
 withDirectory(
-  "without a status, what any run has started is not started before its stop",
+  "a service without a status command is not started twice, even across agent restarts",
   async (dir) => {
     const first = run(dir);
     for (let twice = 0; twice < 2; twice++) await first.start(never());
@@ -35,7 +38,7 @@ withDirectory(
 );
 
 withDirectory(
-  "a start that an earlier run did not see to its end is ended first",
+  "an unfinished start of a previous agent process is killed before the next start",
   async (dir, ends) => {
     const cut = assert.rejects(
       run(dir, { start: sh("echo $$ >pid; exec sleep 60"), environment: { BASCULE_INSTANCE: dir } })
@@ -50,18 +53,21 @@ withDirectory(
   },
 );
 
-withDirectory("what is not well is stopped first, and not started if that fails", async (dir) => {
-  await run(dir, { status: sh("exit 4") }).start(never());
-  await assert.rejects(
-    run(dir, { status: sh("exit 4"), stop: sh("exit 9") }).start(never()),
-    /code 9/,
-  );
-  assert.deepEqual(calls(dir), ["stop", "start"]);
-});
-
-// Breaks when a status that only looks for trouble keeps a service from ever being started.
 withDirectory(
-  "a status that always says yes prevents no start",
+  "a failed service is stopped before its start, and is not started if the stop fails",
+  async (dir) => {
+    await run(dir, { status: sh("exit 4") }).start(never());
+    await assert.rejects(
+      run(dir, { status: sh("exit 4"), stop: sh("exit 9") }).start(never()),
+      /code 9/,
+    );
+    assert.deepEqual(calls(dir), ["stop", "start"]);
+  },
+);
+
+// Breaks when a status command that only checks for errors keeps a service from ever being started.
+withDirectory(
+  "a status command that always succeeds does not prevent the start",
   async (dir) => {
     const kind = run(dir, { status: sh("true") });
     for (let twice = 0; twice < 2; twice++) await kind.start(never());

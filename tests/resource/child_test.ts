@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { letOutlive } from "../../src/resource/process/child.ts";
 
-/** The runtime's own does so on a busy machine only, once in some dozen times. */
+/** A fake child whose `unref` throws. A real one does that only occasionally, on a busy machine. */
 function childThatThrows(error: Error): Deno.ChildProcess {
   const unref = () => {
     throw error;
@@ -10,7 +10,7 @@ function childThatThrows(error: Error): Deno.ChildProcess {
 }
 
 // Breaks when a start script that ends at once counts as failed.
-Deno.test("a child may have ended by the time that it is to outlive the agent", () => {
+Deno.test("letOutlive tolerates a child that has already exited", () => {
   letOutlive(childThatThrows(new Deno.errors.BadResource()));
   assert.throws(() => letOutlive(childThatThrows(new TypeError())), TypeError);
 });

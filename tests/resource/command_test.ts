@@ -26,7 +26,10 @@ function config(change: Partial<CommandResource>): CommandResource {
   };
 }
 
-/** What a script says is waited for a moment only once it has ended: it ends when a test has heard all. */
+/**
+ * Keeps a script running until the test has read its output, because output is awaited only briefly
+ * after an exit.
+ */
 function untilHeard(dir: string): string {
   return `while [ ! -e ${dir}/heard ]; do sleep 0.02; done`;
 }
@@ -55,7 +58,7 @@ withDirectory("start, status and stop run the commands that are given", async (d
 });
 
 withDirectory(
-  "the journal gets the beginning of what a start says, and nothing of a status",
+  "the event log gets the first output lines of a start, and no output of a status",
   async (dir) => {
     const context = testContext();
     const kind = new CommandKind(
@@ -66,7 +69,7 @@ withDirectory(
       context,
     );
     const start = kind.start(never());
-    await eventually("all of it", () => context.lines.length >= 1000);
+    await eventually("all output has arrived", () => context.lines.length >= 1000);
     await Deno.writeTextFile(`${dir}/heard`, "");
     await start;
     await kind.monitor(never());
@@ -78,7 +81,7 @@ withDirectory(
   },
 );
 
-Deno.test("what a script says cannot steer the terminal on which it is shown", async () => {
+Deno.test("terminal control sequences are removed from a script's output", async () => {
   const context = testContext();
   const said = String
     .raw`printf '\033[60G[\033[0;32m  OK  \033[0m]\r\n\033]0;title\007a\tb\000c\033[2J'; exit 1`;
@@ -87,7 +90,7 @@ Deno.test("what a script says cannot steer the terminal on which it is shown", a
   assert.deepEqual(context.lines, ["info command:web: [  OK  ]", "info command:web: a\tb c"]);
 });
 
-withDirectory("a script that floods its output keeps nothing else waiting", async (dir) => {
+withDirectory("a flood of script output does not block the event loop", async (dir) => {
   // Breaks when heartbeats are late because a service writes much.
   let [lines, inTurn, most] = [0, 0, 0];
   const turns = setInterval(() => inTurn = 0);
@@ -97,14 +100,14 @@ withDirectory("a script that floods its output keeps nothing else waiting", asyn
   };
   const command = sh(`yes | head -n 20000; ${untilHeard(dir)}`);
   const run = runCommand({ command, environment: {}, onLine }, never());
-  await eventually("all of it", () => lines === 20_000);
+  await eventually("all output has arrived", () => lines === 20_000);
   await Deno.writeTextFile(`${dir}/heard`, "");
   await run;
   clearInterval(turns);
   assert.ok(most < 1000, `${most} lines at once`);
 });
 
-Deno.test("exit codes of status: 0 running, 3 and 7 not running, the rest failed", async () => {
+Deno.test("a status command's exit code 0 means running, 3 and 7 mean stopped, and others mean failed", async () => {
   for (
     const [code, state] of [
       [0, "running"],
@@ -128,12 +131,12 @@ Deno.test("exit codes of status: 0 running, 3 and 7 not running, the rest failed
   assert.match(health.reason ?? "", /was terminated by SIGKILL/);
 });
 
-Deno.test("without a status command it is taken to run", async () => {
+Deno.test("a service without a status command is assumed to be running", async () => {
   const kind = new CommandKind(config({}), testContext());
   assert.deepEqual(await kind.monitor(never()), { state: "running" });
 });
 
-Deno.test("a start that fails says its code and its last words", async () => {
+Deno.test("the error of a failed start includes its exit code and last output", async () => {
   const kind = new CommandKind(
     config({ start: sh("echo trying; echo disk full >&2; sleep 0.05; exit 5") }),
     testContext(),
@@ -142,7 +145,7 @@ Deno.test("a start that fails says its code and its last words", async () => {
 });
 
 withDirectory(
-  "a hanging script dies with its whole process group, and it is said after how long",
+  "a hung script is killed with its process group, and the error states how long it ran",
   async (dir, ends) => {
     const kind = new CommandKind(
       config({
@@ -170,7 +173,7 @@ withDirectory(
 );
 
 withDirectory(
-  "a daemon that a start leaves running lives on, and its output with it",
+  "a daemon outlives its start command, and its output is still logged",
   async (dir, ends) => {
     const context = testContext();
     const kind = new CommandKind(
@@ -195,21 +198,27 @@ withDirectory(
   },
 );
 
-withDirectory("a failing stop counts as done only when status says so", async (dir) => {
-  const status = sh(`test -e ${dir}/up || exit 7`);
-  const stop = sh("echo not found; exit 1");
-  const context = testContext();
-  const kind = new CommandKind(config({ stop, status }), context);
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  assert.match(context.lines.at(-1) ?? "", /exited with code 1: not found, but its status/);
-  await Deno.writeTextFile(`${dir}/up`, "");
-  await assert.rejects(kind.stop(never(), false), /exited with code 1/);
-  await assert.rejects(new CommandKind(config({ stop }), testContext()).stop(never(), false));
-});
+withDirectory(
+  "a failed stop command counts as successful only if the status reports stopped",
+  async (dir) => {
+    const status = sh(`test -e ${dir}/up || exit 7`);
+    const stop = sh("echo not found; exit 1");
+    const context = testContext();
+    const kind = new CommandKind(config({ stop, status }), context);
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    assert.match(context.lines.at(-1) ?? "", /exited with code 1: not found, but its status/);
+    await Deno.writeTextFile(`${dir}/up`, "");
+    await assert.rejects(kind.stop(never(), false), /exited with code 1/);
+    await assert.rejects(new CommandKind(config({ stop }), testContext()).stop(never(), false));
+  },
+);
 
-/** Leaves a daemon, whose pid file outlives it, and says so by the codes of LSB. */
+/**
+ * Commands for a daemon that leaves its pid file when it dies. The status then exits with the LSB
+ * code for "dead".
+ */
 function daemon(dir: string, start: string): Partial<CommandResource> {
-  // A dead process counts as dead before somebody collects it.
+  // A zombie counts as dead.
   const runs =
     `test ! -e ${dir}/blind && grep -qs "^State:.[RSD]" "/proc/$(cat ${dir}/pid)/status" || exit 1`;
   return {
@@ -219,8 +228,8 @@ function daemon(dir: string, start: string): Partial<CommandResource> {
   };
 }
 
-withDirectory("a stop that finds a dead service with its pid file is done", async (dir, ends) => {
-  // Breaks when a service that crashed may not be started again before somebody says so.
+withDirectory("stopping a dead service that left its pid file succeeds", async (dir, ends) => {
+  // Breaks when a crashed service cannot be restarted without an administrator.
   const context = testContext({ instance: dir });
   const own = daemon(dir, `sh -c 'echo $$ >${dir}/pid; exec sleep 300'`);
   for (const forced of [false, true]) {
@@ -231,47 +240,54 @@ withDirectory("a stop that finds a dead service with its pid file is done", asyn
     assert.deepEqual(await kind.monitor(never()), { state: "running" });
     await stopBlindly(kind, dir);
     Deno.kill(pid, "SIGKILL");
-    await eventually("its end", () => !lives(pid));
+    await eventually("it has stopped", () => !lives(pid));
     assert.equal((await kind.monitor(never())).state, "failed", "it is to be started again");
     assert.deepEqual(await kind.stop(never(), forced), { clean: true });
     assert.match(context.lines.at(-1) ?? "", /^warning .* but its status command reports .* dead$/);
   }
 });
 
-withDirectory("a service is not taken for dead while it may run", async (dir, ends) => {
-  // Breaks when a second copy starts elsewhere, as a status that cannot find out exits with 1, too.
-  const context = testContext({ instance: dir });
-  const blind = { stop: sh("exit 1"), status: sh("exit 1") };
-  const elsewhere = new CommandKind(config(blind), context);
-  await elsewhere.start(never());
-  await assert.rejects(elsewhere.stop(never(), false), /exited with code 1/);
-  await assert.rejects(elsewhere.stop(never(), true), /exited with code 1/);
+withDirectory(
+  "a service is not considered dead while it may still be running",
+  async (dir, ends) => {
+    // Breaks when another node starts a second copy because an inconclusive status also exits with 1.
+    const context = testContext({ instance: dir });
+    const blind = { stop: sh("exit 1"), status: sh("exit 1") };
+    const elsewhere = new CommandKind(config(blind), context);
+    await elsewhere.start(never());
+    await assert.rejects(elsewhere.stop(never(), false), /exited with code 1/);
+    await assert.rejects(elsewhere.stop(never(), true), /exited with code 1/);
 
-  // What runs under `su -` has lost the mark, and its marked parent has ended.
-  const far =
-    `sh -c 'env -i sh -c "echo \\$\\$ >${dir}/pid; exec sleep 300" & echo $$ >${dir}/su; wait'`;
-  const kind = new CommandKind(config({ ...daemon(dir, far), ...blind }), context);
-  await kind.start(never());
-  const pids = [ends(await numberIn(`${dir}/su`)), ends(await numberIn(`${dir}/pid`))] as const;
-  await assert.rejects(kind.stop(never(), false), /exited with code 1/);
-  Deno.kill(pids[0], "SIGKILL");
-  await eventually("its end", () => !lives(pids[0]));
-  await assert.rejects(kind.stop(never(), false), /exited with code 1/);
-  Deno.kill(pids[1], "SIGKILL");
-  await eventually("its end", () => !lives(pids[1]));
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-});
+    // A process under `su -` has no marker variables, and must be remembered after its marked parent
+    // exits.
+    const far =
+      `sh -c 'env -i sh -c "echo \\$\\$ >${dir}/pid; exec sleep 300" & echo $$ >${dir}/su; wait'`;
+    const kind = new CommandKind(config({ ...daemon(dir, far), ...blind }), context);
+    await kind.start(never());
+    const pids = [ends(await numberIn(`${dir}/su`)), ends(await numberIn(`${dir}/pid`))] as const;
+    await assert.rejects(kind.stop(never(), false), /exited with code 1/);
+    Deno.kill(pids[0], "SIGKILL");
+    await eventually("it has stopped", () => !lives(pids[0]));
+    await assert.rejects(kind.stop(never(), false), /exited with code 1/);
+    Deno.kill(pids[1], "SIGKILL");
+    await eventually("it has stopped", () => !lives(pids[1]));
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+  },
+);
 
-withDirectory("a forced stop does not repeat what is done already", async (dir) => {
-  const kind = new CommandKind(
-    config({ stop: sh(`echo x >> ${dir}/stops`), status: sh("exit 3") }),
-    testContext(),
-  );
-  assert.deepEqual(await kind.stop(never(), true), { clean: true });
-  await assert.rejects(Deno.stat(`${dir}/stops`), Deno.errors.NotFound);
-});
+withDirectory(
+  "a forced stop skips the stop command if the service has already stopped",
+  async (dir) => {
+    const kind = new CommandKind(
+      config({ stop: sh(`echo x >> ${dir}/stops`), status: sh("exit 3") }),
+      testContext(),
+    );
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    await assert.rejects(Deno.stat(`${dir}/stops`), Deno.errors.NotFound);
+  },
+);
 
-Deno.test("a command that is not there has nothing to stop, unless it was there to start", async () => {
+Deno.test("a missing stop command is an error only if the service was started", async () => {
   // Breaks when a mistyped path counts as a service that cannot be stopped.
   const gone = ["/nowhere"];
   const mistyped = new CommandKind(config({ start: gone, stop: gone }), testContext());
@@ -282,19 +298,22 @@ Deno.test("a command that is not there has nothing to stop, unless it was there 
   await assert.rejects(lost.stop(never(), false), /no such program/);
 });
 
-withDirectory("a forced stop KILLs also what runs under `su -`", async (dir, ends) => {
-  // Breaks when a service with an environment of its own runs on beside the one that another node starts.
-  const start = sh(`(env -i sh -c 'echo $$ >${dir}/pid; sleep 300'; true) >/dev/null 2>&1 &`);
-  const context = testContext({ instance: dir });
-  const kind = new CommandKind(config({ start, stop: sh("exit 1") }), context);
-  await kind.start(never());
-  const pid = ends(await numberIn(`${dir}/pid`));
-  await assert.rejects(kind.stop(never(), false));
-  assert.deepEqual(await kind.stop(never(), true), { clean: true });
-  assert.equal(lives(pid), false);
-});
+withDirectory(
+  "a forced stop also kills processes with a cleared environment, as under `su -`",
+  async (dir, ends) => {
+    // Breaks when a service with an environment of its own runs on beside the one that another node starts.
+    const start = sh(`(env -i sh -c 'echo $$ >${dir}/pid; sleep 300'; true) >/dev/null 2>&1 &`);
+    const context = testContext({ instance: dir });
+    const kind = new CommandKind(config({ start, stop: sh("exit 1") }), context);
+    await kind.start(never());
+    const pid = ends(await numberIn(`${dir}/pid`));
+    await assert.rejects(kind.stop(never(), false));
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    assert.equal(lives(pid), false);
+  },
+);
 
-Deno.test("nothing is run under a signal that was aborted before", async () => {
+Deno.test("a command is not run if its signal is already aborted", async () => {
   const kind = new CommandKind(config({}), testContext());
   await assert.rejects(kind.start(AbortSignal.abort("too late")), /was not run: too late/);
 });

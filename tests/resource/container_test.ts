@@ -19,7 +19,10 @@ import { GuardedGroup, installLauncher } from "./guarded_group.ts";
 
 const ID = "0123456789abcdef";
 
-/** An engine with these cases; `is STATUS PID RESTART HEALTH` answers an inspection. */
+/**
+ * Writes a fake engine with these shell `case` branches. In them, `is STATUS PID RESTART HEALTH`
+ * answers an inspection.
+ */
 function engine(dir: string, cases: string): ContainerResource {
   const text = `#!/bin/sh\ncd ${dir}\nis() { echo "${ID} $1 $2 0 restart=$3 health=$4"; }\n` +
     `[ $1 = container ] || echo "$*" >>calls\ncase $1 in ${cases} esac\n`;
@@ -27,14 +30,17 @@ function engine(dir: string, cases: string): ContainerResource {
   return { kind: "container", id: "container:web", ...TIMES, name: "web", engine: `${dir}/engine` };
 }
 
-/** A process that no script of the group has started, below one with this argument. */
+/**
+ * Starts a fake container process outside the group, whose parent has `argument` in its command
+ * line.
+ */
 function shim(dir: string, argument: string): Deno.ChildProcess {
   const args = ["-c", `sleep 60 & echo $! >${dir}/pid; wait`, argument];
   return new Deno.Command("sh", { args, stdout: "null", stderr: "null" }).spawn();
 }
 
 withDirectory(
-  "a container has started when it is healthy, and gets time for its stop",
+  "a container's start waits until it is healthy, and its stop passes a timeout to the engine",
   async (dir) => {
     const config = engine(
       dir,
@@ -87,7 +93,7 @@ withDirectory("the health of a container is read from Podman 3", async (dir) => 
 });
 
 withDirectory(
-  "what keeps a container from running is told, waited for, and blocks no stop",
+  "an unusable container or engine is reported as a missing prerequisite, and does not block a stop",
   async (dir) => {
     for (
       const [answer, why] of [
@@ -111,7 +117,7 @@ withDirectory(
 
 // Breaks when the pid of an engine on another machine is taken for one of this machine.
 withDirectory(
-  "without its engine a container gets KILL, and a stranger does not",
+  "if the engine fails, a forced stop kills the container's process but never an unrelated one",
   async (dir, ends) => {
     for (const isOurs of [true, false]) {
       await using _parent = shim(dir, isOurs ? ID : "another");
@@ -126,9 +132,9 @@ withDirectory(
   },
 );
 
-// Breaks when a container whose conmon was killed passes for running, or blocks its group.
+// Breaks when a container whose conmon was killed counts as running, or blocks its group.
 withDirectory(
-  "a container has ended with its first process, whatever is said",
+  "a container is dead once its init process has exited, whatever the engine reports",
   async (dir, ends) => {
     const parent = shim(dir, ID);
     const pid = ends(await numberIn(`${dir}/pid`));
@@ -143,15 +149,18 @@ withDirectory(
   },
 );
 
-withDirectory("what an engine leaves running is not taken for the group's own", async (dir) => {
-  const config = engine(dir, "start) env >up ;; *) [ -e up ] && is running 0 || is created 0 ;;");
-  const kind = new ContainerKind(config, { ...testContext(), instance: dir });
-  await kind.start(never());
-  await kind.stop(never(), false).catch(() => {});
-  const environment = Deno.readTextFileSync(`${dir}/up`);
-  assert.match(environment, /^INVOCATION_ID=$/m);
-  assert.doesNotMatch(environment, /BASCULE_INSTANCE/);
-});
+withDirectory(
+  "the engine's helper processes do not inherit the group's marker variables",
+  async (dir) => {
+    const config = engine(dir, "start) env >up ;; *) [ -e up ] && is running 0 || is created 0 ;;");
+    const kind = new ContainerKind(config, { ...testContext(), instance: dir });
+    await kind.start(never());
+    await kind.stop(never(), false).catch(() => {});
+    const environment = Deno.readTextFileSync(`${dir}/up`);
+    assert.match(environment, /^INVOCATION_ID=$/m);
+    assert.doesNotMatch(environment, /BASCULE_INSTANCE/);
+  },
+);
 
 withDirectory("the guard freezes and ends a container that a daemon runs", async (dir, ends) => {
   await installLauncher(dir);
@@ -169,7 +178,7 @@ withDirectory("the guard freezes and ends a container that a daemon runs", async
     () => Deno.readTextFileSync(`/proc/${pid}/stat`).includes(") T "),
   );
   group.guard.stopping(true);
-  await eventually("its end", () => !lives(pid));
+  await eventually("it has stopped", () => !lives(pid));
   await group.stop(true);
   group.runner.close();
   await group.guard.gone();

@@ -1,4 +1,7 @@
-/** A run of an agent that starts one service and ends as it is told: `DIRECTORY process|script kill|throw|exec`. */
+/**
+ * A fake agent that starts one service and then ends in the requested way. Its arguments are
+ * `DIRECTORY process|script kill|throw|exec`.
+ */
 
 import { replaceProcess } from "../../src/os/process/exec.ts";
 import { childrenOf } from "../../src/os/process/process.ts";
@@ -13,7 +16,9 @@ import { eventually, never, numberIn, sh, testContext, TIMES } from "./fixtures.
 /** The id of the service. */
 export const ID = "process:web";
 
-/** Prints the file `say` whenever there is one, and exits when there is `end`. */
+/**
+ * A service that prints the file `say` whenever it appears, and exits when the file `end` exists.
+ */
 function service(dir: string): string {
   return `cd ${dir}; trap 'echo bye; exit 0' TERM; echo $$ >>pids; for i in $(seq 3000); do ` +
     'if [ -e say ]; then echo "$(cat say)"; echo aside >&2; rm say; fi; ' +
@@ -34,7 +39,7 @@ function guardIn(dir: string): ResourceGuard {
   } as unknown as ResourceGuard;
 }
 
-/** The service as a new run sees it. */
+/** Creates the resource as a restarted agent would. */
 export function newRun(dir: string) {
   const context = testContext({ instance: dir, runtimeDir: dir, guard: guardIn(dir) });
   const command = sh(service(dir));

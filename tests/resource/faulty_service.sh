@@ -1,5 +1,5 @@
 #!/bin/sh
-# A service with the fault that the file `fault` beside it names. It is a program for the foreground (run), an
+# A service that shows the fault named in the adjacent file `fault`. It acts as a foreground program (run), an
 # init script, a script of Heartbeat, an OCF agent, and a stand-in for the command line of a container engine.
 # All processes of the service work in the directory `alive`.
 dir=${0%/*} id=0123456789abcdef
@@ -35,7 +35,7 @@ serve() {
   wait
 }
 
-# 0: it runs, 3: it does not, 4: it is not well. Faults begin when the file `armed` is there.
+# The status is 0 (running), 3 (stopped) or 4 (failed). Faults begin once the file `armed` exists.
 status() {
   lives || return 3
   [ -e "$dir/armed" ] || return 0
@@ -51,7 +51,7 @@ run) begin && serve ;;
 serve) serve ;;
 start)
   begin
-  # With a name it is a container, whose processes end with the first one.
+  # A name argument selects a container, whose processes all end when its init process exits.
   setsid ${2:+unshare --pid --fork} "$0" serve $id &
   until lives; do sleep 0.02; done
   ;;

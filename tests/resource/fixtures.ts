@@ -1,4 +1,4 @@
-/** Contexts, scripts and looks at processes for the tests of resources. */
+/** Contexts, scripts and process helpers for the tests of resources. */
 
 import assert from "node:assert/strict";
 import type { ResourceContext, ResourceKind } from "../../src/resource/kind.ts";
@@ -6,11 +6,11 @@ import { leaveOutlets } from "../../src/resource/process/output/outlet.ts";
 import { testUnless, whyNot } from "../needs.ts";
 import { until } from "../wait.ts";
 
-/** A context that writes down what it is told. */
+/** A resource context that records log lines and reported exits. */
 export interface TestContext extends Omit<ResourceContext, "guard"> {
   readonly lines: string[];
   readonly deaths: string[];
-  /** Resolves with the reason of the next death. */
+  /** Resolves to the reason of the first exit that the resource reports. */
   death(): Promise<string>;
 }
 
@@ -39,7 +39,7 @@ export function testContext(change: Partial<ResourceContext> = {}): TestContext 
   };
 }
 
-/** Durations of a resource, short. */
+/** Short timeouts for a resource under test. */
 export const TIMES = {
   startTimeout: 5_000,
   stopTimeout: 5_000,
@@ -54,14 +54,14 @@ export function never(): AbortSignal {
   return new AbortController().signal;
 }
 
-/** A signal that the test aborts; it leaves no timer behind. */
+/** A signal that is aborted after a delay. `clear` cancels its timer. */
 export function abortAfter(milliseconds: number): { signal: AbortSignal; clear: () => void } {
   const controller = new AbortController();
-  const timer = setTimeout(() => controller.abort("no end in time"), milliseconds);
+  const timer = setTimeout(() => controller.abort("timed out"), milliseconds);
   return { signal: controller.signal, clear: () => clearTimeout(timer) };
 }
 
-/** Whether a process lives; the dead that nobody collected do not. */
+/** Whether a process is running. A zombie does not count. */
 export function lives(pid: number): boolean {
   try {
     const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
@@ -76,7 +76,7 @@ export function eventually(what: string, condition: () => unknown): Promise<void
   return until(what, condition, { timeout: 15_000 });
 }
 
-/** The whole number in a file, once it is there. */
+/** Waits until a file contains an integer, and returns it. */
 export async function numberIn(path: string): Promise<number> {
   let number = NaN;
   await eventually(`a number in ${path}`, () => {
@@ -90,7 +90,10 @@ export async function numberIn(path: string): Promise<number> {
   return number;
 }
 
-/** A test with a directory of its own, which goes with it, as do the processes it names. */
+/**
+ * Registers a test with a temporary directory. Afterwards, the directory is removed and the
+ * processes passed to `ends` are killed.
+ */
 export function withDirectory(
   name: string,
   body: (dir: string, ends: (pid: number) => number) => Promise<void>,
@@ -108,7 +111,7 @@ export function withDirectory(
     } finally {
       for (const pid of pids) if (lives(pid)) Deno.kill(pid, "SIGKILL");
       leaveOutlets();
-      // What a start has left is noted behind its back, and may be so just now.
+      // Retry, because a resource may still be recording its processes in the background.
       const remove = () => Deno.remove(dir, { recursive: true });
       await remove().catch(remove).catch(remove);
     }
@@ -116,8 +119,9 @@ export function withDirectory(
 }
 
 /**
- * Stops a service whose scripts exit with 1 while there is a file `blind` in its directory: it may run, so that
- * fails. By then it is known what its start has left, which nobody else waits for.
+ * Asserts that a stop fails while the file `blind` makes the service's scripts exit with 1, since
+ * the service may be running. As a side effect, this waits for the background scan of its
+ * processes.
  */
 export async function stopBlindly(kind: ResourceKind, dir: string): Promise<void> {
   await Deno.writeTextFile(`${dir}/blind`, "");
@@ -125,7 +129,7 @@ export async function stopBlindly(kind: ResourceKind, dir: string): Promise<void
   await Deno.remove(`${dir}/blind`);
 }
 
-/** A command line of the shell. */
+/** The command line that runs a shell script. */
 export function sh(script: string): string[] {
   return ["/bin/sh", "-c", script];
 }

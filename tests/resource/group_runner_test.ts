@@ -10,7 +10,7 @@ import { standStill } from "../os/stand_still.ts";
 
 interface Stage {
   readonly runner: GroupRunner;
-  /** What the agent was told, and what the volume was asked, in order. */
+  /** The callbacks to the agent and the calls to the volume, in order. */
   readonly told: string[];
   readonly notes: Note[];
 }
@@ -60,7 +60,7 @@ function stage(resources: readonly ResourceConfig[], volume: Partial<VolumeContr
 
 const VOLUME: ResourceConfig = { kind: "volume", id: "volume:data", ...TIMES, volume: "data" };
 
-/** A command whose start and stop say what they do. */
+/** A command resource that prints "up" when it starts and "down" when it stops. */
 function speaker(name: string, change: { start?: string; stop?: string } = {}): ResourceConfig {
   return {
     kind: "command",
@@ -108,7 +108,7 @@ withDirectory("a start that hangs is killed and reported; the stop cleans up", a
   runner.close();
 });
 
-withDirectory("what a start lacked is watched for, and its coming told once", async (dir) => {
+withDirectory("a missing prerequisite is polled, and reported when it appears", async (dir) => {
   const [path, device] = [`${dir}/srv`, `${dir}/disk`];
   const mount: ResourceConfig = { kind: "mount", id: `mount:${path}`, ...TIMES, path, device };
   // A bind mount, because any user can create its source, but not a block device.
@@ -125,7 +125,7 @@ withDirectory("what a start lacked is watched for, and its coming told once", as
   await sleep(1_200);
   assert.ok(!told.includes("mended"), "the source is not there yet");
   await Deno.mkdir(device);
-  await eventually("the word that all is there", () => told.at(-1) === "mended");
+  await eventually("the prerequisite is reported as present", () => told.at(-1) === "mended");
   runner.close();
 });
 
@@ -145,10 +145,17 @@ withDirectory("a missing prerequisite of a replaced resource is no longer awaite
   );
 });
 
-withDirectory("a user that the name service does not know yet is waited for", async () => {
+withDirectory("an unknown user counts as a missing prerequisite", async () => {
   const user = "nobody-of-this-name";
   const { runner, told } = stage([
-    { kind: "process", id: "process:web", ...TIMES, environment: {}, command: sh("exit 1"), user },
+    {
+      kind: "process",
+      id: "process:web",
+      ...TIMES,
+      environment: {},
+      command: sh("exit 1"),
+      user,
+    },
   ]);
   runner.start(record(1));
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
@@ -156,7 +163,7 @@ withDirectory("a user that the name service does not know yet is waited for", as
   runner.close();
 });
 
-withDirectory("a start that fails by itself is watched by nobody", async () => {
+withDirectory("an ordinary start failure does not count as a missing prerequisite", async () => {
   const { runner, told } = stage([speaker("one", { start: "exit 1" })]);
   runner.start(record(1));
   await eventually("the failure", () => told.some((line) => line.startsWith("startFailed 1")));
@@ -167,19 +174,22 @@ withDirectory("a start that fails by itself is watched by nobody", async () => {
 });
 
 withDirectory(
-  "what withstood a stop is stopped later, and only while its group is down",
+  "a failed stop is retried later, but only while the group is stopped",
   async (dir) => {
-    const stop = `test -e ${dir}/mended && echo down`;
+    const stop = `test -e ${dir}/fixed && echo down`;
     const { runner, told } = stage([speaker("deaf", { stop })]);
     runner.start(record(1));
     await eventually("the start", () => told.includes("started 1"));
     runner.retryStop();
     runner.stop({ forced: false, epoch: 1 });
     await eventually("the stop", () => told.includes("stopped 1 unclean"));
-    await Deno.writeTextFile(`${dir}/mended`, "");
+    await Deno.writeTextFile(`${dir}/fixed`, "");
     runner.retryStop();
-    await eventually("its end", () => runner.resources().every(({ state }) => state === "stopped"));
-    // It was answered already.
+    await eventually(
+      "it has stopped",
+      () => runner.resources().every(({ state }) => state === "stopped"),
+    );
+    // The retry does not report `stopped` a second time.
     assert.deepEqual(told, [
       "command:deaf: up",
       "started 1",
@@ -191,7 +201,7 @@ withDirectory(
 );
 
 withDirectory(
-  "a process that will not stop is killed; the volume below is demoted in order",
+  "a process that ignores SIGTERM is killed, and its volume is still demoted cleanly",
   async (dir, ends) => {
     const stubborn: ResourceConfig = {
       kind: "process",
@@ -241,7 +251,7 @@ withDirectory(
   },
 );
 
-withDirectory("a deposed group ends by force, whatever its volume is waiting for", async () => {
+withDirectory("a forced stop completes even while the promotion of a volume hangs", async () => {
   const { runner, told } = stage([VOLUME, speaker("one")], {
     promote: () => new Promise(() => {}),
   });
@@ -295,7 +305,7 @@ withDirectory(
   },
 );
 
-withDirectory("a start during a stop is answered after it, under its own epoch", async () => {
+withDirectory("a start during a stop completes afterwards, and reports its own epoch", async () => {
   const { runner, told } = stage([speaker("one", { stop: "sleep 0.1" })]);
   runner.start(record(1));
   await eventually("the start", () => told.includes("started 1"));
@@ -312,7 +322,7 @@ withDirectory("a start during a stop is answered after it, under its own epoch",
   runner.close();
 });
 
-/** A service of which an earlier run left something that takes its time to stop. */
+/** A service that a previous agent process left running, with the given stop command. */
 function leftover(dir: string, stop: string): ResourceConfig {
   Deno.writeTextFileSync(`${dir}/old`, "");
   return {
@@ -321,8 +331,8 @@ function leftover(dir: string, stop: string): ResourceConfig {
   } as ResourceConfig;
 }
 
-withDirectory("a group starts when what an earlier run left has stopped", async (dir) => {
-  // Breaks when the sweep stops what was started anew meanwhile.
+withDirectory("a group starts only after its leftover resources have stopped", async (dir) => {
+  // Breaks when the cleanup stops a resource that has just been started again.
   const stop = `sleep 0.5; rm ${dir}/old; echo old is down`;
   const { runner, told } = stage([VOLUME, leftover(dir, stop)]);
   const sweep = runner.sweep(dir);
@@ -338,7 +348,7 @@ withDirectory("a group starts when what an earlier run left has stopped", async 
 });
 
 withDirectory(
-  "what runs in maintenance is left alone, though that is heard of late",
+  "leftover resources are not stopped if the agent learns late that maintenance mode is on",
   async (dir) => {
     // Breaks when an agent that starts stops what an operator has started by hand.
     const { runner, told } = stage([leftover(dir, `rm ${dir}/old; echo old is down`)]);
@@ -353,8 +363,8 @@ withDirectory(
   },
 );
 
-withDirectory("a group is not stopped before what an earlier run left is", async (dir) => {
-  // Breaks when others are told that they may start it while it runs here.
+withDirectory("a stop waits until the leftover resources have stopped too", async (dir) => {
+  // Breaks when other nodes may start the group while it is still running on this one.
   const stop = `sleep 0.5; rm ${dir}/old; echo old is down`;
   const { runner, told } = stage([leftover(dir, stop)]);
   const sweep = runner.sweep(dir);
@@ -365,25 +375,22 @@ withDirectory("a group is not stopped before what an earlier run left is", async
   await sweep;
 });
 
-withDirectory(
-  "what an earlier run left and does not stop holds up no start for ever",
-  async (dir) => {
-    // Breaks when the start's time runs out meanwhile: where a status always says that it runs, no node
-    // would ever start the group.
-    const times = { startTimeout: 1_500, stopTimeout: 1_000, start: sh("echo up") };
-    const { runner, told } = stage([
-      { ...leftover(dir, "sleep 1000"), ...times } as ResourceConfig,
-    ]);
-    const sweep = runner.sweep(dir);
-    runner.start(record(4));
-    await eventually("the start", () => told.length > 2);
-    assert.deepEqual(told.slice(1), ["command:web: up", "started 4"]);
-    assert.match(
-      (await sweep).failed.join(),
-      /^command:web: .* was killed after \d+\.\d s/,
-    );
-  },
-);
+withDirectory("an unstoppable leftover does not block the start forever", async (dir) => {
+  // Breaks when the start times out during the cleanup. If a status always reports running, no
+  // node would ever start the group.
+  const times = { startTimeout: 1_500, stopTimeout: 1_000, start: sh("echo up") };
+  const { runner, told } = stage([
+    { ...leftover(dir, "sleep 1000"), ...times } as ResourceConfig,
+  ]);
+  const sweep = runner.sweep(dir);
+  runner.start(record(4));
+  await eventually("the start", () => told.length > 2);
+  assert.deepEqual(told.slice(1), ["command:web: up", "started 4"]);
+  assert.match(
+    (await sweep).failed.join(),
+    /^command:web: .* was killed after \d+\.\d s/,
+  );
+});
 
 withDirectory("a pause of the agent does not count towards the timeout of a start", async () => {
   // Breaks when a hypervisor's snapshot bans the node on which a group is starting.

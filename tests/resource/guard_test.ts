@@ -1,4 +1,4 @@
-/** The guard with real programs; in cgroups where this machine lets the test make some. */
+/** Tests the guard with real programs, using cgroups if this machine permits it. */
 import assert from "node:assert/strict";
 import type {
   CommandResource,
@@ -16,7 +16,7 @@ import { agentCommand, GuardedGroup, guardsOf, installLauncher } from "./guarded
 import { FIRED, NEVER } from "../../src/resource/guard/cell.ts";
 import { leftCells } from "../../src/resource/guard/left_cells.ts";
 
-/** It forks twice, has no status, and a stop that fails when it is dead. */
+/** A double-forking daemon without a status command. Its stop fails if it is already dead. */
 function daemon(dir: string, change: Partial<CommandResource> = {}): CommandResource {
   const runs = `grep -qs "^State:.[^Z]" /proc/$pid/status`;
   return {
@@ -63,7 +63,10 @@ function standsStill(pid: number): boolean {
 
 type Make = (resources: readonly ResourceConfig[], deadtime?: number) => GuardedGroup;
 
-/** In the end no guard and no cell is left, and so no cgroup. */
+/**
+ * Registers a guard test, and asserts afterwards that no guard or cell (and hence no cgroup)
+ * remains.
+ */
 function guardTest(
   name: string,
   body: (dir: string, make: Make) => Promise<void>,
@@ -86,18 +89,18 @@ function guardTest(
 }
 
 guardTest(
-  "without a lease a daemon stands still, and goes on with it, also under another guard",
+  "a daemon is frozen without a lease and thawed when it returns, even if the guard was replaced",
   async (dir, make) => {
     // Breaks when a lapse of the lease, or the death of a guard, costs a restart.
     const group = make([daemon(dir)]);
     await group.start();
     const pid = await seenPid(dir);
     group.lease(false);
-    await eventually("it stands still", () => standsStill(pid));
+    await eventually("the daemon is frozen", () => standsStill(pid));
     Deno.kill(guardsOf(dir)[0]!, "SIGKILL");
     await group.hears("guard-lost");
     group.lease(true);
-    await eventually("it goes on", () => !standsStill(pid));
+    await eventually("the daemon is thawed", () => !standsStill(pid));
     await group.hears("guard-froze");
     assert.equal(await group.stop(), "stopped clean");
     assert.equal(Deno.readTextFileSync(`${dir}/stops`), "7 0\n");
@@ -105,9 +108,9 @@ guardTest(
 );
 
 guardTest(
-  "what the guard ended while its agent hung starts anew, and has not failed",
+  "programs that the guard killed while the agent hung are restarted without counting a failure",
   async (dir, make) => {
-    // Breaks when the service stays down unnoticed, or its node is barred.
+    // Breaks when the service stays down unnoticed, or its node is banned.
     const group = make([program(["sleep", "1000"]), daemon(dir)], 100);
     await group.start();
     const pid = await seenPid(dir);
@@ -124,9 +127,9 @@ guardTest(
 
 for (const forced of [false, true]) {
   guardTest(
-    `a stop ${forced ? "by force" : "in order"} runs without a lease, and thaws nothing`,
+    `a ${forced ? "forced" : "clean"} stop works without a lease, and does not thaw the group`,
     async (dir, make) => {
-      // Breaks when a stop is frozen itself, or waits for what is.
+      // Breaks when the stop command is frozen too, or waits for a frozen process.
       const group = make([daemon(dir)], forced ? 60_000 : 100);
       await group.start();
       const pid = await seenPid(dir);
@@ -174,7 +177,7 @@ guardTest("the guard of a group without programs does not search /proc", async (
   assert.ok(Number(/syscr: (\d+)/.exec(io)![1]) < 12, io);
 });
 
-guardTest("a stop waits for the lease no longer than its own time", async (dir, make) => {
+guardTest("a stop waits for the lease no longer than its stop timeout", async (dir, make) => {
   // Breaks when a long deadtime makes a stop unclean, for which a machine may be reset.
   const deaf = sh(`trap "" TERM; echo $$ >${dir}/pid; exec sleep 1000`);
   const group = make([program(deaf, { stopTimeout: 300 })]);
@@ -185,13 +188,13 @@ guardTest("a stop waits for the lease no longer than its own time", async (dir, 
   await group.hears("guard-ended");
 });
 
-guardTest("a start whose time runs out while it is frozen is tried again", async (dir, make) => {
+guardTest("a start that times out while the group is frozen is retried", async (dir, make) => {
   const start = sh(`[ -e ${dir}/pid ] || { echo $$ >${dir}/pid; exec sleep 1000; }`);
   const group = make([daemon(dir, { start, stop: ["true"], startTimeout: 1500 })]);
   const started = group.start();
   const pid = await numberIn(`${dir}/pid`);
   group.lease(false);
-  await eventually("its time is over", () => !lives(pid));
+  await eventually("the start has timed out", () => !lives(pid));
   group.lease(true);
   await started;
 });
@@ -302,33 +305,37 @@ guardTest("a guarded program has its user, directory and environment", async (di
 }, true);
 
 for (const end of ["ends by an error", "is killed with its guard"]) {
-  guardTest(`an agent ${end}: the next one stops what is left, and tells`, async (dir, make) => {
-    // Breaks when the runtime takes the guard along, or a command without a status is never stopped.
-    const [deno = "", ...args] = agentCommand(dir, [daemon(dir)]);
-    await using agent = new Deno.Command(deno, { args, stderr: "null" }).spawn();
-    await numberIn(`${dir}/agent`);
-    const pid = await seenPid(dir);
-    if (end === "ends by an error") {
-      agent.kill("SIGUSR2");
-      await eventually("it ends with the lease", () => !lives(pid));
-    } else {
-      agent.kill("SIGSTOP");
-      await eventually("it stands still", () => standsStill(pid));
-      Deno.kill(guardsOf(dir)[0]!, "SIGKILL");
-      agent.kill("SIGKILL");
-    }
-    await agent.status;
-    const next = make([daemon(dir)]);
-    const { removed, failed } = await next.runner.sweep(dir);
-    assert.deepEqual([removed.length, failed, lives(pid)], [1, [], false]);
-    assert.match(await next.hears("guard-ended"), /1 process.*the agent was not running/);
-    assert.match(Deno.readTextFileSync(`${dir}/stops`), /^7 0\n/);
-    assert.deepEqual(await next.runner.sweep(dir), { removed: [], failed: [] });
-  });
+  guardTest(
+    `if an agent ${end}, the next agent stops the leftovers and logs what the guard did`,
+    async (dir, make) => {
+      // Breaks when the runtime kills the guard on exit, or a command without a status is never
+      // stopped.
+      const [deno = "", ...args] = agentCommand(dir, [daemon(dir)]);
+      await using agent = new Deno.Command(deno, { args, stderr: "null" }).spawn();
+      await numberIn(`${dir}/agent`);
+      const pid = await seenPid(dir);
+      if (end === "ends by an error") {
+        agent.kill("SIGUSR2");
+        await eventually("it ends with the lease", () => !lives(pid));
+      } else {
+        agent.kill("SIGSTOP");
+        await eventually("the daemon is frozen", () => standsStill(pid));
+        Deno.kill(guardsOf(dir)[0]!, "SIGKILL");
+        agent.kill("SIGKILL");
+      }
+      await agent.status;
+      const next = make([daemon(dir)]);
+      const { removed, failed } = await next.runner.sweep(dir);
+      assert.deepEqual([removed.length, failed, lives(pid)], [1, [], false]);
+      assert.match(await next.hears("guard-ended"), /1 process.*the agent was not running/);
+      assert.match(Deno.readTextFileSync(`${dir}/stops`), /^7 0\n/);
+      assert.deepEqual(await next.runner.sweep(dir), { removed: [], failed: [] });
+    },
+  );
 }
 
 guardTest(
-  "neither a sole group nor one in maintenance minds a pause of its agent",
+  "a pause of the agent does not freeze a group that is sole or in maintenance mode",
   async (dir, make) => {
     const group = make([daemon(dir)], 20);
     await group.start();
@@ -342,24 +349,27 @@ guardTest(
   },
 );
 
-guardTest("a lease that comes late gives no time, and takes no firing back", async (dir, make) => {
-  const group = make([daemon(dir)]);
-  await group.start();
-  const cell = leftCells(dir, "web")[0]!;
-  try {
-    const past = Math.floor(boottimeMs()) - 1;
-    group.guard.lease(past);
-    assert.equal(cell.get("until"), past);
-    cell.setEnd(FIRED);
-    cell.renew(NEVER, NEVER);
-    assert.equal(cell.get("end"), FIRED);
-  } finally {
-    cell.close();
-  }
-});
+guardTest(
+  "a late lease is not extended, and a renewal cannot undo a fired guard",
+  async (dir, make) => {
+    const group = make([daemon(dir)]);
+    await group.start();
+    const cell = leftCells(dir, "web")[0]!;
+    try {
+      const past = Math.floor(boottimeMs()) - 1;
+      group.guard.lease(past);
+      assert.equal(cell.get("until"), past);
+      cell.setEnd(FIRED);
+      cell.renew(NEVER, NEVER);
+      assert.equal(cell.get("end"), FIRED);
+    } finally {
+      cell.close();
+    }
+  },
+);
 
 guardTest(
-  "a unit that a push has taken out of the group is out of its guard's reach",
+  "the guard ignores a unit that a push has removed from the group",
   async (dir, make) => {
     const [stays, leaves] = ["stays", "leaves"].map((id) => program(["sleep", "1000"], { id }));
     const group = make([stays!, leaves!]);
@@ -369,7 +379,10 @@ guardTest(
       const claims = [["stays", "part"], ["leaves", "part"], ["leaves", "own"]] as const;
       for (const [resource, unit] of claims) cell.claim(resource, "unitCgroupName", `/no/${unit}`);
       group.runner.follow({ name: "web", resources: [stays!] } as unknown as GroupConfig);
-      await eventually("it is struck", () => cell.entries("unitCgroupName").join() === "/no/part");
+      await eventually(
+        "the entry is struck out",
+        () => cell.entries("unitCgroupName").join() === "/no/part",
+      );
       const size = cell.get("planSize");
       cell.claim("leaves", "unitCgroupName", "/no/own");
       assert.deepEqual([cell.entries("unitCgroupName"), cell.get("planSize")], [[

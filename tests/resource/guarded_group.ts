@@ -1,7 +1,7 @@
 /**
- * A group with its guard, and the test in the place of the cluster core.
+ * A group with a real guard, for tests that play the role of the cluster core.
  *
- * As a program it is an agent that can be killed: guarded_group.ts DIRECTORY RESOURCES
+ * Run as a program, it is an agent that can be killed: guarded_group.ts DIRECTORY RESOURCES
  */
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
@@ -12,7 +12,7 @@ import { eventually, testContext } from "./fixtures.ts";
 
 let launcher: Promise<Uint8Array> | undefined;
 
-/** Puts the program of guards into a test's directory. */
+/** Installs the launcher, which contains the guard, in a test's directory. */
 export async function installLauncher(dir: string): Promise<void> {
   const built = Deno.env.get("BASCULE_LAUNCHER");
   launcher ??= built === undefined ? compileLauncher() : Deno.readFile(built);
@@ -43,11 +43,11 @@ export function agentCommand(dir: string, resources: readonly ResourceConfig[]):
   ];
 }
 
-/** Group web, in epoch 7. */
+/** The group `web` with its guard. It runs in epoch 7. */
 export class GuardedGroup {
   readonly guard: GroupGuard;
   readonly runner: GroupRunner;
-  /** Notes and answers, each behind its rule or name. */
+  /** The logged events and callbacks, each prefixed with its rule or name. */
   readonly said: string[] = [];
 
   constructor(dir: string, resources: readonly ResourceConfig[], deadtime = 60_000) {
@@ -66,7 +66,7 @@ export class GuardedGroup {
     });
   }
 
-  /** Waits for a line that begins so, and takes it out. */
+  /** Waits for a line with this prefix, and removes and returns it. */
   async hears(start: string): Promise<string> {
     const find = () => this.said.findIndex((line) => line.startsWith(start));
     await eventually(start, () => find() >= 0).catch((cause) => {
@@ -75,20 +75,20 @@ export class GuardedGroup {
     return this.said.splice(find(), 1)[0]!;
   }
 
-  /** The lease holds from now on, or does not. */
+  /** Grants or revokes the lease. */
   lease(holds: boolean): void {
     this.guard.lease(holds ? Infinity : 0);
     this.runner[holds ? "resume" : "suspend"]();
   }
 
-  /** Resolves when all runs. */
+  /** Starts the group, and resolves when all resources are running. */
   async start(): Promise<void> {
     this.lease(true);
     this.runner.start({ version: 1, epoch: 7, owner: null, volumes: {} });
     await this.hears("started");
   }
 
-  /** Gives how it has stopped. */
+  /** Stops the group, and resolves to "stopped clean" or "stopped unclean". */
   stop(forced = false): Promise<string> {
     this.runner.stop({ epoch: 7, forced });
     return this.hears("stopped");

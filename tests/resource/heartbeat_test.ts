@@ -5,7 +5,7 @@ import { HeartbeatKind, saysRunning } from "../../src/resource/kinds/heartbeat.t
 import { namespaceTest } from "./agent_namespace.ts";
 import { never, testContext, TIMES, withDirectory } from "./fixtures.ts";
 
-/** A script of the test's own, as a resource with these arguments. */
+/** Writes a Heartbeat script, and returns its resource with these arguments. */
 function script(dir: string, text: string, ...args: string[]): HeartbeatResource {
   Deno.writeTextFileSync(`${dir}/Thing`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   return {
@@ -37,34 +37,37 @@ Deno.test("a status is judged by its words, as Heartbeat's ResourceManager does"
   ) assert.equal(saysRunning(output), running, JSON.stringify(output));
 });
 
-withDirectory("arguments come before the action, and only its words count", async (dir) => {
-  const kind = new HeartbeatKind(
-    script(
-      dir,
-      `echo "$*" >>${dir}/calls
+withDirectory(
+  "a Heartbeat script gets its arguments before the action, and its status is read from stdout",
+  async (dir) => {
+    const kind = new HeartbeatKind(
+      script(
+        dir,
+        `echo "$*" >>${dir}/calls
 case "$3" in
 start) touch ${dir}/up ;;
 stop) rm ${dir}/up ;;
 status) echo "not running" >&2; [ -e ${dir}/up ] && echo OK; exit 1 ;;
 esac`,
-      "/dev/sda1",
-      "a b",
-    ),
-    testContext(),
-  );
-  assert.equal((await kind.monitor(never())).state, "stopped");
-  await kind.start(never());
-  assert.deepEqual(await kind.monitor(never()), { state: "running" });
-  // What runs is not started again.
-  await kind.start(never());
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  const calls = (await Deno.readTextFile(`${dir}/calls`)).trim().split("\n");
-  const actions = calls.map((call) => call.replace(/^\/dev\/sda1 a b /, ""));
-  assert.deepEqual(actions.filter((action) => action !== "status"), ["start", "stop"]);
-});
+        "/dev/sda1",
+        "a b",
+      ),
+      testContext(),
+    );
+    assert.equal((await kind.monitor(never())).state, "stopped");
+    await kind.start(never());
+    assert.deepEqual(await kind.monitor(never()), { state: "running" });
+    // A running service is not started again.
+    await kind.start(never());
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    const calls = (await Deno.readTextFile(`${dir}/calls`)).trim().split("\n");
+    const actions = calls.map((call) => call.replace(/^\/dev\/sda1 a b /, ""));
+    assert.deepEqual(actions.filter((action) => action !== "status"), ["start", "stop"]);
+  },
+);
 
 withDirectory(
-  "a status without words is judged by its exit code, in the next run too",
+  "a status without output is judged by its exit code, even after an agent restart",
   async (dir) => {
     const config = script(
       dir,
@@ -76,10 +79,16 @@ withDirectory(
   },
 );
 
-withDirectory("words in the log that systemctl shows do not count", async (dir) => {
-  const config = script(dir, "echo '  Active: inactive (dead)'; echo Syntax OK; exit 3");
-  assert.equal((await new HeartbeatKind(config, testContext()).monitor(never())).state, "stopped");
-});
+withDirectory(
+  "the log excerpt in the output of systemctl status does not count as a status",
+  async (dir) => {
+    const config = script(dir, "echo '  Active: inactive (dead)'; echo Syntax OK; exit 3");
+    assert.equal(
+      (await new HeartbeatKind(config, testContext()).monitor(never())).state,
+      "stopped",
+    );
+  },
+);
 
 withDirectory("a stop that fails is tried again", async (dir) => {
   const config = script(
@@ -93,12 +102,17 @@ status) [ "$(wc -l <${dir}/stops)" -gt 1 ] || echo running ;; esac`,
   assert.equal(await Deno.readTextFile(`${dir}/stops`), "x\nx\n");
 });
 
-withDirectory("a script that is nowhere is told with where it was looked for", async (dir) => {
-  const { directory: _, ...config } = { ...script(dir, ""), script: "Nowhere" };
-  const why = /executable Nowhere in \/etc\/ha\.d\/resource\.d or \/etc\/init\.d\. Install it/;
-  await assert.rejects(new HeartbeatKind(config, testContext()).start(never()), why);
-  assert.match((await findingsOf(config)).join(), why);
-  assert.deepEqual(await findingsOf(script(dir, "")), []);
-});
+withDirectory(
+  "the error for a missing Heartbeat script lists the searched directories",
+  async (dir) => {
+    const { directory: _, ...config } = { ...script(dir, ""), script: "Nowhere" };
+    const why = /executable Nowhere in \/etc\/ha\.d\/resource\.d or \/etc\/init\.d\. Install it/;
+    await assert.rejects(new HeartbeatKind(config, testContext()).start(never()), why);
+    assert.match((await findingsOf(config)).join(), why);
+    assert.deepEqual(await findingsOf(script(dir, "")), []);
+  },
+);
 
-namespaceTest("Heartbeat's own IPaddr2", ["/etc/ha.d/resource.d/IPaddr2"]);
+namespaceTest("Heartbeat's IPaddr2 script adds and removes its address", [
+  "/etc/ha.d/resource.d/IPaddr2",
+]);

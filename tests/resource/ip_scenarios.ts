@@ -35,7 +35,10 @@ function config(address: string, prefix: number, change: Partial<IpResource> = {
   };
 }
 
-/** Where an address is: `v0 2`, interface and seconds left; empty when it is nowhere, or not on this one. */
+/**
+ * Returns an address's interface and remaining lifetime, such as `v0 2`. Empty if the address is
+ * absent, or is not on the interface `on`.
+ */
 function where(address: string, on?: string): string {
   const index = on === undefined ? undefined : interfaceByName(on)!.index;
   const entry = listAddresses().find((candidate) =>
@@ -54,7 +57,7 @@ function set(address: string, prefix: number, on: string): void {
   addAddress(interfaceByName(on)!.index, address, prefix);
 }
 
-/** Takes an address away by hand, wherever it is. */
+/** Removes an address from all interfaces, as an administrator would. */
 function removeAddress(address: string): void {
   for (const entry of listAddresses()) {
     if (entry.address === address) deleteAddress(entry.interfaceIndex, address, entry.prefix);
@@ -67,7 +70,10 @@ function record(...addresses: string[]) {
   return { has: (one: string) => known.has(one), add: (one: string) => void known.add(one) };
 }
 
-/** Everything of this EtherType that arrives at v1 while `during` runs, which may look at it. */
+/**
+ * Captures the frames of this EtherType that arrive at v1 while `during` runs. `during` can inspect
+ * those received so far.
+ */
 async function heard(
   etherType: number,
   during: (soFar: () => readonly Uint8Array[]) => Promise<void>,
@@ -86,7 +92,7 @@ async function heard(
 }
 
 const scenarios: Readonly<Record<string, () => Promise<void>>> = {
-  async "start, renew, stop"() {
+  async "an address is added by a start, renewed while it runs, and removed by a stop"() {
     const kind = new IpKind(
       config("10.9.0.5", 24),
       testContext({ addressLifetime: 2 }),
@@ -103,8 +109,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
   },
 
-  async "the machine's own address stays when the service's goes, and is the first again"() {
-    // Breaks when a restart of the network makes a move, or the end of an agent, take the server off it.
+  async "the machine's own address survives a virtual IP address, and becomes primary again"() {
+    // Breaks when, after a network restart, a switchover or an agent exit also removes the server's
+    // own address.
     const kind = new IpKind(
       config("10.7.0.5", 24, { interface: "v1" }),
       testContext({ addressLifetime: 2 }),
@@ -127,7 +134,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(where("10.7.0.1"), "v1 Infinity");
   },
 
-  async "an address whose agent is dead takes no other along"() {
+  async "the expiry of a virtual IP address removes no other address"() {
     const kind = new IpKind(
       config("10.7.0.5", 24, { interface: "v1" }),
       testContext({ addressLifetime: 2, leaseHolds: () => lease }),
@@ -136,12 +143,12 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.start(never());
     set("10.7.0.1", 24, "v1");
     lease = false;
-    await eventually("the end of the address", () => where("10.7.0.5") === "");
+    await eventually("the address has expired", () => where("10.7.0.5") === "");
     assert.equal(where("10.7.0.1"), "v1 Infinity");
     await kind.stop(never(), false);
   },
 
-  async "of two service addresses in one network each goes alone"() {
+  async "stopping one of two virtual IP addresses in a subnet keeps the other"() {
     const kinds = ["10.7.0.5", "10.7.0.6"].map((address) =>
       new IpKind(config(address, 24, { interface: "v1" }), testContext())
     );
@@ -152,8 +159,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kinds[1]!.stop(never(), false);
   },
 
-  async "an address of the machine's own configuration becomes the cluster's with a start"() {
-    // Breaks when a server's address of old outlives its agent, or stays behind when its group moves.
+  async "a start puts a statically configured address under the cluster's control"() {
+    // Breaks when a formerly static address outlives its agent, or stays behind when its group
+    // moves.
     set("10.7.0.5", 24, "v1");
     set("10.7.0.1", 24, "v1");
     set("10.7.0.5", 32, "v0");
@@ -175,7 +183,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(where("10.7.0.1"), "v1 Infinity");
   },
 
-  async "what stands on the loopback stays there"() {
+  async "existing addresses on the loopback interface are never removed"() {
     // Breaks when a real server of a load balancer stops answering, or a machine loses 127.0.0.1.
     set("10.9.0.5", 32, "lo");
     const context = testContext({ addresses: record("10.9.0.5") });
@@ -195,7 +203,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     }
   },
 
-  async "the address dies with its agent"() {
+  async "an address expires after its agent is killed"() {
     const child = new Deno.Command(Deno.execPath(), {
       args: ["run", "-A", new URL(import.meta.url).pathname, "hold for ever"],
       stdin: "null",
@@ -205,7 +213,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       await eventually("the address", () => where("10.9.0.6") !== "");
       child.kill("SIGKILL");
       assert.notEqual(where("10.9.0.6"), "");
-      await eventually("the end of the address", () => where("10.9.0.6") === "");
+      await eventually("the address has expired", () => where("10.9.0.6") === "");
     } finally {
       await child.status;
     }
@@ -217,7 +225,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await sleep(60_000);
   },
 
-  async "no renewal without a lease"() {
+  async "an address is neither renewed nor announced without a lease"() {
     let lease = true;
     const kind = new IpKind(
       config("10.9.0.5", 24),
@@ -226,15 +234,16 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.start(never());
     lease = false;
     const calls = await heard(0x0806, () => sleep(700));
-    assert.equal(calls.length, 0, "clients are not called here without a lease");
-    await eventually("the end of the address", () => where("10.9.0.5") === "");
+    assert.equal(calls.length, 0, "the address must not be announced without a lease");
+    await eventually("the address has expired", () => where("10.9.0.5") === "");
     lease = true;
     await eventually("the address", () => where("10.9.0.5") !== "");
     await kind.stop(never(), false);
   },
 
-  async "no address before the lease holds"() {
-    // Breaks when a pause between the probe and the start of a lost group ends with its address here.
+  async "an address is not added until the lease is valid"() {
+    // Breaks when a node that is paused after the probe adds the address although it has lost the
+    // group.
     let lease = false;
     const kind = new IpKind(
       config("10.9.0.5", 24),
@@ -248,7 +257,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.stop(never(), false);
   },
 
-  async "suspend and resume"() {
+  async "a suspension removes an address, and resuming adds and announces it again"() {
     const kind = new IpKind(config("10.9.0.5", 24), testContext());
     await kind.start(never());
     kind.suspend();
@@ -267,11 +276,11 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(where("10.9.0.5"), "");
   },
 
-  async "announced in both forms, again and again"() {
+  async "an IPv4 address is announced six times, by ARP request and ARP reply"() {
     const kind = new IpKind(config("10.9.0.5", 24), testContext());
     const frames = await heard(0x0806, async (soFar) => {
       await kind.start(never());
-      // At once and five times more, request and reply.
+      // There are six announcements, each with an ARP request and an ARP reply.
       await eventually("twelve frames", () => soFar().length >= 12);
       await sleep(150);
     });
@@ -286,7 +295,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     });
   },
 
-  async "after the interface has got another MAC address, that one is announced"() {
+  async "an address is announced again when its interface's MAC address changes"() {
     // Breaks when a bond switches, and neighbours send to the card that is dead.
     const kind = new IpKind(config("10.9.0.5", 24), testContext({ addressLifetime: 2 }));
     const senders = async (mac: string) => {
@@ -300,14 +309,14 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.start(never());
     const first = "02:00:00:00:00:07";
     assert.deepEqual(await senders(first), [first]);
-    // By then the next announcement would come after seconds.
+    // Wait until the initial burst is over, so that no regular announcement is due for seconds.
     await sleep(2_000);
     const second = "02:00:00:00:00:08";
     assert.deepEqual(await senders(second), [second]);
     await kind.stop(never(), false);
   },
 
-  async "IPv6 without a wait, announced by neighbour advertisement"() {
+  async "an IPv6 address is usable immediately, and announced by a neighbour advertisement"() {
     const kind = new IpKind(config("fd00:9::5", 64), testContext());
     await heard(0x86dd, async (soFar) => {
       await kind.start(never());
@@ -322,7 +331,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(where("fd00:9::5"), "");
   },
 
-  async "an IPv6 router stays one for its neighbours when it takes an address"() {
+  async "the neighbour advertisements of an IPv6 router have the router flag"() {
     // Breaks when a pair of gateways takes itself out of the routing tables of the machines behind it.
     const flags = async () => {
       const kind = new IpKind(config("fd00:9::5", 64), testContext());
@@ -340,7 +349,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await flags(), [0xa0]);
   },
 
-  async "the node's own connections never go out from an IPv6 address that moves"() {
+  async "outgoing connections prefer the node's own IPv6 address to a virtual one"() {
     // Breaks when replication stops with each move of a group.
     const kind = new IpKind(config("fd00:9::5", 64), testContext({ addressLifetime: 2 }));
     const source = async (to: string) => {
@@ -354,7 +363,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       assert.match(where("fd00:9::5"), /^v0 [12]$/);
       await sleep(1_200);
     }
-    // Where the node has no other address there it still reaches its neighbours.
+    // If it is the node's only address in that network, it is still used as the source.
     removeAddress("fd00:9::1");
     assert.equal(await source("fd00:9::4"), "fd00:9::5");
     await kind.stop(never(), false);
@@ -365,7 +374,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   "every start waits while another machine has the IPv6 address": () =>
     addressConflict(config("fd00:9::5", 64)),
 
-  async "an address that somebody took away comes back, and it is said"() {
+  async "a manually removed address is added again, with a warning"() {
     const context = testContext({ addressLifetime: 2 });
     const kind = new IpKind(config("10.9.0.5", 24), context);
     await kind.start(never());
@@ -376,13 +385,13 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await kind.stop(never(), false);
   },
 
-  async "the interface: found, named, missing, down, loopback"() {
+  async "an interface is chosen by subnet or name, and must exist and be up"() {
     const start = (change: Partial<IpResource>, address = "10.9.0.5") =>
       new IpKind(config(address, 24, change), testContext(), () => Infinity).start(never());
     await assert.rejects(start({}, "192.0.2.5"), /no interface .* in the network of 192\.0\.2\.5/);
     await assert.rejects(start({ interface: "eth77" }), /interface eth77 does not exist on a/);
     await assert.rejects(start({ interface: "down0" }), /down0 is down\. Run "ip link set/);
-    // As clouds write it, and with direct routing beside it.
+    // A /32 address, as is usual in clouds, which is also on the loopback for direct routing.
     set("10.9.0.7", 32, "lo");
     const single = new IpKind(config("10.9.0.7", 32), testContext());
     await single.start(never());
@@ -399,7 +408,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await local.stop(never(), false);
   },
 
-  async "an interface that comes late after a boot is waited for"() {
+  async "a start shortly after a boot waits for its interface to appear"() {
     // Breaks when a power cut of all nodes ends with a group that failed on each, as its bridge was not up.
     const kind = new IpKind(config("192.0.2.5", 24), testContext(), () => 60_000);
     const started = kind.start(never());
@@ -409,14 +418,15 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.match(where("192.0.2.5"), /^v1/);
     await kind.stop(never(), false);
 
-    // Breaks when it is waited for until the start has timed out, while another node could serve.
+    // Breaks when the start waits for the interface until it times out, although another node could
+    // serve.
     const hasty = config("198.51.100.5", 24, { startTimeout: 600 });
     const vain = new IpKind(hasty, testContext(), () => 60_000).start(never());
     await assert.rejects(vain, /no interface .* in the network/);
   },
 
-  async "leftovers of an earlier run are swept, the machine's own addresses are not"() {
-    // Agents have always given theirs a lifetime of seconds.
+  async "the cleanup removes a previous agent's addresses, but not the machine's own"() {
+    // All versions of the agent give their addresses a lifetime of a few seconds.
     const left = { validLifetime: 3 };
     addAddress(interfaceByName("v0")!.index, "10.9.0.5", 24, left);
     addAddress(interfaceByName("v1")!.index, "fd00:9::5", 64, left);

@@ -58,27 +58,27 @@ function scenario(name: string, file = "ip_scenarios.ts"): void {
   });
 }
 
-scenario("start, renew, stop");
-scenario("the machine's own address stays when the service's goes, and is the first again");
-scenario("an address whose agent is dead takes no other along");
-scenario("of two service addresses in one network each goes alone");
-scenario("an address of the machine's own configuration becomes the cluster's with a start");
-scenario("what stands on the loopback stays there");
-scenario("the address dies with its agent");
-scenario("no renewal without a lease");
-scenario("no address before the lease holds");
-scenario("suspend and resume");
-scenario("announced in both forms, again and again");
-scenario("after the interface has got another MAC address, that one is announced");
-scenario("IPv6 without a wait, announced by neighbour advertisement");
-scenario("an IPv6 router stays one for its neighbours when it takes an address");
-scenario("the node's own connections never go out from an IPv6 address that moves");
+scenario("an address is added by a start, renewed while it runs, and removed by a stop");
+scenario("the machine's own address survives a virtual IP address, and becomes primary again");
+scenario("the expiry of a virtual IP address removes no other address");
+scenario("stopping one of two virtual IP addresses in a subnet keeps the other");
+scenario("a start puts a statically configured address under the cluster's control");
+scenario("existing addresses on the loopback interface are never removed");
+scenario("an address expires after its agent is killed");
+scenario("an address is neither renewed nor announced without a lease");
+scenario("an address is not added until the lease is valid");
+scenario("a suspension removes an address, and resuming adds and announces it again");
+scenario("an IPv4 address is announced six times, by ARP request and ARP reply");
+scenario("an address is announced again when its interface's MAC address changes");
+scenario("an IPv6 address is usable immediately, and announced by a neighbour advertisement");
+scenario("the neighbour advertisements of an IPv6 router have the router flag");
+scenario("outgoing connections prefer the node's own IPv6 address to a virtual one");
 scenario("every start waits while another machine has the IPv4 address");
 scenario("every start waits while another machine has the IPv6 address");
-scenario("an address that somebody took away comes back, and it is said");
-scenario("the interface: found, named, missing, down, loopback");
-scenario("an interface that comes late after a boot is waited for");
-scenario("leftovers of an earlier run are swept, the machine's own addresses are not");
+scenario("a manually removed address is added again, with a warning");
+scenario("an interface is chosen by subnet or name, and must exist and be up");
+scenario("a start shortly after a boot waits for its interface to appear");
+scenario("the cleanup removes a previous agent's addresses, but not the machine's own");
 
 for (
   const name of [

@@ -9,7 +9,7 @@ import { installLauncher } from "./guarded_group.ts";
 
 const test: typeof withDirectory = (name, body) => withDirectory(name, body, { needs: ["cc"] });
 
-/** The pid of the service that a run has left. */
+/** Runs a fake agent until it ends, and returns the pid of the service that it left. */
 async function leftBy(dir: string, what: string, end: "kill" | "throw" | "exec"): Promise<number> {
   await installLauncher(dir);
   const args = ["run", "-A", `${import.meta.dirname}/earlier_run.ts`, dir, what, end];
@@ -48,13 +48,16 @@ for (const end of ["kill", "throw"] as const) {
   });
 }
 
-test("after an exec its exit code is known, and all are reaped", async (dir, ends) => {
-  ends(await leftBy(dir, "process", "exec"));
-  assert.equal(await Deno.readTextFile(`${dir}/death`), "exited with code 3: no space");
-  assert.equal(copies(dir), 1);
-});
+test(
+  "after a restart in place, the agent gets a service's exit code and reaps all children",
+  async (dir, ends) => {
+    ends(await leftBy(dir, "process", "exec"));
+    assert.equal(await Deno.readTextFile(`${dir}/death`), "exited with code 3: no space");
+    assert.equal(copies(dir), 1);
+  },
+);
 
-test("a stop without a start asks what is left to end", async (dir, ends) => {
+test("a stop shuts down a leftover process gracefully, even without a start", async (dir, ends) => {
   const pid = ends(await leftBy(dir, "process", "kill"));
   const { kind, context } = newRun(dir);
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
@@ -63,17 +66,20 @@ test("a stop without a start asks what is left to end", async (dir, ends) => {
   assert.deepEqual(context.deaths, []);
 });
 
-test("one whose pid was never noted is ended before the next", async (dir, ends) => {
-  const pid = ends(await leftBy(dir, "process", "kill"));
-  const { kind, context } = newRun(dir);
-  new PidFile(ID, context).write("unknown");
-  await kind.start(never());
-  assert.equal(lives(pid), false);
-  await eventually("the next", () => copies(dir) === 2);
-  await kind.stop(never(), true);
-});
+test(
+  "a leftover process whose pid was never recorded is killed before the next start",
+  async (dir, ends) => {
+    const pid = ends(await leftBy(dir, "process", "kill"));
+    const { kind, context } = newRun(dir);
+    new PidFile(ID, context).write("unknown");
+    await kind.start(never());
+    assert.equal(lives(pid), false);
+    await eventually("the next process has started", () => copies(dir) === 2);
+    await kind.stop(never(), true);
+  },
+);
 
-test("a stranger with the noted pid is neither adopted nor ended", async (dir) => {
+test("an unrelated process with the recorded pid is neither adopted nor killed", async (dir) => {
   await using stranger = new Deno.Command("sleep", { args: ["60"], detached: true }).spawn();
   for (const other of [{ startTime: "1" }, { bootId: "another" }]) {
     const { kind, context } = newRun(dir);
@@ -84,20 +90,23 @@ test("a stranger with the noted pid is neither adopted nor ended", async (dir) =
   }
 });
 
-test("a script's daemon prints on, and the next run reads all", async (dir, ends) => {
-  ends(await leftBy(dir, "script", "kill"));
-  // More than an ordinary pipe holds.
-  const said = Array.from({ length: 2000 }, (_, index) => `${index}`.padEnd(100, "."));
-  await say(dir, said.join("\n"));
-  const { context } = newRun(dir);
-  assert.deepEqual(resumeReading(context, ID), resumeReading(context, ID));
-  await resumeReading(context, ID)[0]!.drained();
-  leaveOutlets();
-  await say(dir, "between two runs");
-  assert.equal(context.lines.length, said.length + 1);
-  resumeReading(context, ID);
-  await Deno.writeTextFile(`${dir}/end`, "");
-  await eventually("its outlet is gone", () => resumeReading(context, ID).length === 0);
-  const all = [...said, "aside", "between two runs", "aside", "no space"];
-  assert.deepEqual(context.lines, all.map((line) => `output ${ID}: ${line}`));
-});
+test(
+  "a daemon's output is kept while no agent runs, and the next agent reads all of it",
+  async (dir, ends) => {
+    ends(await leftBy(dir, "script", "kill"));
+    // More than an ordinary pipe holds.
+    const said = Array.from({ length: 2000 }, (_, index) => `${index}`.padEnd(100, "."));
+    await say(dir, said.join("\n"));
+    const { context } = newRun(dir);
+    assert.deepEqual(resumeReading(context, ID), resumeReading(context, ID));
+    await resumeReading(context, ID)[0]!.drained();
+    leaveOutlets();
+    await say(dir, "between two runs");
+    assert.equal(context.lines.length, said.length + 1);
+    resumeReading(context, ID);
+    await Deno.writeTextFile(`${dir}/end`, "");
+    await eventually("its outlet is gone", () => resumeReading(context, ID).length === 0);
+    const all = [...said, "aside", "between two runs", "aside", "no space"];
+    assert.deepEqual(context.lines, all.map((line) => `output ${ID}: ${line}`));
+  },
+);

@@ -3,11 +3,11 @@
 import { whyNot } from "../needs.ts";
 import { must, run } from "../e2e/network.ts";
 
-/** A file system on a device, and a directory for it. */
+/** A loop device with a file system, and its mount point. */
 export interface LoopDevice {
   readonly device: string;
   readonly path: string;
-  /** For what else the test needs; not on the file system. */
+  /** A directory outside that file system, for the test's other files. */
   readonly directory: string;
 }
 
@@ -24,7 +24,10 @@ async function missing(type: string): Promise<string | null> {
 
 const found = new Map<string, Promise<string | null>>();
 
-/** A test with a loop device that has this file system. All of its mounts go with it. */
+/**
+ * Registers a test with a loop device that has this file system. All its mounts are removed
+ * afterwards.
+ */
 export async function deviceTest(
   type: "ext4" | "xfs" | "btrfs",
   name: string,
@@ -40,7 +43,8 @@ export async function deviceTest(
     const image = `${directory}/image`;
     let device: string | undefined;
     try {
-      // Processes of tests beside this one may have mounts of their own, copied from here: they go with these.
+      // Concurrent tests may copy these mounts into their namespaces. A shared mount propagates the
+      // unmounts to those copies.
       await must(["mount", "--bind", "--make-shared", directory, directory]);
       await Deno.mkdir(path);
       await must(["truncate", "--size=400M", image]);

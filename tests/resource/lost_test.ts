@@ -3,8 +3,8 @@ import { resource, Script, VOLUME } from "./script.ts";
 
 const WEB = resource("process", "web", { restarts: 0 });
 
-Deno.test("what ended for want of a lease starts anew when that is back, and has not failed", () => {
-  // Breaks when a pause of the agent bars its node, or something is stopped on a frozen volume.
+Deno.test("a resource killed for lack of a lease restarts when the lease returns, without counting a failure", () => {
+  // Breaks when a pause of the agent bans its node, or a resource is stopped on a frozen volume.
   const script = new Script(VOLUME, WEB).up();
   script.event({ type: "suspend" });
   assert.equal(script.event({ type: "lost", resources: [1] }), "");

@@ -20,7 +20,7 @@ function config(script: string, change: Partial<LsbResource> = {}): LsbResource 
   return { kind: "lsb", id: "lsb:nap", ...TIMES, monitorInterval: 1_000, script, ...change };
 }
 
-/** An init script with these cases, written as its authors do: `$dir` is its directory. */
+/** Writes a typical init script with these `case` branches. `$dir` is its directory. */
 function script(dir: string, cases: string, change: Partial<LsbResource> = {}): {
   kind: LsbKind;
   context: TestContext;
@@ -37,9 +37,9 @@ function script(dir: string, cases: string, change: Partial<LsbResource> = {}): 
   return { kind: new LsbKind(given, context), context, config: given };
 }
 
-/** A dead process counts as dead before somebody collects it. */
+/** Tests whether the daemon is running. A zombie counts as dead. */
 const ALIVE = '[ -e $dir/pid ] && grep -qs "^State:.[RSD]" "/proc/$(cat $dir/pid)/status"';
-/** As the standard wants it, with a daemon that it leaves behind. */
+/** An LSB-compliant script that starts a background daemon. */
 const GOOD = `
 start) ${ALIVE} || { sleep 1000 >/dev/null 2>&1 & echo $! >$dir/pid; } ;;
 stop) ! ${ALIVE} || kill "$(cat $dir/pid)"; rm -f $dir/pid ;;
@@ -48,36 +48,39 @@ status)
   [ ! -e $dir/pid ] || { echo "dead, but $dir/pid exists"; exit 1; }
   echo stopped; exit 3 ;;`;
 
-withDirectory("an init script: start, status, stop, each also twice", async (dir, ends) => {
-  const { kind, context } = script(dir, GOOD);
-  assert.equal((await kind.monitor(never())).state, "stopped");
-  await kind.start(never());
-  const pid = ends(await numberIn(`${dir}/pid`));
-  await kind.start(never());
-  assert.equal(await numberIn(`${dir}/pid`), pid);
-  assert.deepEqual(await kind.monitor(never()), { state: "running" });
+withDirectory(
+  "an init script is started, checked and stopped, and repeating an action is harmless",
+  async (dir, ends) => {
+    const { kind, context } = script(dir, GOOD);
+    assert.equal((await kind.monitor(never())).state, "stopped");
+    await kind.start(never());
+    const pid = ends(await numberIn(`${dir}/pid`));
+    await kind.start(never());
+    assert.equal(await numberIn(`${dir}/pid`), pid);
+    assert.deepEqual(await kind.monitor(never()), { state: "running" });
 
-  Deno.kill(pid, "SIGKILL");
-  await eventually("its end", () => !lives(pid));
-  const { state, reason } = await kind.monitor(never());
-  assert.equal(state, "failed");
-  assert.match(
-    reason ?? "",
-    /^the service is dead but its pid file exists: .* exited with code 1: dead/,
-  );
+    Deno.kill(pid, "SIGKILL");
+    await eventually("it has stopped", () => !lives(pid));
+    const { state, reason } = await kind.monitor(never());
+    assert.equal(state, "failed");
+    assert.match(
+      reason ?? "",
+      /^the service is dead but its pid file exists: .* exited with code 1: dead/,
+    );
 
-  await kind.start(never());
-  const second = ends(await numberIn(`${dir}/pid`));
-  assert.notEqual(second, pid);
-  for (let twice = 0; twice < 2; twice++) {
-    assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  }
-  assert.ok(!lives(second));
-  assert.ok(context.lines.every((line) => !/^(warning|error)/.test(line)), context.lines.join());
-});
+    await kind.start(never());
+    const second = ends(await numberIn(`${dir}/pid`));
+    assert.notEqual(second, pid);
+    for (let twice = 0; twice < 2; twice++) {
+      assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    }
+    assert.ok(!lives(second));
+    assert.ok(context.lines.every((line) => !/^(warning|error)/.test(line)), context.lines.join());
+  },
+);
 
 withDirectory(
-  "a service that is dead can be stopped, whatever its script says",
+  "stopping a dead service succeeds even if its stop script fails",
   async (dir, ends) => {
     // Breaks when a crash that leaves a pid file keeps the group off this node until somebody cleans up.
     const { config } = script(
@@ -91,34 +94,37 @@ withDirectory(
     const pid = ends(await numberIn(`${dir}/pid`));
     await stopBlindly(kind, dir);
     Deno.kill(pid, "SIGKILL");
-    await eventually("its end", () => !lives(pid));
+    await eventually("it has stopped", () => !lives(pid));
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
     assert.match(context.lines.at(-1) ?? "", /^warning .* but its status reports that it is dead$/);
-    // An agent that did not start it cannot know.
+    // An agent that did not start the service cannot verify that it is dead.
     const other = new LsbKind(config, context);
     await assert.rejects(other.stop(never(), false), /stop exited with code 1/);
   },
 );
 
-withDirectory("status codes: 0 running, 3 stopped, all others failed", async (dir) => {
-  for (
-    const [code, state, why] of [
-      [0, "running", undefined],
-      [1, "failed", /pid file exists/],
-      [2, "failed", /lock file exists/],
-      [3, "stopped", /not running/],
-      [4, "failed", /unknown/],
-      [5, "failed", /exited with code 5$/],
-      [150, "failed", /exited with code 150$/],
-    ] as const
-  ) {
-    const health = await script(dir, `status) exit ${code} ;;`).kind.monitor(never());
-    assert.equal(health.state, state, `exit code ${code}`);
-    if (why !== undefined) assert.match(health.reason ?? "", why);
-  }
-});
+withDirectory(
+  "an LSB status of 0 means running, 3 means stopped, and all others mean failed",
+  async (dir) => {
+    for (
+      const [code, state, why] of [
+        [0, "running", undefined],
+        [1, "failed", /pid file exists/],
+        [2, "failed", /lock file exists/],
+        [3, "stopped", /not running/],
+        [4, "failed", /unknown/],
+        [5, "failed", /exited with code 5$/],
+        [150, "failed", /exited with code 150$/],
+      ] as const
+    ) {
+      const health = await script(dir, `status) exit ${code} ;;`).kind.monitor(never());
+      assert.equal(health.state, state, `exit code ${code}`);
+      if (why !== undefined) assert.match(health.reason ?? "", why);
+    }
+  },
+);
 
-withDirectory("a start that fails says what its exit code means", async (dir) => {
+withDirectory("the error of a failed start explains the LSB exit code", async (dir) => {
   const { kind } = script(dir, `start) echo no binary >&2; exit 5 ;; status) exit 3 ;;`);
   await assert.rejects(
     kind.start(never()),
@@ -128,45 +134,54 @@ withDirectory("a start that fails says what its exit code means", async (dir) =>
   await assert.rejects(unknown.start(never()), /does not implement this action: .*Usage/);
 });
 
-withDirectory("scripts that fail when nothing is left to do", async (dir) => {
-  const { kind, context } = script(
-    dir,
-    `start) touch $dir/up; echo already; exit 1 ;;
+withDirectory(
+  "a failed start or stop is accepted if the status shows the desired state",
+  async (dir) => {
+    const { kind, context } = script(
+      dir,
+      `start) touch $dir/up; echo already; exit 1 ;;
 stop) rm $dir/up ;; status) [ -e $dir/up ] || exit 3 ;;`,
-  );
-  await kind.start(never());
-  assert.match(
-    context.lines.at(-1) ?? "",
-    /^warning .*: already, but its status reports that it is running/,
-  );
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  assert.match(context.lines.at(-1) ?? "", /^warning .* but its status reports that it is stopped/);
-});
+    );
+    await kind.start(never());
+    assert.match(
+      context.lines.at(-1) ?? "",
+      /^warning .*: already, but its status reports that it is running/,
+    );
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    assert.match(
+      context.lines.at(-1) ?? "",
+      /^warning .* but its status reports that it is stopped/,
+    );
+  },
+);
 
-withDirectory("scripts that say that they did what they did not do", async (dir) => {
-  const idle = script(dir, "start) ;; status) exit 3 ;;").kind;
-  await assert.rejects(
-    idle.start(never()),
-    /start action succeeded, but the service is not running/,
-  );
+withDirectory(
+  "a successful start or stop is rejected if the status contradicts it",
+  async (dir) => {
+    const idle = script(dir, "start) ;; status) exit 3 ;;").kind;
+    await assert.rejects(
+      idle.start(never()),
+      /start action succeeded, but the service is not running/,
+    );
 
-  const { kind, context } = script(dir, "stop) ;; status) ;;");
-  const limit = abortAfter(2_500);
-  await assert.rejects(kind.stop(limit.signal, false), /was (not run|killed)/);
-  limit.clear();
-  assert.ok(
-    context.lines.some((line) =>
-      /reports that it is running\. Waiting .* Fix the script/.test(line)
-    ),
-  );
+    const { kind, context } = script(dir, "stop) ;; status) ;;");
+    const limit = abortAfter(2_500);
+    await assert.rejects(kind.stop(limit.signal, false), /was (not run|killed)/);
+    limit.clear();
+    assert.ok(
+      context.lines.some((line) =>
+        /reports that it is running\. Waiting .* Fix the script/.test(line)
+      ),
+    );
 
-  // Who knows that the status lies says so.
-  const trusted = script(dir, "start) ;; stop) ;; status) ;;", { monitorInterval: 0 }).kind;
-  assert.deepEqual(await trusted.stop(never(), false), { clean: true });
-});
+    // A monitor interval of 0 declares the status unreliable, so it is not consulted.
+    const trusted = script(dir, "start) ;; stop) ;; status) ;;", { monitorInterval: 0 }).kind;
+    assert.deepEqual(await trusted.stop(never(), false), { clean: true });
+  },
+);
 
-withDirectory("a stop is done when the daemon has gone, not before", async (dir, ends) => {
+withDirectory("a stop waits until the daemon has exited", async (dir, ends) => {
   const { kind } = script(
     dir,
     GOOD.replace('kill "$(cat $dir/pid)"; rm -f $dir/pid', "(sleep 0.7; kill $(cat $dir/pid)) &"),
@@ -177,7 +192,7 @@ withDirectory("a stop is done when the daemon has gone, not before", async (dir,
   assert.ok(!lives(pid));
 });
 
-withDirectory("a script that hangs is KILLed; a forced stop looks first", async (dir) => {
+withDirectory("a hung script is killed, and a forced stop checks the status first", async (dir) => {
   const { kind } = script(
     dir,
     `start) sleep 1000 ;; stop) echo x >>$dir/stops ;; status) exit 3 ;;`,
@@ -189,7 +204,7 @@ withDirectory("a script that hangs is KILLed; a forced stop looks first", async 
   await assert.rejects(Deno.stat(`${dir}/stops`), Deno.errors.NotFound);
 });
 
-withDirectory("a script that is not there", async (dir) => {
+withDirectory("a missing init script fails the start, but not a stop or a cleanup", async (dir) => {
   const absent = config(`${dir}/absent`);
   await assert.rejects(
     new LsbKind(absent, testContext()).start(never()),
@@ -197,19 +212,19 @@ withDirectory("a script that is not there", async (dir) => {
   );
   assert.match((await findingsOf(absent)).join(), /^cannot find the executable .*absent\. Install/);
   assert.deepEqual(await findingsOf(script(dir, GOOD).config), []);
-  // Where nothing could be started nothing has to be stopped, and the group is free to go elsewhere.
+  // Nothing was started, so the stop succeeds and the group can move to another node.
   for (const forced of [false, true]) {
     assert.deepEqual(await new LsbKind(absent, testContext()).stop(never(), forced), {
       clean: true,
     });
   }
-  // It has left nothing, either.
+  // The cleanup finds no leftovers either.
   const kind = new LsbKind(absent, testContext());
   assert.deepEqual(await stopStrays([{ config: absent, kind }], ""), { removed: [], failed: [] });
 });
 
 withDirectory(
-  "a script that refuses to start has nothing to stop, one that ran has",
+  "a refused stop is an error only if the script has started the service",
   async (dir) => {
     const { kind } = script(
       dir,
@@ -226,9 +241,10 @@ withDirectory(
 );
 
 withDirectory(
-  "a stop that is refused is not believed while the status says that it runs",
+  "a refused stop is an error while the status reports running",
   async (dir) => {
-    // By the codes of LSB it did not try; many scripts exit with 2 when they tried and failed.
+    // In LSB, exit code 2 means that the script did not try, but many scripts use it for any
+    // failure.
     const { kind, config } = script(
       dir,
       "start) touch $dir/up; exit 2 ;; stop) exit 2 ;; status) [ -e $dir/up ] || exit 3 ;;",
@@ -241,7 +257,7 @@ withDirectory(
   },
 );
 
-withDirectory("what may run is stopped before its group does, not only what does", async (dir) => {
+withDirectory("the cleanup also stops a service whose status is unknown or hangs", async (dir) => {
   for (const status of ["exit 4", "sleep 1000"]) {
     const one = script(dir, `stop) echo x >>$dir/stops ;; status) ${status} ;;`, {
       monitorInterval: 0,
@@ -264,7 +280,7 @@ withDirectory(
   },
 );
 
-withDirectory("a forced stop KILLs what the script does not stop", async (dir, ends) => {
+withDirectory("a forced stop kills a daemon that its script fails to stop", async (dir, ends) => {
   const deaf = GOOD.replace(
     /^stop\).*$/m,
     `stop) if ${ALIVE}; then echo busy; exit 1; fi; rm -f $dir/pid ;;`,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { IP, resource, Script, VOLUME, WEB } from "./script.ts";
 
-Deno.test("in maintenance what fails stays down and is restarted when that ends", () => {
+Deno.test("a resource that fails in maintenance mode is restarted only when that mode ends", () => {
   const script = new Script(VOLUME, WEB, IP).up();
   assert.equal(script.event({ type: "hold", on: true }), "");
   script.died("web");
@@ -15,7 +15,7 @@ Deno.test("in maintenance what fails stays down and is restarted when that ends"
   assert.equal(script.states(), "running running running");
 });
 
-Deno.test("in maintenance monitors go on, and what a human mended counts as running", () => {
+Deno.test("health checks continue in maintenance mode, and a manually repaired resource counts as running", () => {
   const watched = resource("command", "web", { monitorInterval: 1000 });
   const script = new Script(VOLUME, watched).up();
   script.event({ type: "hold", on: true });
@@ -30,8 +30,8 @@ Deno.test("in maintenance monitors go on, and what a human mended counts as runn
   assert.equal(script.event({ type: "hold", on: false }), "");
 });
 
-Deno.test("in maintenance monitors do not wait for the pause before a restart", () => {
-  // Otherwise the agent is woken for them without end, and does nothing else until the pause is over.
+Deno.test("in maintenance mode, health checks do not wait for the backoff before a restart", () => {
+  // Otherwise the agent would busy-loop on the overdue checks until the backoff has passed.
   const watched = resource("volume", "volume", { monitorInterval: 300 });
   const script = new Script(watched, WEB).up();
   for (let times = 0; times < 2; times++) {
@@ -43,7 +43,7 @@ Deno.test("in maintenance monitors do not wait for the pause before a restart", 
   assert.match(script.pass(300), /volume:monitor/);
 });
 
-Deno.test("in maintenance nothing starts, but a stop is a stop", () => {
+Deno.test("maintenance mode defers starts, but not stops", () => {
   const script = new Script(VOLUME, WEB);
   script.event({ type: "hold", on: true });
   assert.equal(script.event({ type: "start" }), "");
@@ -57,8 +57,8 @@ Deno.test("in maintenance nothing starts, but a stop is a stop", () => {
   assert.match(script.ends("volume:stop"), /stopped/);
 });
 
-Deno.test("in maintenance an address that failed a monitor comes back with the lease", () => {
-  // Breaks when a failed one is not resumed: its monitor may be well again, and it answers nobody.
+Deno.test("in maintenance mode, an address that failed a health check is restored when the lease returns", () => {
+  // Breaks when a failed address is not resumed, and stays unreachable although its fault has gone.
   const watched = resource("ip", "ip", { monitorInterval: 1000, suspends: true });
   const script = new Script(VOLUME, watched).up();
   script.event({ type: "hold", on: true });

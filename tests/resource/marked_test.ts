@@ -81,7 +81,8 @@ Deno.test("leftovers are found by their mark or their parent, in any process gro
 });
 
 Deno.test("a search among many processes lets timers run", async () => {
-  // Breaks when heartbeats wait while thousands are read, and the node is declared down.
+  // Breaks when reading thousands of processes delays the heartbeats, and the node is declared
+  // down.
   const crowd = await shell("for i in $(seq 200); do sleep 60 >&- & done");
   try {
     let turns = 0;

@@ -1,5 +1,6 @@
 /**
- * Gives one service one fault under each kind, and prints what became of it. To be run beside a systemd of its own.
+ * Injects faults into a service under each resource kind, and prints the outcomes. It must run with
+ * a private systemd.
  *
  * Usage: matrix_cells.ts '[[FAULT, [KIND, …]], …]'
  */
@@ -16,7 +17,7 @@ import { installLauncher } from "./guarded_group.ts";
 
 const SCRIPT = new URL("faulty_service.sh", import.meta.url);
 const OCF_ROOT = "/run/matrix";
-/** The limits that a fault has to run into; all others are long. */
+/** The timeouts that each fault is expected to hit, which are kept short. All others are long. */
 const SHORT: Readonly<Record<string, readonly string[]>> = {
   "start hangs": ["start"],
   "start does nothing": ["start"],
@@ -26,7 +27,7 @@ const SHORT: Readonly<Record<string, readonly string[]>> = {
   "monitor always fails": ["start"],
   "monitor hangs": ["start", "stop", "monitor"],
 };
-/** Kinds that need no monitor in turn to see an end. */
+/** The kinds that detect an exit without waiting for a periodic health check. */
 const AT_ONCE = ["process", "systemd", "container"];
 
 function resourceOf(kind: string, fault: string, name: string, dir: string): ResourceConfig {
@@ -78,7 +79,7 @@ function killAll(dir: string): void {
   new Deno.Command("sh", { args: ["-c", `kill -KILL ${processesOf(dir).join(" ")}`] }).outputSync();
 }
 
-/** Starts the group, lets the fault work, and stops the group. */
+/** Starts the group, triggers the fault, stops the group, and returns the outcome. */
 async function cell(kind: string, fault: string): Promise<string> {
   const name = `${kind}-${fault.replaceAll(" ", "-")}`;
   const dir = install(fault, name);

@@ -21,7 +21,10 @@ const MATRIX = `
 | ignores SIGTERM      | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL  | SIGKILL   | SIGKILL  | normal    |
 | endless output       | normal   | normal   | normal   | normal   | normal    | normal   | normal    |
 `;
-/** The other rows wait for timeouts, or take all of a machine: `deno task matrix`. */
+/**
+ * The rows that run by default. The others wait for timeouts or load the whole machine, and run
+ * with `deno task matrix`.
+ */
 const QUICK = /already|missing|start fails|once|killed|fork/;
 
 const [[, ...KINDS] = [], , ...ROWS] = MATRIX.trim().split("\n")
@@ -30,7 +33,7 @@ const rows = ROWS.filter(([fault]) => Deno.env.has("BASCULE_MATRIX") || QUICK.te
 const asked = rows.map(([fault, ...cells]) => [fault, KINDS.filter((_, at) => cells[at] !== "–")]);
 
 systemdTest(
-  `${rows.length} of ${ROWS.length} faults of a service end under each kind as the table says`,
+  `${rows.length} of ${ROWS.length} service faults have the documented outcome for each resource kind`,
   ["matrix_cells.ts", JSON.stringify(asked)],
   600,
   {
@@ -42,6 +45,6 @@ systemdTest(
   },
 );
 
-Deno.test("the manual has that table", () => {
+Deno.test("the manual contains the table of fault outcomes", () => {
   assert.ok(textOf("docs/internals/resources.md").includes(MATRIX));
 });

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { eventually, lives } from "./fixtures.ts";
 
-/** Runs this command, which is called `name` once it is ready, until the body is done. */
+/**
+ * Runs a command in the background during `body`. The command is ready once its process name is
+ * `name`.
+ */
 export async function beside(
   command: readonly string[],
   name: string,

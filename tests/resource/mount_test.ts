@@ -20,7 +20,7 @@ function configOf(
   return { kind: "mount", id: "mount:/srv", ...TIMES, path, device, ...change };
 }
 
-/** Holds a file of the mount open; `deaf` to TERM. */
+/** Starts a process that holds a file on the mount open. With `deaf`, it ignores SIGTERM. */
 async function user(path: string, deaf = false): Promise<Deno.ChildProcess> {
   const script = `${
     deaf ? "trap '' TERM; " : ""
@@ -47,12 +47,12 @@ async function end(child: Deno.ChildProcess): Promise<void> {
   try {
     Deno.kill(-child.pid, "SIGKILL");
   } catch {
-    // Gone with what it started.
+    // The whole process group has already exited.
   }
   await child.status;
 }
 
-Deno.test("the kernel's table of mounts is read, odd names included", () => {
+Deno.test("the kernel's mount table is parsed, including escaped names", () => {
   const text = `22 27 0:21 / /proc rw,nosuid shared:12 master:3 - proc proc rw
 36 35 98:0 /mnt1 /a\\040b\\134c\\011 ro,noatime - ext4 /dev/my\\040disk rw,errors=continue
 `;
@@ -76,7 +76,7 @@ Deno.test("the kernel's table of mounts is read, odd names included", () => {
   ]);
 });
 
-Deno.test("a check names a missing mount point, unless another mount may bring it", async () => {
+Deno.test("check reports a missing mount point, unless an earlier mount may provide it", async () => {
   const path = "/absent/srv";
   const outer = configOf({ device: "/dev/nbd0", path, directory: "" });
   const inner = configOf({ device: "/dev/nbd1", path: `${path}/www`, directory: "" });
@@ -90,7 +90,7 @@ Deno.test("a check names a missing mount point, unless another mount may bring i
 for (const type of ["ext4", "xfs"] as const) {
   await deviceTest(
     type,
-    `${type} is mounted, watched and unmounted, each time once`,
+    `${type} is mounted, monitored and unmounted, and repeating an action is harmless`,
     async (loop) => {
       const kind = new MountKind(configOf(loop, { type, options: "noatime,nodev" }), testContext());
       assert.equal((await kind.monitor(never())).state, "stopped");
@@ -112,45 +112,49 @@ for (const type of ["ext4", "xfs"] as const) {
   );
 }
 
-await deviceTest("ext4", "a busy mount names its users; by force they are ended", async (loop) => {
-  const context = testContext();
-  const kind = new MountKind(configOf(loop), context);
-  await kind.start(never());
-  const polite = await user(loop.path);
-  try {
-    await assert.rejects(
-      kind.stop(never(), false),
-      new RegExp(`target is busy.*; it is in use by .*pid ${polite.pid} \\(sh\\)`),
-    );
-    assert.ok(lives(polite.pid));
-    assert.deepEqual(await kind.stop(never(), true), { clean: true });
-    await eventually("its user is gone", () => !lives(polite.pid));
-    assert.match(
-      context.lines.join("\n"),
-      /warning mount:\/srv is busy: sending SIGTERM to .*\(sh\)/,
-    );
-    assert.doesNotMatch(context.lines.join("\n"), /SIGKILL/);
-    await kind.start(never());
-    const deaf = await user(loop.path, true);
-    try {
-      assert.deepEqual(await kind.stop(never(), true), { clean: true });
-      assert.match(context.lines.join("\n"), /SIGKILL to .*\(sh\)/);
-    } finally {
-      await end(deaf);
-    }
-  } finally {
-    await end(polite);
-  }
-});
-
 await deviceTest(
   "ext4",
-  "what no signal reaches is detached, and that is not clean",
+  "the stop of a busy mount lists the processes that use it, and a forced stop kills them",
   async (loop) => {
     const context = testContext();
     const kind = new MountKind(configOf(loop), context);
     await kind.start(never());
-    // This very process, which is never signalled.
+    const polite = await user(loop.path);
+    try {
+      await assert.rejects(
+        kind.stop(never(), false),
+        new RegExp(`target is busy.*; it is in use by .*pid ${polite.pid} \\(sh\\)`),
+      );
+      assert.ok(lives(polite.pid));
+      assert.deepEqual(await kind.stop(never(), true), { clean: true });
+      await eventually("its user is gone", () => !lives(polite.pid));
+      assert.match(
+        context.lines.join("\n"),
+        /warning mount:\/srv is busy: sending SIGTERM to .*\(sh\)/,
+      );
+      assert.doesNotMatch(context.lines.join("\n"), /SIGKILL/);
+      await kind.start(never());
+      const deaf = await user(loop.path, true);
+      try {
+        assert.deepEqual(await kind.stop(never(), true), { clean: true });
+        assert.match(context.lines.join("\n"), /SIGKILL to .*\(sh\)/);
+      } finally {
+        await end(deaf);
+      }
+    } finally {
+      await end(polite);
+    }
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "a mount whose user cannot be killed is unmounted lazily, and the stop is unclean",
+  async (loop) => {
+    const context = testContext();
+    const kind = new MountKind(configOf(loop), context);
+    await kind.start(never());
+    // Hold the file in the test process, which a stop never signals.
     const held = await Deno.create(`${loop.path}/held`);
     try {
       await assert.rejects(kind.stop(never(), false), /busy.*; no process has files open on it/);
@@ -165,23 +169,27 @@ await deviceTest(
   },
 );
 
-await deviceTest("ext4", "mounts below it, and further ones, go first by force", async (loop) => {
-  const kind = new MountKind(configOf(loop), testContext());
-  await kind.start(never());
-  const below = `${loop.path}/below`;
-  const beside = `${loop.directory}/beside`;
-  await Deno.mkdir(below);
-  await Deno.mkdir(beside);
-  await must(["mount", "-t", "tmpfs", "none", below]);
-  await must(["mount", "--bind", loop.path, beside]);
-  await assert.rejects(
-    kind.stop(never(), false),
-    (error: Error) => error.message.includes(`exist on ${below}, ${beside}. Unmount them first`),
-  );
-  assert.deepEqual(await kind.stop(never(), true), { clean: true });
-  const left = (await mountTable()).filter(({ path }) => path.startsWith(`${loop.directory}/`));
-  assert.deepEqual(left, []);
-});
+await deviceTest(
+  "ext4",
+  "a forced stop first unmounts submounts and bind mounts of the file system",
+  async (loop) => {
+    const kind = new MountKind(configOf(loop), testContext());
+    await kind.start(never());
+    const below = `${loop.path}/below`;
+    const beside = `${loop.directory}/beside`;
+    await Deno.mkdir(below);
+    await Deno.mkdir(beside);
+    await must(["mount", "-t", "tmpfs", "none", below]);
+    await must(["mount", "--bind", loop.path, beside]);
+    await assert.rejects(
+      kind.stop(never(), false),
+      (error: Error) => error.message.includes(`exist on ${below}, ${beside}. Unmount them first`),
+    );
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    const left = (await mountTable()).filter(({ path }) => path.startsWith(`${loop.directory}/`));
+    assert.deepEqual(left, []);
+  },
+);
 
 await deviceTest("ext4", "a file system that became read-only has failed", async (loop) => {
   const kind = new MountKind(configOf(loop), testContext());
@@ -208,93 +216,113 @@ await deviceTest("xfs", "a file system that has shut itself down has failed", as
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
 });
 
-await deviceTest("btrfs", "a device with several names is known by each", async (loop) => {
-  const device = `${loop.directory}/by-name`;
-  await Deno.symlink(loop.device, device);
-  const kind = new MountKind(configOf({ ...loop, device }), testContext());
-  await kind.start(never());
-  assert.deepEqual(await kind.monitor(never()), { state: "running" });
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  assert.equal((await kind.monitor(never())).state, "stopped");
-});
-
-await deviceTest("ext4", "nothing is mounted over, twice, or nowhere", async (loop) => {
-  const start = (change: Partial<MountResource>) =>
-    new MountKind(configOf(loop, change), testContext()).start(never());
-  const absent = `${loop.directory}/absent`;
-  await assert.rejects(start({ path: absent }), /does not exist\. Create it with "mkdir -p/);
-  await assert.rejects(start({ path: `${loop.directory}/image` }), /is not a directory/);
-  await assert.rejects(start({ device: absent }), /device .* does not exist on a\. .*lsblk/);
-  await assert.rejects(start({ device: `${loop.directory}/image` }), /is not a block device/);
-  await Deno.symlink(loop.path, `${loop.directory}/link`);
-  await assert.rejects(start({ path: `${loop.directory}/link` }), /resolves to .*mnt\. Use /);
-  await must(["mount", "-t", "tmpfs", "stranger", loop.path]);
-  await assert.rejects(start({}), /^Error: stranger is mounted on .*mnt\. Unmount it/);
-  const kind = new MountKind(configOf(loop), testContext());
-  assert.match((await kind.monitor(never())).reason ?? "", /^stranger is mounted on/);
-  // It is not ours, and stays.
-  assert.deepEqual(await kind.stop(never(), true), { clean: true });
-  assert.ok((await mountTable()).some(({ path }) => path === loop.path));
-  await must(["umount", loop.path]);
-  await kind.start(never());
-  const other = `${loop.directory}/other`;
-  await Deno.mkdir(other);
-  await assert.rejects(start({ path: other }), /is already mounted on .*mnt\. Run "umount/);
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-});
-
-await deviceTest("ext4", "a wrong or missing file system is told, with the mend", async (loop) => {
-  const start = (change: Partial<MountResource>) =>
-    new MountKind(configOf(loop, change), testContext()).start(never());
-  await assert.rejects(
-    start({ type: "xfs" }),
-    /blkid finds ext4 on .*\. Correct the type setting$/,
-  );
-  await assert.rejects(
-    start({ options: "nonsense=1" }),
-    /blkid finds ext4 on .*\. For details, run "dmesg"/,
-  );
-  await assert.rejects(
-    start({ options: "nonsense=1" }),
-    /^Error: mount: .*mnt: wrong fs type, bad option/,
-  );
-  await must(["wipefs", "--quiet", "--all", loop.device]);
-  await assert.rejects(
-    start({}),
-    /blkid finds no file system on .*mkfs\.ext4 \/dev\/loop\d+" on a/,
-  );
-});
-
-await deviceTest("xfs", "a damaged file system is told, with what mends it", async (loop) => {
-  const superblock = ["if=/dev/zero", `of=${loop.device}`, "bs=512", "seek=1", "count=3"];
-  await must(["dd", ...superblock, "status=none"]);
-  await assert.rejects(
-    new MountKind(configOf(loop), testContext()).start(never()),
-    /^Error: mount: .*blkid finds xfs .* If the file system is damaged, run "xfs_repair \/dev\/loop\d+" on a$/,
-  );
-});
-
-await deviceTest("ext4", "what a killed agent left is unmounted, its users ended", async (loop) => {
-  const config = configOf(loop);
-  const context = testContext();
-  const strays = [{ config, kind: new MountKind(config, context) }];
-  assert.deepEqual(await stopStrays(strays, ""), { removed: [], failed: [] });
-  await new MountKind(config, testContext()).start(never());
-  const child = await user(loop.path);
-  try {
-    const { removed, failed } = await stopStrays(strays, "");
-    assert.deepEqual(failed, []);
-    assert.match(removed.join("\n"), /^stopped mount:\/srv, which was already running/);
-    assert.match(context.lines.join("\n"), /SIGTERM to .*\(sh\)/);
-    assert.ok(!(await mountTable()).some(({ path }) => path === loop.path));
-  } finally {
-    await end(child);
-  }
-});
+await deviceTest(
+  "btrfs",
+  "a mounted device is recognized when it is configured through a symbolic link",
+  async (loop) => {
+    const device = `${loop.directory}/by-name`;
+    await Deno.symlink(loop.device, device);
+    const kind = new MountKind(configOf({ ...loop, device }), testContext());
+    await kind.start(never());
+    assert.deepEqual(await kind.monitor(never()), { state: "running" });
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    assert.equal((await kind.monitor(never())).state, "stopped");
+  },
+);
 
 await deviceTest(
   "ext4",
-  "an unmount that ends late does not stand for that of the next mount",
+  "a start refuses invalid paths, an occupied mount point and a device that is already mounted",
+  async (loop) => {
+    const start = (change: Partial<MountResource>) =>
+      new MountKind(configOf(loop, change), testContext()).start(never());
+    const absent = `${loop.directory}/absent`;
+    await assert.rejects(start({ path: absent }), /does not exist\. Create it with "mkdir -p/);
+    await assert.rejects(start({ path: `${loop.directory}/image` }), /is not a directory/);
+    await assert.rejects(start({ device: absent }), /device .* does not exist on a\. .*lsblk/);
+    await assert.rejects(start({ device: `${loop.directory}/image` }), /is not a block device/);
+    await Deno.symlink(loop.path, `${loop.directory}/link`);
+    await assert.rejects(start({ path: `${loop.directory}/link` }), /resolves to .*mnt\. Use /);
+    await must(["mount", "-t", "tmpfs", "stranger", loop.path]);
+    await assert.rejects(start({}), /^Error: stranger is mounted on .*mnt\. Unmount it/);
+    const kind = new MountKind(configOf(loop), testContext());
+    assert.match((await kind.monitor(never())).reason ?? "", /^stranger is mounted on/);
+    // A stop leaves the unrelated mount alone.
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    assert.ok((await mountTable()).some(({ path }) => path === loop.path));
+    await must(["umount", loop.path]);
+    await kind.start(never());
+    const other = `${loop.directory}/other`;
+    await Deno.mkdir(other);
+    await assert.rejects(start({ path: other }), /is already mounted on .*mnt\. Run "umount/);
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "a wrong or missing file system is reported with the fix",
+  async (loop) => {
+    const start = (change: Partial<MountResource>) =>
+      new MountKind(configOf(loop, change), testContext()).start(never());
+    await assert.rejects(
+      start({ type: "xfs" }),
+      /blkid finds ext4 on .*\. Correct the type setting$/,
+    );
+    await assert.rejects(
+      start({ options: "nonsense=1" }),
+      /blkid finds ext4 on .*\. For details, run "dmesg"/,
+    );
+    await assert.rejects(
+      start({ options: "nonsense=1" }),
+      /^Error: mount: .*mnt: wrong fs type, bad option/,
+    );
+    await must(["wipefs", "--quiet", "--all", loop.device]);
+    await assert.rejects(
+      start({}),
+      /blkid finds no file system on .*mkfs\.ext4 \/dev\/loop\d+" on a/,
+    );
+  },
+);
+
+await deviceTest(
+  "xfs",
+  "a damaged file system is reported with its repair command",
+  async (loop) => {
+    const superblock = ["if=/dev/zero", `of=${loop.device}`, "bs=512", "seek=1", "count=3"];
+    await must(["dd", ...superblock, "status=none"]);
+    await assert.rejects(
+      new MountKind(configOf(loop), testContext()).start(never()),
+      /^Error: mount: .*blkid finds xfs .* If the file system is damaged, run "xfs_repair \/dev\/loop\d+" on a$/,
+    );
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "the cleanup unmounts the file system of a killed agent, and kills the processes that use it",
+  async (loop) => {
+    const config = configOf(loop);
+    const context = testContext();
+    const strays = [{ config, kind: new MountKind(config, context) }];
+    assert.deepEqual(await stopStrays(strays, ""), { removed: [], failed: [] });
+    await new MountKind(config, testContext()).start(never());
+    const child = await user(loop.path);
+    try {
+      const { removed, failed } = await stopStrays(strays, "");
+      assert.deepEqual(failed, []);
+      assert.match(removed.join("\n"), /^stopped mount:\/srv, which was already running/);
+      assert.match(context.lines.join("\n"), /SIGTERM to .*\(sh\)/);
+      assert.ok(!(await mountTable()).some(({ path }) => path === loop.path));
+    } finally {
+      await end(child);
+    }
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "a late exit of an earlier umount is not mistaken for the unmount of a new mount",
   async (loop) => {
     const kind = new MountKind(configOf(loop), testContext());
     await kind.start(never());
@@ -324,13 +352,13 @@ await deviceTest(
 
 await deviceTest(
   "ext4",
-  "it is unmounted in containers, too, before a stop counts as clean",
+  "a stop is clean only after the file system is unmounted in all containers too",
   async (loop) => {
     const config = configOf(loop);
     const kind = new MountKind(config, testContext());
     const left = async () => (await foreignMounts(({ source }) => source === loop.device)).length;
     const below = `mkdir '${loop.path}/below'; mount -t tmpfs none '${loop.path}/below'; `;
-    // Has something mounted below, and holds a file open or none.
+    // The container either has a submount or holds a file open.
     for (const script of [below, `exec 3>'${loop.path}/held'; `]) {
       await kind.start(never());
       const container = new Deno.Command("unshare", {
@@ -360,15 +388,19 @@ await deviceTest(
   },
 );
 
-await deviceTest("ext4", "without the lease, too, no user is left behind", async (loop) => {
-  const context = { ...testContext(), leaseHolds: () => false };
-  const kind = new MountKind(configOf(loop), context);
-  await kind.start(never());
-  const deaf = await user(loop.path, true);
-  try {
-    await kind.stop(never(), true);
-    await eventually("its user is gone", () => !lives(deaf.pid));
-  } finally {
-    await end(deaf);
-  }
-});
+await deviceTest(
+  "ext4",
+  "a forced stop kills the processes that use a mount even without a lease",
+  async (loop) => {
+    const context = { ...testContext(), leaseHolds: () => false };
+    const kind = new MountKind(configOf(loop), context);
+    await kind.start(never());
+    const deaf = await user(loop.path, true);
+    try {
+      await kind.stop(never(), true);
+      await eventually("its user is gone", () => !lives(deaf.pid));
+    } finally {
+      await end(deaf);
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** Who uses a file system, seen from where they are: bind mounts, containers, changed roots. */
+/**
+ * Tests the search for processes that use a file system through bind mounts, containers and
+ * chroots.
+ */
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
 import { isClaimed } from "../../src/os/disk/claimed.ts";
@@ -13,7 +16,7 @@ function kindOf({ device, path }: LoopDevice): MountKind {
   return new MountKind({ ...config, fsck: "never" }, testContext());
 }
 
-/** A command that listens on this socket, and is called "listening" then. */
+/** A command that listens on this socket, and then sets its process name to "listening". */
 function listening(path: string): string[] {
   const script = "use Socket; socket S, PF_UNIX, SOCK_STREAM, 0; " +
     "bind S, pack_sockaddr_un shift or die; listen S, 1; $0 = 'listening'; sleep 300";
@@ -36,11 +39,11 @@ const CONTAINER = `set -e
 
 await deviceTest(
   "ext4",
-  "a container whose root is on it uses it, and not all that have a root",
+  "a container with its root on a mount is reported as its user, and other processes are not",
   async (loop) => {
     const kind = kindOf(loop);
     await kind.start(never());
-    // Keeps it mounted here, too; this process is never named.
+    // Keep the mount busy in this namespace too. The test process itself is never reported.
     using _held = await Deno.create(`${loop.path}/held`);
     const alone = ["unshare", "--mount", "--propagation", "private"];
     const container = [...alone, "sh", "-c", CONTAINER, "sh", loop.path];
@@ -58,102 +61,125 @@ await deviceTest(
   },
 );
 
-await deviceTest("ext4", "who has its root on it uses it", async (loop) => {
-  const kind = kindOf(loop);
-  await kind.start(never());
-  const script = "chroot shift or die; $0 = 'jailed'; sleep 300";
-  const root = `${loop.path}/root`;
-  await Deno.mkdir(root);
-  await beside(["perl", "-e", script, root], "jailed", async (pid) => {
-    await assert.rejects(
-      kind.stop(never(), false),
-      new RegExp(`; it is in use by pid ${pid} \\(jailed\\)$`),
-    );
-  });
-});
+await deviceTest(
+  "ext4",
+  "a process that is chrooted into a mount is reported as its user",
+  async (loop) => {
+    const kind = kindOf(loop);
+    await kind.start(never());
+    const script = "chroot shift or die; $0 = 'jailed'; sleep 300";
+    const root = `${loop.path}/root`;
+    await Deno.mkdir(root);
+    await beside(["perl", "-e", script, root], "jailed", async (pid) => {
+      await assert.rejects(
+        kind.stop(never(), false),
+        new RegExp(`; it is in use by pid ${pid} \\(jailed\\)$`),
+      );
+    });
+  },
+);
 
-await deviceTest("ext4", "who has a socket on it uses it", async (loop) => {
-  const kind = kindOf(loop);
-  await kind.start(never());
-  await beside(listening(`${loop.path}/socket`), "listening", async (pid) => {
-    await assert.rejects(
-      kind.stop(never(), false),
-      new RegExp(`; it is in use by pid ${pid} \\(listening\\)$`),
-    );
-  });
-});
+await deviceTest(
+  "ext4",
+  "a process that listens on a socket on a mount is reported as its user",
+  async (loop) => {
+    const kind = kindOf(loop);
+    await kind.start(never());
+    await beside(listening(`${loop.path}/socket`), "listening", async (pid) => {
+      await assert.rejects(
+        kind.stop(never(), false),
+        new RegExp(`; it is in use by pid ${pid} \\(listening\\)$`),
+      );
+    });
+  },
+);
 
-await deviceTest("ext4", "who uses it through a bind mount is ended, too", async (loop) => {
-  const kind = kindOf(loop);
-  await kind.start(never());
-  const other = `${loop.directory}/other`;
-  await Deno.mkdir(other);
-  await must(["mount", "--bind", loop.path, other]);
-  const script = `trap '' TERM; exec 3>"$1/held"; exec sleep 300`;
-  await beside(["sh", "-c", script, "sh", other], "sleep", async (pid) => {
-    assert.deepEqual(await kind.stop(never(), true), { clean: true });
-    assert.equal(await isClaimed(loop.device), false);
-    assert.ok(!lives(pid));
-  });
-});
+await deviceTest(
+  "ext4",
+  "a forced stop kills a process that uses the file system through a bind mount",
+  async (loop) => {
+    const kind = kindOf(loop);
+    await kind.start(never());
+    const other = `${loop.directory}/other`;
+    await Deno.mkdir(other);
+    await must(["mount", "--bind", loop.path, other]);
+    const script = `trap '' TERM; exec 3>"$1/held"; exec sleep 300`;
+    await beside(["sh", "-c", script, "sh", other], "sleep", async (pid) => {
+      assert.deepEqual(await kind.stop(never(), true), { clean: true });
+      assert.equal(await isClaimed(loop.device), false);
+      assert.ok(!lives(pid));
+    });
+  },
+);
 
-await deviceTest("ext4", "a container whose files are on it is ended, too", async (loop) => {
-  const kind = kindOf(loop);
-  await kind.start(never());
-  const script = `set -e
+await deviceTest(
+  "ext4",
+  "a forced stop kills a container whose overlay layers are on the file system",
+  async (loop) => {
+    const kind = kindOf(loop);
+    await kind.start(never());
+    const script = `set -e
     cd "$1"
     mkdir lower upper work root
     mount -t overlay overlay -o "lowerdir=$1/lower,upperdir=$1/upper,workdir=$1/work" "$2"
     cd "$2"
     umount "$1" 2>/dev/null || :
     exec sleep 300`;
-  const command = ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh"];
-  const root = `${loop.directory}/root`;
-  await Deno.mkdir(root);
-  await beside([...command, loop.path, root], "sleep", async (pid) => {
-    assert.deepEqual(await kind.stop(never(), true), { clean: true });
-    assert.equal(await isClaimed(loop.device), false);
-    assert.ok(!lives(pid));
-  });
-  // Such a process below the mount point is none of its business.
-  await beside([...command, loop.path, root], "sleep", async () => {
-    assert.equal((await kind.leftover()).state, "stopped");
-  });
-});
-
-await deviceTest("ext4", "who has only what a mount covers is left alone", async (loop) => {
-  const [old, other] = [`${loop.path}/old`, `${loop.directory}/other`];
-  for (const path of [old, other]) {
-    await Deno.mkdir(path);
-    await must(["mount", "-t", "tmpfs", "tmpfs", path]);
-  }
-  await Deno.mkdir(`${other}/www`);
-  const kind = kindOf(loop);
-  const endsItsUserAlone = async (...innocent: number[]) => {
-    await kind.start(never());
-    await must(["mount", "--bind", loop.path, `${other}/www`]);
-    await beside(sitting(loop.path), "sleep", async (user) => {
+    const command = ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh"];
+    const root = `${loop.directory}/root`;
+    await Deno.mkdir(root);
+    await beside([...command, loop.path, root], "sleep", async (pid) => {
       assert.deepEqual(await kind.stop(never(), true), { clean: true });
-      assert.deepEqual([user, ...innocent].map(lives), [false, true, true, true]);
+      assert.equal(await isClaimed(loop.device), false);
+      assert.ok(!lives(pid));
     });
-  };
-  try {
-    await beside(
-      listening(`${loop.path}/socket`),
-      "listening",
-      (listener) =>
-        beside(
-          sitting(old),
-          "sleep",
-          (below) =>
-            beside(sitting(`${other}/www`), "sleep", (aside) =>
-              endsItsUserAlone(listener, below, aside)),
-        ),
-    );
-  } finally {
-    for (const path of [old, other]) await run(["umount", "--lazy", path]);
-  }
-});
+    // An overlay in the directory underneath the unmounted mount point is not a leftover.
+    await beside([...command, loop.path, root], "sleep", async () => {
+      assert.equal((await kind.leftover()).state, "stopped");
+    });
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "a forced stop spares processes that use only the files that the mount covers",
+  async (loop) => {
+    const [old, other] = [`${loop.path}/old`, `${loop.directory}/other`];
+    for (const path of [old, other]) {
+      await Deno.mkdir(path);
+      await must(["mount", "-t", "tmpfs", "tmpfs", path]);
+    }
+    await Deno.mkdir(`${other}/www`);
+    const kind = kindOf(loop);
+    const endsItsUserAlone = async (...innocent: number[]) => {
+      await kind.start(never());
+      await must(["mount", "--bind", loop.path, `${other}/www`]);
+      await beside(sitting(loop.path), "sleep", async (user) => {
+        assert.deepEqual(await kind.stop(never(), true), { clean: true });
+        assert.deepEqual([user, ...innocent].map(lives), [false, true, true, true]);
+      });
+    };
+    try {
+      await beside(
+        listening(`${loop.path}/socket`),
+        "listening",
+        (listener) =>
+          beside(
+            sitting(old),
+            "sleep",
+            (below) =>
+              beside(
+                sitting(`${other}/www`),
+                "sleep",
+                (aside) => endsItsUserAlone(listener, below, aside),
+              ),
+          ),
+      );
+    } finally {
+      for (const path of [old, other]) await run(["umount", "--lazy", path]);
+    }
+  },
+);
 
 await deviceTest("ext4", "a search that blocks spares the users of covered files", async (loop) => {
   await beside(sitting(loop.path), "sleep", async (innocent) => {
@@ -178,37 +204,46 @@ await deviceTest("ext4", "a search that blocks spares the users of covered files
 });
 
 for (const type of ["ext4", "btrfs"] as const) {
-  await deviceTest(type, `who holds a detached ${type} is found`, async (loop) => {
-    const kind = kindOf(loop);
-    await kind.start(never());
-    await beside(sitting(loop.path), "sleep", async (pid) => {
-      await must(["umount", "--lazy", loop.path]);
-      assert.deepEqual(await kind.stop(never(), true), { clean: true });
-      assert.ok(!lives(pid));
-    });
-  });
+  await deviceTest(
+    type,
+    `a forced stop finds the process that holds a lazily unmounted ${type}`,
+    async (loop) => {
+      const kind = kindOf(loop);
+      await kind.start(never());
+      await beside(sitting(loop.path), "sleep", async (pid) => {
+        await must(["umount", "--lazy", loop.path]);
+        assert.deepEqual(await kind.stop(never(), true), { clean: true });
+        assert.ok(!lives(pid));
+      });
+    },
+  );
 }
 
-await deviceTest("ext4", "a part of the machine's own file system is not taken", async (loop) => {
-  // Breaks when a wrong device lets a stop end the machine's processes and take its mounts.
-  const home = `${loop.directory}/home`;
-  await Deno.mkdir(home);
-  await must(["mount", loop.device, home]);
-  await must(["mount", "--bind", `${home}/lost+found`, loop.path]);
-  const kind = kindOf(loop);
-  await beside(sitting(home), "sleep", async (pid) => {
-    assert.equal((await kind.leftover()).state, "stopped");
-    await assert.rejects(
-      kind.start(never()),
-      /is already mounted on .*home outside the cluster/,
-    );
-    assert.deepEqual(await kind.stop(never(), true), { clean: true });
-    assert.ok(lives(pid));
-  });
-  for (const path of [loop.path, home]) await must(["umount", path]);
-});
+await deviceTest(
+  "ext4",
+  "a bind mount of the machine's own file system is neither adopted nor unmounted",
+  async (loop) => {
+    // Breaks when a wrong device setting makes a stop kill the machine's processes and unmount its
+    // file systems.
+    const home = `${loop.directory}/home`;
+    await Deno.mkdir(home);
+    await must(["mount", loop.device, home]);
+    await must(["mount", "--bind", `${home}/lost+found`, loop.path]);
+    const kind = kindOf(loop);
+    await beside(sitting(home), "sleep", async (pid) => {
+      assert.equal((await kind.leftover()).state, "stopped");
+      await assert.rejects(
+        kind.start(never()),
+        /is already mounted on .*home outside the cluster/,
+      );
+      assert.deepEqual(await kind.stop(never(), true), { clean: true });
+      assert.ok(lives(pid));
+    });
+    for (const path of [loop.path, home]) await must(["umount", path]);
+  },
+);
 
-/** Waits until this program, with this argument, waits for a disk and no signal reaches it. */
+/** Waits until this program, with this argument, is in uninterruptible sleep. */
 async function untilItHangs(program: string, argument: string): Promise<void> {
   const hangs = ({ name }: Deno.DirEntry) => {
     try {
@@ -219,7 +254,7 @@ async function untilItHangs(program: string, argument: string): Promise<void> {
       return false;
     }
   };
-  // To read takes it a moment, too.
+  // Require several consecutive samples, because ordinary reads also block briefly.
   let looks = 0;
   await eventually(`${program} hangs`, () => {
     looks = [...Deno.readDirSync("/proc")].some(hangs) ? looks + 1 : 0;
@@ -227,7 +262,7 @@ async function untilItHangs(program: string, argument: string): Promise<void> {
   });
 }
 
-/** A file system on a device that can be frozen: then it answers no write. */
+/** Runs `body` with a file system on a device that can be frozen, which blocks all writes. */
 async function onFreezable(
   outer: LoopDevice,
   body: (
@@ -254,7 +289,7 @@ async function onFreezable(
 
 await deviceTest(
   "ext4",
-  "what is still being mounted when its start is given up is unmounted",
+  "a mount that completes after its start was aborted is unmounted by the stop",
   (outer) =>
     onFreezable(outer, async (loop, freeze) => {
       const kind = kindOf(loop);
@@ -273,7 +308,7 @@ await deviceTest(
 
 await deviceTest(
   "ext4",
-  "an unmount that takes too long says what gives it time",
+  "an unmount that times out recommends increasing stop_timeout",
   (outer) =>
     onFreezable(outer, async (loop, freeze) => {
       const kind = kindOf(loop);

@@ -1,4 +1,4 @@
-/** What comes before a mount, checks and holds, and the mount of a volume's own device. */
+/** Tests the file system checks and locks that precede a mount, and mounts of a volume's device. */
 import assert from "node:assert/strict";
 import type { MountResource } from "../../src/config/types.ts";
 import { checkProgress, maxSuccessCodeOf } from "../../src/resource/mount/file_systems.ts";
@@ -30,7 +30,7 @@ async function cycle(loop: LoopDevice, more: Partial<MountResource> = {}): Promi
   return context.lines.join("\n");
 }
 
-Deno.test("the progress of e2fsck is told from its other lines", () => {
+Deno.test("the progress lines of e2fsck are distinguished from its other output", () => {
   assert.equal(checkProgress("2 30 120 /dev/nbd0"), "pass 2 of 5, 25 %");
   assert.equal(checkProgress("/dev/nbd0: clean, 11/8192 files"), null);
 });
@@ -52,107 +52,142 @@ await deviceTest("ext4", "a file system is checked as its policy says", async (l
   assert.equal(await mountOn(loop), undefined);
 });
 
-await deviceTest("xfs", "a journal is replayed before a check that cannot do it", async (loop) => {
-  await must(["mount", loop.device, loop.path]);
-  await Deno.writeTextFile(`${loop.path}/file`, "text");
-  await must(["xfs_io", "-x", "-c", "shutdown -f", loop.path]);
-  await must(["umount", loop.path]);
-  assert.match(await cycle(loop, { fsck: "always" }), /Phase 7/);
-});
+await deviceTest(
+  "xfs",
+  "the XFS journal is replayed before the check, which cannot replay it",
+  async (loop) => {
+    await must(["mount", loop.device, loop.path]);
+    await Deno.writeTextFile(`${loop.path}/file`, "text");
+    await must(["xfs_io", "-x", "-c", "shutdown -f", loop.path]);
+    await must(["umount", loop.path]);
+    assert.match(await cycle(loop, { fsck: "always" }), /Phase 7/);
+  },
+);
 
-await deviceTest("ext4", "an aborted journal shows though the table says rw", async (loop) => {
-  await must(["mount", "-o", "errors=continue", loop.device, loop.path]);
-  const [health, before] = [new MountHealth(configOf(loop)), (await mountOn(loop))!];
-  const sysfs = loop.device.replace("/dev/", "/sys/fs/ext4/");
-  const count = (errors: number) =>
-    eventually(
-      "it is counted",
-      () => Number(Deno.readTextFileSync(`${sysfs}/errors_count`)) >= errors,
+await deviceTest(
+  "ext4",
+  "an aborted journal is detected although the mount table shows rw",
+  async (loop) => {
+    await must(["mount", "-o", "errors=continue", loop.device, loop.path]);
+    const [health, before] = [new MountHealth(configOf(loop)), (await mountOn(loop))!];
+    const sysfs = loop.device.replace("/dev/", "/sys/fs/ext4/");
+    const count = (errors: number) =>
+      eventually(
+        "it is counted",
+        () => Number(Deno.readTextFileSync(`${sysfs}/errors_count`)) >= errors,
+      );
+    await Deno.writeTextFile(`${sysfs}/trigger_fs_error`, "test");
+    await count(1);
+    assert.equal(await health.fault(before), null);
+    await must(["mount", "-o", "remount,abort", loop.path]);
+    await eventually(
+      "the aborted journal is detected",
+      async () => /aborted/.test(await health.fault(before) ?? ""),
     );
-  await Deno.writeTextFile(`${sysfs}/trigger_fs_error`, "test");
-  await count(1);
-  assert.equal(await health.fault(before), null);
-  await must(["mount", "-o", "remount,abort", loop.path]);
-  await eventually("it shows", async () => /aborted/.test(await health.fault(before) ?? ""));
-});
+  },
+);
 
-await deviceTest("ext4", "who only uses the directory below the mount lives on", async (loop) => {
-  const sleeper = () => new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
-  const kind = new MountKind(configOf(loop), testContext());
-  await using below = sleeper();
-  await kind.start(never());
-  await using within = sleeper();
-  assert.deepEqual(await kind.stop(never(), true), { clean: true });
-  assert.equal((await within.status).signal, "SIGTERM");
-  assert.ok(lives(below.pid));
-});
-
-await deviceTest("ext4", "a start waits while a command holds the mount", async (loop) => {
-  const volumes = volumeWith({ path: loop.device, fail: () => Promise.resolve() });
-  const context = testContext({ volumes, runtimeDir: loop.directory });
-  const kind = new MountKind(configOf(loop, { volume: "data" }), context);
-  await must(["wipefs", "--quiet", "--all", loop.device]);
-  await assert.rejects(
-    kind.start(never()),
-    /If it is new.*"bascule volume format data"\. Otherwise/,
-  );
-  let started;
-  {
-    using hold = holdMount(loop.directory, "data")!;
-    assert.equal(holdMount(loop.directory, "data"), null);
-    assert.equal(hold.isStartWaiting(), false);
-    started = kind.start(never());
-    await eventually("the start waits", hold.isStartWaiting);
-    await must(["mkfs.ext4", "-q", loop.device]);
-    assert.equal(await mountOn(loop), undefined);
-  }
-  await started;
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-});
-
-await deviceTest("ext4", "a device that is another volume's by now stays mounted", async (loop) => {
-  await must(["mount", loop.device, loop.path]);
-  const volumes = volumeWith({ path: null, fail: () => Promise.resolve() });
-  const kind = new MountKind(configOf(loop, { volume: "data" }), testContext({ volumes }));
-  assert.equal((await kind.leftover()).state, "stopped");
-  await kind.stop(never(), true);
-  assert.ok(await mountOn(loop));
-});
-
-await deviceTest("ext4", "a forced stop fails the device first, if it is frozen", async (loop) => {
-  for (const holds of [true, false]) {
-    let fails = 0;
-    const volumes = volumeWith({ path: loop.device, fail: () => Promise.resolve(void fails++) });
-    const context = testContext({ volumes, leaseHolds: () => holds });
-    const kind = new MountKind(configOf(loop, { volume: "data", fsck: "never" }), context);
+await deviceTest(
+  "ext4",
+  "a forced stop spares a process that uses only the directory underneath the mount",
+  async (loop) => {
+    const sleeper = () => new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
+    const kind = new MountKind(configOf(loop), testContext());
+    await using below = sleeper();
     await kind.start(never());
-    assert.deepEqual(await kind.stop(never(), true), { clean: holds });
-    assert.equal(fails, holds ? 0 : 1);
-    const steps = context.lines.flatMap((line) => /: (.*) took [\d.]+ s/.exec(line)?.[1] ?? []);
-    assert.equal(steps[0], holds ? "umount" : "disconnecting its device");
-  }
-});
+    await using within = sleeper();
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    assert.equal((await within.status).signal, "SIGTERM");
+    assert.ok(lives(below.pid));
+  },
+);
 
-await deviceTest("ext4", "a device that the machine has mounted elsewhere stays", async (loop) => {
-  // Breaks when /dev/sdb1 is the system's disk on the standby, and its agent unmounts it.
-  await must(["mount", loop.device, loop.path]);
-  const kind = new MountKind(configOf(loop, { path: "/mnt" }), testContext());
-  assert.equal((await kind.leftover()).state, "stopped");
-  await assert.rejects(kind.start(never()), /is already mounted on/);
-  await kind.stop(never(), true);
-  assert.ok(await mountOn(loop));
-});
+await deviceTest(
+  "ext4",
+  "a start waits while a format or fsck command has locked the volume",
+  async (loop) => {
+    const volumes = volumeWith({ path: loop.device, fail: () => Promise.resolve() });
+    const context = testContext({ volumes, runtimeDir: loop.directory });
+    const kind = new MountKind(configOf(loop, { volume: "data" }), context);
+    await must(["wipefs", "--quiet", "--all", loop.device]);
+    await assert.rejects(
+      kind.start(never()),
+      /If it is new.*"bascule volume format data"\. Otherwise/,
+    );
+    let started;
+    {
+      using hold = holdMount(loop.directory, "data")!;
+      assert.equal(holdMount(loop.directory, "data"), null);
+      assert.equal(hold.isStartWaiting(), false);
+      started = kind.start(never());
+      await eventually("the start waits", hold.isStartWaiting);
+      await must(["mkfs.ext4", "-q", loop.device]);
+      assert.equal(await mountOn(loop), undefined);
+    }
+    await started;
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+  },
+);
 
-await deviceTest("ext4", "what was detached is not mounted again; its users end", async (loop) => {
-  // Breaks when a file system of the past is served.
-  const kind = new MountKind(configOf(loop), testContext());
-  await kind.start(never());
-  await using user = new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
-  await must(["umount", "--lazy", loop.path]);
-  await assert.rejects(cycle(loop), /is still in use on a, .* that was unmounted lazily/);
-  assert.deepEqual(await kind.stop(never(), true), { clean: true });
-  assert.equal((await user.status).signal, "SIGTERM");
-});
+await deviceTest(
+  "ext4",
+  "a device that now belongs to another volume is not unmounted",
+  async (loop) => {
+    await must(["mount", loop.device, loop.path]);
+    const volumes = volumeWith({ path: null, fail: () => Promise.resolve() });
+    const kind = new MountKind(configOf(loop, { volume: "data" }), testContext({ volumes }));
+    assert.equal((await kind.leftover()).state, "stopped");
+    await kind.stop(never(), true);
+    assert.ok(await mountOn(loop));
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "a forced stop disconnects the device first if the volume is frozen",
+  async (loop) => {
+    for (const holds of [true, false]) {
+      let fails = 0;
+      const volumes = volumeWith({ path: loop.device, fail: () => Promise.resolve(void fails++) });
+      const context = testContext({ volumes, leaseHolds: () => holds });
+      const kind = new MountKind(configOf(loop, { volume: "data", fsck: "never" }), context);
+      await kind.start(never());
+      assert.deepEqual(await kind.stop(never(), true), { clean: holds });
+      assert.equal(fails, holds ? 0 : 1);
+      const steps = context.lines.flatMap((line) => /: (.*) took [\d.]+ s/.exec(line)?.[1] ?? []);
+      assert.equal(steps[0], holds ? "umount" : "disconnecting its device");
+    }
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "a device that the machine has mounted on another path is not unmounted",
+  async (loop) => {
+    // Breaks when /dev/sdb1 is the system's disk on the standby, and its agent unmounts it.
+    await must(["mount", loop.device, loop.path]);
+    const kind = new MountKind(configOf(loop, { path: "/mnt" }), testContext());
+    assert.equal((await kind.leftover()).state, "stopped");
+    await assert.rejects(kind.start(never()), /is already mounted on/);
+    await kind.stop(never(), true);
+    assert.ok(await mountOn(loop));
+  },
+);
+
+await deviceTest(
+  "ext4",
+  "a lazily unmounted file system is not mounted again, and a forced stop kills its users",
+  async (loop) => {
+    // Breaks when the kernel's stale cache of the file system is served.
+    const kind = new MountKind(configOf(loop), testContext());
+    await kind.start(never());
+    await using user = new Deno.Command("sleep", { args: ["300"], cwd: loop.path }).spawn();
+    await must(["umount", "--lazy", loop.path]);
+    await assert.rejects(cycle(loop), /is still in use on a, .* that was unmounted lazily/);
+    assert.deepEqual(await kind.stop(never(), true), { clean: true });
+    assert.equal((await user.status).signal, "SIGTERM");
+  },
+);
 
 await deviceTest("ext4", "a shared disk that is still in use is never released", async (loop) => {
   // The previous agent process has unmounted it lazily.
@@ -176,17 +211,21 @@ await deviceTest("ext4", "a shared disk that is still in use is never released",
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
 });
 
-await deviceTest("ext4", "what cannot be unmounted is synced before it goes", async (loop) => {
-  const kind = new MountKind(configOf(loop), testContext());
-  await kind.start(never());
-  using held = await Deno.create(`${loop.path}/held`);
-  const word = crypto.randomUUID();
-  await held.write(new TextEncoder().encode(word));
-  assert.deepEqual(await kind.stop(never(), true), { clean: false });
-  await must(["grep", "-q", "-z", "-F", word, `${loop.directory}/image`]);
-});
+await deviceTest(
+  "ext4",
+  "a file system that cannot be unmounted is synced before its lazy unmount",
+  async (loop) => {
+    const kind = new MountKind(configOf(loop), testContext());
+    await kind.start(never());
+    using held = await Deno.create(`${loop.path}/held`);
+    const word = crypto.randomUUID();
+    await held.write(new TextEncoder().encode(word));
+    assert.deepEqual(await kind.stop(never(), true), { clean: false });
+    await must(["grep", "-q", "-z", "-F", word, `${loop.directory}/image`]);
+  },
+);
 
-await deviceTest("ext4", "a volume that was left is unmounted wherever it is", async (loop) => {
+await deviceTest("ext4", "a leftover mount of a volume is unmounted on any path", async (loop) => {
   await must(["mount", loop.device, loop.path]);
   const context = testContext({
     volumes: volumeWith({ path: loop.device, fail: () => Promise.resolve() }),
@@ -197,24 +236,28 @@ await deviceTest("ext4", "a volume that was left is unmounted wherever it is", a
   assert.equal(await mountOn(loop), undefined);
 });
 
-await deviceTest("ext4", "a check is not left out in silence when blkid fails", async (loop) => {
-  await Deno.writeTextFile(`${loop.directory}/blkid`, "#!/bin/sh\necho ambivalent; exit 8\n", {
-    mode: 0o755,
-  });
-  const path = Deno.env.get("PATH")!;
-  Deno.env.set("PATH", `${loop.directory}:${path}`);
-  try {
-    await assert.rejects(
-      cycle(loop, { fsck: "always" }),
-      /cannot determine the file system type: .*ambivalent/,
-    );
-    assert.match(await cycle(loop), /without a file system check: cannot determine the .* type/);
-  } finally {
-    Deno.env.set("PATH", path);
-  }
-});
+await deviceTest(
+  "ext4",
+  "a file system check is not skipped silently when blkid fails",
+  async (loop) => {
+    await Deno.writeTextFile(`${loop.directory}/blkid`, "#!/bin/sh\necho ambivalent; exit 8\n", {
+      mode: 0o755,
+    });
+    const path = Deno.env.get("PATH")!;
+    Deno.env.set("PATH", `${loop.directory}:${path}`);
+    try {
+      await assert.rejects(
+        cycle(loop, { fsck: "always" }),
+        /cannot determine the file system type: .*ambivalent/,
+      );
+      assert.match(await cycle(loop), /without a file system check: cannot determine the .* type/);
+    } finally {
+      Deno.env.set("PATH", path);
+    }
+  },
+);
 
-Deno.test("errors that e2fsck has corrected are no failure, whoever names it", () => {
+Deno.test("errors that e2fsck has corrected are not a failure under any of its names", () => {
   const programs = ["e2fsck", "/sbin/fsck.ext4", "fsck", "xfs_repair", "fsck.f2fs"];
   assert.deepEqual(programs.map(maxSuccessCodeOf), [3, 3, 3, 0, 0]);
 });

@@ -23,7 +23,7 @@ function config(agent: string, change: Partial<OcfResource> = {}): OcfResource {
   };
 }
 
-/** A test with an agent of its own, `test:Thing`, in an OCF tree of its own. */
+/** Registers a test with a custom resource agent, `test:Thing`, in a private OCF root. */
 function withAgent(name: string, text: string, body: (dir: string) => Promise<void>): void {
   withDirectory(name, async (dir) => {
     const agents = `${dir}/resource.d/test`;
@@ -49,29 +49,32 @@ function packageTest(name: string, body: (dir: string) => Promise<void>): void {
   try {
     there = Deno.statSync(`${AGENTS}/Dummy`).isFile;
   } catch {
-    // Said below.
+    // The missing package is reported below.
   }
   if (there) withDirectory(name, body);
   else Deno.test.ignore(`not run here (needs resource-agents): ${name}`, () => {});
 }
 
-packageTest("the agent Dummy: start, monitor, stop, each also twice", async (dir) => {
-  const parameters = { state: `${dir}/state` };
-  const context = testContext();
-  const kind = new OcfKind(config("Dummy", { parameters }), context);
-  const { state, reason } = await kind.monitor(never());
-  assert.equal(state, "stopped");
-  assert.equal(reason, "not running: No process state file found (exit code 7 of monitor)");
-  for (let twice = 0; twice < 2; twice++) await kind.start(never());
-  assert.ok((await Deno.stat(parameters.state)).isFile);
-  assert.deepEqual(await kind.monitor(never()), { state: "running" });
-  for (let twice = 0; twice < 2; twice++) {
-    assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  }
-  await assert.rejects(Deno.stat(parameters.state), Deno.errors.NotFound);
-});
+packageTest(
+  "the resource agent Dummy is started, monitored and stopped, and repeating an action is harmless",
+  async (dir) => {
+    const parameters = { state: `${dir}/state` };
+    const context = testContext();
+    const kind = new OcfKind(config("Dummy", { parameters }), context);
+    const { state, reason } = await kind.monitor(never());
+    assert.equal(state, "stopped");
+    assert.equal(reason, "not running: No process state file found (exit code 7 of monitor)");
+    for (let twice = 0; twice < 2; twice++) await kind.start(never());
+    assert.ok((await Deno.stat(parameters.state)).isFile);
+    assert.deepEqual(await kind.monitor(never()), { state: "running" });
+    for (let twice = 0; twice < 2; twice++) {
+      assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    }
+    await assert.rejects(Deno.stat(parameters.state), Deno.errors.NotFound);
+  },
+);
 
-packageTest("the agent Delay is ended when it takes too long", async () => {
+packageTest("the resource agent Delay is killed when its start times out", async () => {
   const parameters = { startdelay: "30", stopdelay: "0", mondelay: "0" };
   const kind = new OcfKind(config("Delay", { parameters }), testContext());
   const limit = abortAfter(500);
@@ -91,22 +94,25 @@ packageTest("the meta-data of agents that are installed can be read", async () =
   }
 });
 
-packageTest("what the meta-data of an agent says against a configuration", async () => {
-  const address = config("IPaddr2", { startTimeout: 20_000, stopTimeout: 20_000 });
-  const [unknown, ...rest] = await findingsOf({ ...address, parameters: { ipp: "192.0.2.3" } });
-  assert.match(unknown ?? "", /^the resource agent has no parameter ipp \(available: ip, nic, /);
-  assert.deepEqual(rest, [
-    "the resource agent requires the parameter ip",
-    'the resource agent recommends monitor_timeout = "20s" or more',
-  ]);
-  assert.match(
-    (await findingsOf(config("Nothing"))).join(),
-    /^cannot find the resource agent \/usr\/lib\/ocf\/resource\.d\/heartbeat\/Nothing\. Install/,
-  );
-});
+packageTest(
+  "check compares parameters and timeouts with the resource agent's metadata",
+  async () => {
+    const address = config("IPaddr2", { startTimeout: 20_000, stopTimeout: 20_000 });
+    const [unknown, ...rest] = await findingsOf({ ...address, parameters: { ipp: "192.0.2.3" } });
+    assert.match(unknown ?? "", /^the resource agent has no parameter ipp \(available: ip, nic, /);
+    assert.deepEqual(rest, [
+      "the resource agent requires the parameter ip",
+      'the resource agent recommends monitor_timeout = "20s" or more',
+    ]);
+    assert.match(
+      (await findingsOf(config("Nothing"))).join(),
+      /^cannot find the resource agent \/usr\/lib\/ocf\/resource\.d\/heartbeat\/Nothing\. Install/,
+    );
+  },
+);
 
 withAgent(
-  "an agent finds the environment that the standard and practice give it",
+  "a resource agent receives the standard and customary OCF environment variables",
   "env | grep OCF_ | sort >$dir/$1; [ -e $dir/start ] || exit 7",
   async (dir) => {
     const parameters = { port: "80", motd: "two words" };
@@ -157,54 +163,58 @@ withAgent(
   },
 );
 
-withAgent("what exit codes of monitor mean", 'exit "$OCF_RESKEY_code"', async () => {
-  for (
-    const [code, state, why] of [
-      [0, "running", /^$/],
-      [1, "failed", /^failed: /],
-      [2, "failed", /parameters are invalid on the node/],
-      [3, "failed", /does not implement this action/],
-      [4, "failed", /insufficient privileges/],
-      [5, "failed", /component is not installed/],
-      [6, "failed", /parameters are invalid:/],
-      [7, "stopped", /^not running/],
-      [8, "running", /running as promoted/],
-      [9, "failed", /failed as promoted/],
-      [190, "running", /running, but degraded/],
-      [191, "running", /promoted, but degraded/],
-      [42, "failed", /exited with code 42$/],
-    ] as const
-  ) {
-    const context = testContext();
-    const kind = new OcfKind(
-      config("Thing", { ...THING, parameters: { code: String(code) } }),
-      context,
-    );
-    const health = await kind.monitor(never());
-    assert.equal(health.state, state, `exit code ${code}`);
-    assert.equal("hard" in health, code >= 2 && code <= 6, `exit code ${code}`);
-    // What is worth a line is said once.
-    await kind.monitor(never());
-    const warnings = context.lines.filter((line) => line.startsWith("warning"));
-    assert.equal(warnings.length, state === "running" && code !== 0 ? 1 : 0, `exit code ${code}`);
-    assert.match(health.reason ?? warnings[0]?.replace("warning ocf:thing: ", "") ?? "", why);
-  }
-});
+withAgent(
+  "each OCF exit code of monitor maps to the right state and message",
+  'exit "$OCF_RESKEY_code"',
+  async () => {
+    for (
+      const [code, state, why] of [
+        [0, "running", /^$/],
+        [1, "failed", /^failed: /],
+        [2, "failed", /parameters are invalid on the node/],
+        [3, "failed", /does not implement this action/],
+        [4, "failed", /insufficient privileges/],
+        [5, "failed", /component is not installed/],
+        [6, "failed", /parameters are invalid:/],
+        [7, "stopped", /^not running/],
+        [8, "running", /running as promoted/],
+        [9, "failed", /failed as promoted/],
+        [190, "running", /running, but degraded/],
+        [191, "running", /promoted, but degraded/],
+        [42, "failed", /exited with code 42$/],
+      ] as const
+    ) {
+      const context = testContext();
+      const kind = new OcfKind(
+        config("Thing", { ...THING, parameters: { code: String(code) } }),
+        context,
+      );
+      const health = await kind.monitor(never());
+      assert.equal(health.state, state, `exit code ${code}`);
+      assert.equal("hard" in health, code >= 2 && code <= 6, `exit code ${code}`);
+      // A warning is logged only once.
+      await kind.monitor(never());
+      const warnings = context.lines.filter((line) => line.startsWith("warning"));
+      assert.equal(warnings.length, state === "running" && code !== 0 ? 1 : 0, `exit code ${code}`);
+      assert.match(health.reason ?? warnings[0]?.replace("warning ocf:thing: ", "") ?? "", why);
+    }
+  },
+);
 
 withAgent(
-  "the reason that an agent gives is the one that is shown",
+  "an error shows the resource agent's exit reason instead of its last output",
   "echo ocf-exit-reason:no port >&2; echo other words; exit 6",
   async () => {
     const kind = new OcfKind(config("Thing", THING), testContext());
     const why = "the parameters are invalid: no port (exit code 6 of start)";
     await assert.rejects(kind.start(never()), { message: why });
-    // It did not start anything.
+    // The start was refused, so there is nothing to stop.
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
   },
 );
 
 withAgent(
-  "timeouts and required parameters that the file leaves open are those of the meta-data",
+  "unconfigured timeouts and required parameters default to the values in the metadata",
   `case $1 in meta-data) echo '<parameter name="port" required="1"><content default="8&amp;0"/>
     <parameter name="other"><content default="its own"/><action name="start" timeout="2m"/>
     <action name="stop" timeout="2m"/><action name="monitor" depth="0" timeout="20s"/>
@@ -225,9 +235,10 @@ withAgent(
   },
 );
 
-// Breaks when validate-all decides: that of Debian's agent for nginx refuses Debian's nginx.conf.
+// Breaks when validate-all can prevent a start. Debian's resource agent for nginx rejects Debian's
+// nginx.conf.
 withAgent(
-  "validate-all speaks in a check and after a start that failed, and prevents none",
+  "validate-all errors appear in check and after a failed start, but never prevent a start",
   `case $1 in meta-data) echo '<action name="validate-all"/>' ;; monitor) exit 7 ;;
   validate-all) echo ocf-exit-reason:no port >&2; exit 6 ;; start) [ -e $dir/well ] ;; esac`,
   async (dir) => {
@@ -252,7 +263,7 @@ packageTest("agents that serve only where they are promoted are refused", async 
   assert.doesNotMatch(await said({ ...stateful, unpromoted: true }), why);
 });
 
-Deno.test("meta-data in the forms that agents write", () => {
+Deno.test("metadata is parsed despite comments, mixed quotes and different time units", () => {
   assert.deepEqual(
     parseMetadata(`<!-- <parameter name="old"/> --><parameters>
       <parameter unique='0' name = "port"
@@ -269,4 +280,4 @@ Deno.test("meta-data in the forms that agents write", () => {
   );
 });
 
-namespaceTest("the OCF agent IPaddr2", [`${AGENTS}/IPaddr2`]);
+namespaceTest("the resource agent IPaddr2 adds and removes its address", [`${AGENTS}/IPaddr2`]);

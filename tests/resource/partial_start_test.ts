@@ -1,8 +1,8 @@
-/** Starts of some of a group's resources: its volumes, so that another node gets the newest data. */
+/** Tests starting only a group's volumes, which lets another node get the newest data. */
 
 import { FORCE, IP, Script, START, STOP, table, VOLUME, WEB } from "./script.ts";
 
-Deno.test("a part of a group: only what is named starts, and the stop asks for nothing else", () => {
+Deno.test("a partial start starts only the selected resources, and the stop stops only those", () => {
   const s = new Script(VOLUME, WEB, IP);
   table(
     [() => s.event({ type: "start", only: [0] }), "volume:start"],
@@ -15,7 +15,7 @@ Deno.test("a part of a group: only what is named starts, and the stop asks for n
   );
 });
 
-Deno.test("volumes start though a service withstood its stop, which only a whole start meets again", () => {
+Deno.test("a partial start of volumes succeeds although a service survived its forced stop", () => {
   const s = new Script(VOLUME, WEB);
   table(
     [() => s.event(START), "volume:start"],

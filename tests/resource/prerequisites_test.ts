@@ -1,4 +1,4 @@
-/** What a standby is said to lack. */
+/** Tests which missing prerequisites a passive node reports. */
 import assert from "node:assert/strict";
 import { missingPrerequisite } from "../../src/resource/host/prerequisites.ts";
 import { configOf, edited } from "../config/sample.ts";
@@ -20,14 +20,14 @@ function lack(...resources: string[]): Promise<string | null> {
 const SCRIPT = '{ kind = "command", name = "fs", start = ["/bin/true"], stop = ["/bin/true"] }';
 const APP = '{ kind = "process", name = "app", command = ["/srv/none/app"] }';
 
-Deno.test("a program or a user that is not there is lacking", async () => {
+Deno.test("a missing program or user is reported", async () => {
   assert.match(await lack(APP) ?? "", /^process:app: cannot find the executable \/srv\/none\/app/);
   const asNobody = '{ kind = "process", name = "app", command = ["/bin/true"], user = "no-such" }';
   assert.match(await lack(asNobody) ?? "", /user no-such does not exist/);
 });
 
-Deno.test("a program that a mount or a script before it may bring is not", async () => {
-  // Breaks when each standby warns of what lies on the volume.
+Deno.test("a missing program is not reported if an earlier mount or script may provide it", async () => {
+  // Breaks when every passive node warns about files that are on the volume.
   for (const before of ['"mount:/srv"', SCRIPT]) assert.equal(await lack(before, APP), null);
 });
 

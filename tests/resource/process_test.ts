@@ -23,7 +23,7 @@ function config(
 }
 
 withDirectory(
-  "a process finds its surroundings, speaks to the log, and stops by TERM",
+  "a process gets its environment and directory, has its output logged, and is stopped by SIGTERM",
   async (dir, ends) => {
     const context = testContext();
     const kind = new ProcessKind(
@@ -50,23 +50,26 @@ withDirectory(
   },
 );
 
-withDirectory("a stop takes along what made a session of its own", async (dir, ends) => {
-  // Breaks when PostgreSQL's backends outlive a postmaster that was KILLed.
-  const start = async (name: string) => {
-    const command = sh(`setsid sleep 300 & echo $! > ${dir}/${name}; exec sleep 300`);
-    const kind = new ProcessKind(config(command), testContext({ instance: dir }));
-    await kind.start(never());
-    return { kind, far: ends(await numberIn(`${dir}/${name}`)) };
-  };
-  for (const forced of [false, true]) {
-    const { kind, far } = await start(`far-${forced}`);
-    assert.deepEqual(await kind.stop(never(), forced), { clean: true });
-    assert.equal(lives(far), false);
-  }
-});
+withDirectory(
+  "a stop also ends descendants that have started their own session",
+  async (dir, ends) => {
+    // Breaks when PostgreSQL's backends outlive a postmaster that was KILLed.
+    const start = async (name: string) => {
+      const command = sh(`setsid sleep 300 & echo $! > ${dir}/${name}; exec sleep 300`);
+      const kind = new ProcessKind(config(command), testContext({ instance: dir }));
+      await kind.start(never());
+      return { kind, far: ends(await numberIn(`${dir}/${name}`)) };
+    };
+    for (const forced of [false, true]) {
+      const { kind, far } = await start(`far-${forced}`);
+      assert.deepEqual(await kind.stop(never(), forced), { clean: true });
+      assert.equal(lives(far), false);
+    }
+  },
+);
 
-withDirectory("a stop sends the signal that the program wants", async (dir, ends) => {
-  // Breaks when PostgreSQL waits for its clients to leave, which TERM means to it.
+withDirectory("a stop sends the configured stop signal", async (dir, ends) => {
+  // Breaks when PostgreSQL receives SIGTERM, which makes it wait for its clients to disconnect.
   const wanted =
     `trap 'echo stopping; exit 0' INT; trap 'echo waiting' TERM; echo $$ >${dir}/pid; ` +
     "while :; do sleep 0.02; done";
@@ -76,22 +79,26 @@ withDirectory("a stop sends the signal that the program wants", async (dir, ends
   const pid = ends(await numberIn(`${dir}/pid`));
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
   assert.equal(lives(pid), false);
-  await eventually("its last word", () => context.lines.length > 0);
+  await eventually("the last output has arrived", () => context.lines.length > 0);
   assert.deepEqual(context.lines, ["output process:web: stopping"]);
 });
 
-withDirectory("what made a session of its own gets that signal, too", async (dir, ends) => {
-  const far = `trap 'exit 0' INT; trap '' TERM; echo $$ >${dir}/pid; while :; do sleep 0.02; done`;
-  await Deno.writeTextFile(`${dir}/far`, far);
-  const near = sh(`setsid -f sh ${dir}/far; exec sleep 300`);
-  const kind = new ProcessKind(config(near, { stopSignal: 2 }), testContext({ instance: dir }));
-  await kind.start(never());
-  const pid = ends(await numberIn(`${dir}/pid`));
-  assert.deepEqual(await kind.stop(never(), false), { clean: true });
-  assert.equal(lives(pid), false);
-});
+withDirectory(
+  "a descendant in its own session also receives the configured stop signal",
+  async (dir, ends) => {
+    const far =
+      `trap 'exit 0' INT; trap '' TERM; echo $$ >${dir}/pid; while :; do sleep 0.02; done`;
+    await Deno.writeTextFile(`${dir}/far`, far);
+    const near = sh(`setsid -f sh ${dir}/far; exec sleep 300`);
+    const kind = new ProcessKind(config(near, { stopSignal: 2 }), testContext({ instance: dir }));
+    await kind.start(never());
+    const pid = ends(await numberIn(`${dir}/pid`));
+    assert.deepEqual(await kind.stop(never(), false), { clean: true });
+    assert.equal(lives(pid), false);
+  },
+);
 
-withDirectory("a stop takes the grandchildren along", async (dir, ends) => {
+withDirectory("a stop also ends the children of the process", async (dir, ends) => {
   const kind = new ProcessKind(
     config(sh(`sleep 300 & echo $! > ${dir}/grandchild; wait`)),
     testContext(),
@@ -104,7 +111,7 @@ withDirectory("a stop takes the grandchildren along", async (dir, ends) => {
 });
 
 withDirectory(
-  "who ignores TERM keeps the stop waiting until it is given up, and falls to KILL",
+  "a process that ignores SIGTERM makes the stop time out, and a forced stop kills it",
   async (dir, ends) => {
     const kind = new ProcessKind(
       config(sh(`trap '' TERM; echo $$ > ${dir}/pid; while :; do sleep 300 & wait; done`)),
@@ -122,7 +129,7 @@ withDirectory(
 );
 
 withDirectory(
-  "a process that ends by itself is told at once, with its last words",
+  "an unexpected exit is reported immediately, with the last output",
   async (dir, ends) => {
     const context = testContext();
     const kind = new ProcessKind(
@@ -144,7 +151,7 @@ withDirectory(
 );
 
 withDirectory(
-  "what a dead process left behind is ended before the next start",
+  "a stop ends the children that a dead process has left",
   async (dir, ends) => {
     const context = testContext();
     const kind = new ProcessKind(
@@ -165,7 +172,10 @@ withDirectory(
   },
 );
 
-/** Why a process that ends at once did not start. On a busy machine it may outlive the look at it: then again. */
+/**
+ * Returns the start error of a process that exits immediately. It retries, because on a busy
+ * machine the process may live long enough to count as started.
+ */
 async function whyNotStarted(script: string): Promise<string> {
   for (let tries = 0; tries < 20; tries++) {
     const context = testContext();
@@ -180,7 +190,7 @@ async function whyNotStarted(script: string): Promise<string> {
   assert.fail("it counts as started each time");
 }
 
-Deno.test("a process that ends at once did not start", async () => {
+Deno.test("the start fails if the process exits immediately", async () => {
   assert.match(
     await whyNotStarted("echo port in use; exit 1"),
     /exited with code 1: port in use/,
@@ -188,7 +198,7 @@ Deno.test("a process that ends at once did not start", async () => {
   assert.match(await whyNotStarted("exit 0"), /must stay in the foreground/);
 });
 
-Deno.test("a program that cannot be run says what to mend", async () => {
+Deno.test("the error for a program that cannot be run explains the fix", async () => {
   const start = (change: Partial<ProcessResource>, command = ["/nowhere/web"]) =>
     new ProcessKind(config(command, change), testContext()).start(never());
   await assert.rejects(start({}), /\/nowhere\/web cannot be run: .*Install it or correct its path/);
@@ -197,7 +207,7 @@ Deno.test("a program that cannot be run says what to mend", async () => {
   await assert.rejects(start({ user: "no-such-user" }, sh("true")), /no-such-user does not exist/);
 });
 
-withDirectory("with a health command the start waits for health", async (dir, ends) => {
+withDirectory("a start waits until the health command succeeds", async (dir, ends) => {
   const web = config(sh(`echo $$ > ${dir}/pid; sleep 300`), { health: sh(`test -e ${dir}/good`) });
   const kind = new ProcessKind(web, testContext());
   let started = false;
@@ -215,13 +225,13 @@ withDirectory("with a health command the start waits for health", async (dir, en
   await kind.stop(never(), false);
 });
 
-withDirectory("a start that is given up leaves nothing running", async (dir, ends) => {
+withDirectory("an aborted start leaves no process running", async (dir, ends) => {
   const web = config(sh(`echo $$ > ${dir}/pid; sleep 300`), { health: sh("sleep 300") });
   const kind = new ProcessKind(web, testContext());
   const limit = new AbortController();
   const start = assert.rejects(kind.start(limit.signal), /health check did not pass/);
   const pid = ends(await numberIn(`${dir}/pid`));
-  limit.abort("no end in time");
+  limit.abort("timed out");
   await start;
   assert.equal(lives(pid), false);
 });
@@ -242,9 +252,9 @@ withDirectory("a process runs under the account it is given", async (dir) => {
 }, { needsRoot: true });
 
 withDirectory(
-  "the agent's own directory may be closed to the account of a program",
+  "a program runs in / if its user cannot enter the agent's working directory",
   async (dir) => {
-    // Breaks when an agent that root started in its home runs nothing for any other user.
+    // Breaks when an agent started in root's home directory cannot run programs as other users.
     const before = Deno.cwd();
     await Deno.mkdir(`${dir}/closed`, { mode: 0o700 });
     const start = async (change: Partial<ProcessResource>) => {
@@ -276,5 +286,5 @@ withDirectory(
   { needsRoot: true },
 );
 
-// Breaks when what ended long ago has a process killed that has nothing to do with it.
-reusedPidTest("a stranger that got the number of a process that ended is left alone");
+// Breaks when stopping a process that exited long ago kills an unrelated one.
+reusedPidTest("an unrelated process that reuses the pid of an exited child is not killed");

@@ -4,7 +4,7 @@ import { runCommand } from "../../src/resource/process/child.ts";
 import { checkPresence, findProgram, Missing } from "../../src/resource/process/program.ts";
 import { never } from "./fixtures.ts";
 
-Deno.test("programs are found as execvp finds them, and what is wrong is told apart", () => {
+Deno.test("programs are found as by execvp, with different errors for missing and non-executable files", () => {
   const directory = Deno.makeTempDirSync();
   try {
     Deno.mkdirSync(`${directory}/bin`);
@@ -22,13 +22,16 @@ Deno.test("programs are found as execvp finds them, and what is wrong is told ap
   }
 });
 
-Deno.test("what a group mounts itself is not looked for, everything else is", async () => {
+Deno.test("programs and directories must exist unless they are on one of the group's mounts", async () => {
   const directory = Deno.makeTempDirSync();
   try {
     const tool = { command: [`${directory}/opt/tool`], directory: `${directory}/opt` };
     await assert.rejects(checkPresence(tool));
     await checkPresence(tool, [`${directory}/opt`]);
-    await assert.rejects(checkPresence(tool, [`${directory}/op`]), "another name that begins so");
+    await assert.rejects(
+      checkPresence(tool, [`${directory}/op`]),
+      "a prefix of the name must not match",
+    );
     Deno.mkdirSync(`${directory}/opt`);
     await assert.rejects(checkPresence(tool), Missing);
     Deno.writeTextFileSync(`${directory}/opt/tool`, "#!/bin/sh\n", { mode: 0o755 });
@@ -41,7 +44,7 @@ Deno.test("what a group mounts itself is not looked for, everything else is", as
 });
 
 {
-  const name = "a program on a file system that hangs keeps nothing else waiting";
+  const name = "running a program on a hung file system does not block the event loop";
   const missing = ["/dev/fuse", "/usr/bin/python3"].filter((path) => !exists(path)).join(", ");
   const needs = Deno.uid() === 0 ? missing : "root";
   if (needs !== "") Deno.test.ignore(`not run here (needs ${needs}): ${name}`, () => {});
@@ -60,7 +63,7 @@ Deno.test("what a group mounts itself is not looked for, everything else is", as
       const began = performance.now();
       const command = [`${directory}/start`];
       const run = runCommand({ command, environment: {}, onLine: () => {} }, never());
-      // What is blocked comes to this only when the file system is gone.
+      // If the event loop were blocked, this timer would fire only after the file system is gone.
       await sleep(50);
       const took = performance.now() - began;
       await mount.stdin.close();

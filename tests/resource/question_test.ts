@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { boundedQuery } from "../../src/resource/process/bounded_query.ts";
 
-Deno.test("a question that is not answered is asked once, and holds up nobody", async () => {
+Deno.test("a blocked query times out for all callers, and is not repeated while it is pending", async () => {
   const answers: PromiseWithResolvers<string>[] = [];
   const ask = boundedQuery(() => {
     const answer = Promise.withResolvers<string>();

@@ -1,6 +1,6 @@
 /**
- * What a child left in its process group has ended, and a stranger got its number. Run in a pid namespace of
- * its own, where the next number can be chosen.
+ * Lets an unrelated process reuse the id of a child's empty process group. It runs in its own pid
+ * namespace, where the next pid can be chosen.
  */
 
 import assert from "node:assert/strict";
@@ -17,7 +17,7 @@ export function reusedPidTest(name: string): void {
   if (why !== "") return Deno.test.ignore(`not run here (${why}): ${name}`, () => {});
   Deno.test(name, async () => {
     const self = new URL(import.meta.url).pathname;
-    // Somebody has to reap what is left alone there.
+    // The namespace needs an init process that reaps orphans.
     const init = ["bash", "-c", '"$@"; exit', "init"];
     const { code, stderr } = await new Deno.Command("unshare", {
       args: ["--pid", "--fork", "--mount-proc", ...init, Deno.execPath(), "run", "-A", self],
@@ -43,7 +43,7 @@ async function sparesTheStranger(): Promise<void> {
   const left = child.members();
   assert.equal(left.length, 1);
   Deno.kill(left[0]!, "SIGKILL");
-  await eventually("its number is free", () => identityOf(left[0]!) === undefined);
+  await eventually("the pid is free", () => identityOf(left[0]!) === undefined);
   for (let tries = 0; tries < 100; tries++) {
     Deno.writeTextFileSync(NEXT, `${child.pid - 1}`);
     const stranger = new Deno.Command("setsid", { args: ["sleep", "20"] }).spawn();
@@ -58,7 +58,7 @@ async function sparesTheStranger(): Promise<void> {
     await stranger.status;
     if (stranger.pid === child.pid) return;
   }
-  assert.fail("the number was not given again");
+  assert.fail("the pid was not reused");
 }
 
 if (import.meta.main) await sparesTheStranger();

@@ -5,7 +5,7 @@ import type { RunnerEvent } from "../../src/resource/runner/runner_types.ts";
 
 import { FORCE, IP, resource, Script, START, STOP, table, VOLUME, WEB } from "./script.ts";
 
-Deno.test("start in order, stop in reverse", () => {
+Deno.test("resources start in order and stop in reverse order", () => {
   const s = new Script(VOLUME, WEB, IP);
   table(
     [() => s.event(START), "volume:start"],
@@ -34,7 +34,7 @@ Deno.test("a group without resources starts and stops at once; every stop is ans
   );
 });
 
-Deno.test("a start that fails is reported; the stop takes down what was up, it included", () => {
+Deno.test("a failed start is reported, and the stop includes the resource that failed", () => {
   const s = new Script(VOLUME, WEB, IP);
   table(
     [() => s.event(START), "volume:start"],
@@ -48,7 +48,7 @@ Deno.test("a start that fails is reported; the stop takes down what was up, it i
   );
 });
 
-Deno.test("a start that hangs is ended at its deadline, and not waited for for ever", () => {
+Deno.test("a hung start is aborted at its deadline, and abandoned after a grace period", () => {
   const s = new Script(WEB);
   table(
     [() => s.event(START), "web:start"],
@@ -74,7 +74,7 @@ Deno.test("a stall postpones the deadline of a start, but not the end of an abor
   );
 });
 
-Deno.test("a start that ends well only after its deadline has failed", () => {
+Deno.test("a start that succeeds after its deadline counts as failed", () => {
   const s = new Script(WEB);
   table(
     [() => s.event(START), "web:start"],
@@ -84,7 +84,7 @@ Deno.test("a start that ends well only after its deadline has failed", () => {
   );
 });
 
-Deno.test("a stop that hangs climbs the ladder, and what is below is stopped after it", () => {
+Deno.test("a hung stop escalates to a forced stop, and earlier resources are stopped afterwards", () => {
   const s = new Script(VOLUME, WEB).up();
   table(
     [() => s.event(STOP), "web:stop"],
@@ -95,7 +95,7 @@ Deno.test("a stop that hangs climbs the ladder, and what is below is stopped aft
   );
 });
 
-Deno.test("a group is cleanly stopped only if every resource says that nothing is lost", () => {
+Deno.test("a group's stop is clean only if every resource reports a clean stop", () => {
   const s = new Script(VOLUME, IP).up();
   table(
     [() => s.event(STOP), "ip:stop"],
@@ -112,7 +112,7 @@ Deno.test("a group is cleanly stopped only if every resource says that nothing i
   );
 });
 
-Deno.test("what withstands the forced stop is unclean, tried once a stop, and stopped first later", () => {
+Deno.test("a resource that survives a forced stop is unclean, and is stopped again before the next start", () => {
   const s = new Script(VOLUME, WEB).up();
   table(
     [() => s.event(STOP), "web:stop"],
@@ -128,7 +128,7 @@ Deno.test("what withstands the forced stop is unclean, tried once a stop, and st
   );
 });
 
-Deno.test("a start over an unclean resource that still cannot be stopped fails", () => {
+Deno.test("a start fails if an unclean resource still cannot be stopped", () => {
   const s = new Script(WEB).up();
   table(
     [() => s.event(STOP), "web:stop"],
@@ -141,7 +141,7 @@ Deno.test("a start over an unclean resource that still cannot be stopped fails",
   );
 });
 
-Deno.test("a stop during a start ends that start and takes down what is up", () => {
+Deno.test("a stop during a start aborts the start and stops the running resources", () => {
   const s = new Script(VOLUME, WEB, IP);
   table(
     [() => s.event(START), "volume:start"],
@@ -153,7 +153,7 @@ Deno.test("a stop during a start ends that start and takes down what is up", () 
   );
 });
 
-Deno.test("a deposed group is stopped by force, also in the middle of an orderly stop", () => {
+Deno.test("a forced stop overrides a clean stop that is in progress", () => {
   const s = new Script(VOLUME, WEB, IP).up();
   table(
     [() => s.event(STOP), "ip:stop"],
@@ -172,7 +172,7 @@ Deno.test("a deposed group is stopped by force, also in the middle of an orderly
   );
 });
 
-Deno.test("a start during a stop waits for its end", () => {
+Deno.test("a start during a stop waits until the stop has finished", () => {
   const s = new Script(WEB).up();
   table(
     [() => s.event(STOP), "web:stop"],
@@ -186,7 +186,7 @@ Deno.test("a start during a stop waits for its end", () => {
   );
 });
 
-Deno.test("what died is restarted with all that stands on it, with growing pauses, then given up", () => {
+Deno.test("a dead resource is restarted with its dependents, with backoff, up to the restart limit", () => {
   const s = new Script(VOLUME, WEB, IP).up();
   table(
     [() => s.died("web"), "ip:stop"],
@@ -217,12 +217,12 @@ Deno.test("restarts age out of their window", () => {
   }
 });
 
-Deno.test("no restarts allowed: the first failure is the group's", () => {
+Deno.test("with restarts = 0, the first failure of a resource fails the group", () => {
   const s = new Script(resource("process", "web", { restarts: 0 })).up();
   assert.equal(s.died("web"), "failed");
 });
 
-Deno.test("a restart whose stop cannot be done fails the group", () => {
+Deno.test("the group fails if a resource cannot be stopped for its restart", () => {
   const s = new Script(WEB).up();
   table(
     [() => s.died("web"), "web:stop"],
@@ -231,7 +231,7 @@ Deno.test("a restart whose stop cannot be done fails the group", () => {
   );
 });
 
-Deno.test("what dies while others start is restarted before they are", () => {
+Deno.test("a resource that dies while later ones are starting is restarted first", () => {
   const s = new Script(WEB, IP);
   table(
     [() => s.event(START), "web:start"],
@@ -245,7 +245,7 @@ Deno.test("what dies while others start is restarted before they are", () => {
   );
 });
 
-Deno.test("monitors come by their interval, one at a time, and only when all is up", () => {
+Deno.test("health checks run at their interval, one at a time, once the whole group is up", () => {
   const web = resource("process", "web", { monitorInterval: 1000 });
   const s = new Script(web, IP);
   table(
@@ -262,7 +262,7 @@ Deno.test("monitors come by their interval, one at a time, and only when all is 
   );
 });
 
-Deno.test("a monitor that fails restarts; one whose answer no longer matters does not", () => {
+Deno.test("a failed health check causes a restart, unless a stop has aborted it", () => {
   const web = resource("process", "web", { monitorInterval: 1000 });
   const s = new Script(web).up();
   table(
@@ -277,7 +277,7 @@ Deno.test("a monitor that fails restarts; one whose answer no longer matters doe
   );
 });
 
-Deno.test("a frozen group drops its addresses at once, keeps the rest, and watches nothing", () => {
+Deno.test("a frozen group removes its addresses at once, keeps its other resources, and runs no health checks", () => {
   const web = resource("process", "web", { monitorInterval: 1000 });
   const s = new Script(VOLUME, web, IP).up();
   table(
@@ -293,7 +293,7 @@ Deno.test("a frozen group drops its addresses at once, keeps the rest, and watch
   );
 });
 
-Deno.test("frozen while starting: nothing more starts before the lease is back", () => {
+Deno.test("a group that is frozen during its start starts nothing more until the lease returns", () => {
   const s = new Script(VOLUME, IP, WEB);
   table(
     [() => s.event(START), "volume:start"],
@@ -306,7 +306,7 @@ Deno.test("frozen while starting: nothing more starts before the lease is back",
   );
 });
 
-Deno.test("what died in the freeze is restarted after it; a stop in the freeze goes through", () => {
+Deno.test("a resource that dies while frozen restarts afterwards, and a frozen group can be stopped", () => {
   const s = new Script(WEB, IP).up();
   table(
     [() => s.event({ type: "suspend" }), "suspend(ip)"],
@@ -321,7 +321,7 @@ Deno.test("what died in the freeze is restarted after it; a stop in the freeze g
   );
 });
 
-Deno.test("whatever happens, the order holds, nothing overlaps, and a stop is answered once", () => {
+Deno.test("under random events, operations stay ordered and never overlap, and stops are answered", () => {
   const act = fc.oneof(
     fc.constantFrom<RunnerEvent>(START, STOP, FORCE, { type: "suspend" }, { type: "resume" }),
     fc.boolean().map((on) => ({ type: "hold", on }) as const),
@@ -349,14 +349,17 @@ Deno.test("whatever happens, the order holds, nothing overlaps, and a stop is an
           if (effect.type !== "run") continue;
           const { resource, action, operation } = effect;
           if (action === "start") {
-            assert.ok(up.slice(0, resource).every((is) => is), "started over one that is down");
+            assert.ok(
+              up.slice(0, resource).every((is) => is),
+              "started before an earlier resource",
+            );
             up[resource] = true;
           } else if (action !== "monitor") {
             assert.ok(
               runner.states().slice(resource + 1).every((state) =>
                 state === "stopped" || state === "unclean"
               ),
-              "stopped below one that is up",
+              "stopped before a later resource",
             );
           }
           open.set(operation, { resource, action });
@@ -364,7 +367,7 @@ Deno.test("whatever happens, the order holds, nothing overlaps, and a stop is an
         const sequence = runner.states().filter((state) =>
           /ing$/.test(state) && state !== "running"
         );
-        assert.ok(sequence.length <= 1, "two operations of the order at a time");
+        assert.ok(sequence.length <= 1, "two starts or stops overlap");
         runner.states().forEach((state, index) => up[index] = state !== "stopped");
         assert.ok(runner.wakeAt() > now, "it would wake in the past");
       };

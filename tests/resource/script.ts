@@ -1,4 +1,4 @@
-/** A runner and what it wants, written down as words. */
+/** A test driver that describes the effects of a runner as text. */
 
 import assert from "node:assert/strict";
 import { Runner } from "../../src/resource/runner/runner.ts";
@@ -35,7 +35,7 @@ export const VOLUME = resource("volume", "volume");
 export const WEB = resource("process", "web");
 export const IP = resource("ip", "ip");
 
-/** Runs a runner and writes down what it wants, one word a thing. */
+/** Passes events to a runner, and returns its effects as one word each. */
 export class Script {
   readonly #runner: Runner;
   readonly #ids: readonly string[];
@@ -53,7 +53,10 @@ export class Script {
     ).join(" ");
   }
 
-  /** The operation `web:start` ended well, or failed; `unclean` is a stop that lost something. */
+  /**
+   * Finishes an operation such as `web:start`, optionally with a failure. `unclean` marks a stop
+   * that may have lost data.
+   */
   ends(what: string, failure?: string, unclean = false): string {
     const operation = this.#open.get(what);
     assert.ok(operation !== undefined, `${what} is not under way`);
@@ -74,7 +77,7 @@ export class Script {
     const end = this.#now + milliseconds;
     const words: string[] = [];
     for (let turn = 0; this.#runner.wakeAt() <= end; turn++) {
-      assert.ok(turn < 100, "it wakes again and again");
+      assert.ok(turn < 100, "the runner keeps requesting ticks");
       this.#now = Math.max(this.#now, this.#runner.wakeAt());
       words.push(this.event({ type: "tick" }));
     }
@@ -82,7 +85,7 @@ export class Script {
     return words.filter((word) => word !== "").join(" ");
   }
 
-  /** Everything up. */
+  /** Starts all resources successfully. */
   up(): this {
     let words = this.event({ type: "start" });
     for (const id of this.#ids) words = this.ends(`${id}:start`);
@@ -129,7 +132,7 @@ export const START: RunnerEvent = { type: "start" };
 export const STOP: RunnerEvent = { type: "stop", forced: false };
 export const FORCE: RunnerEvent = { type: "stop", forced: true };
 
-/** A table: what happens, then what the runner must want. */
+/** Runs the action of each row, and asserts that it returns the expected text. */
 export function table(...rows: readonly (readonly [() => string, string])[]): void {
   rows.forEach(([act, wanted], row) => assert.equal(act(), wanted, `row ${row + 1}`));
 }

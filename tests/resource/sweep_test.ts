@@ -7,7 +7,7 @@ import { stopStrays, sweepLeftovers } from "../../src/resource/sweep.ts";
 import { lives, never, numberIn, sh, testContext, TIMES, withDirectory } from "./fixtures.ts";
 
 withDirectory(
-  "processes of an earlier run are ended, a runaway grandchild too, nobody else's",
+  "the cleanup kills a previous agent's processes, even detached ones, but not another agent's",
   async (dir, ends) => {
     const config: ProcessResource = {
       kind: "process",
@@ -47,7 +47,7 @@ withDirectory(
 withDirectory(
   "a start that outlived its agent does not bring the service up later",
   async (dir, ends) => {
-    // Started as an agent starts it, by somebody who does not wait.
+    // Imitate a start script whose agent has died.
     const script = `${dir}/web`;
     const text = `#!/bin/sh
 case $1 in
@@ -58,7 +58,7 @@ esac
 `;
     await Deno.writeTextFile(script, text, { mode: 0o755 });
     const config: LsbResource = { kind: "lsb", id: "lsb:web", ...TIMES, script };
-    // Not by an LsbKind, which would go on to look for processes, as a dead agent does not.
+    // Do not use an LsbKind, which would keep scanning for processes, unlike a dead agent.
     const environment = { BASCULE_RESOURCE: config.id, BASCULE_INSTANCE: dir };
     const mine = runCommand({ command: [script, "start"], environment, onLine() {} }, never());
     const orphan = ends(await numberIn(`${dir}/starting`));

@@ -32,7 +32,10 @@ async function systemctl(...args: string[]): Promise<void> {
   assert.equal(code, 0, `systemctl ${args.join(" ")}: ${new TextDecoder().decode(stderr)}`);
 }
 
-/** A service with these lines in a file of its own; systemd reads new ones by itself. */
+/**
+ * Writes a service unit with these lines, and returns its resource. systemd loads new units without
+ * a reload.
+ */
 function unit(name: string, service: readonly string[], change?: Partial<SystemdResource>): {
   kind: SystemdKind;
   context: TestContext;
@@ -45,7 +48,7 @@ function unit(name: string, service: readonly string[], change?: Partial<Systemd
   return { kind: new SystemdKind(given, context), context, config: given };
 }
 
-/** Why a unit that ends by itself has failed, once it has. */
+/** Waits until a unit has failed, and returns the reason. */
 async function untilDown(kind: SystemdKind): Promise<string> {
   for (;;) {
     const { state, reason } = await kind.monitor(never());
@@ -64,11 +67,11 @@ const UNTIL_TOLD = "while [ ! -e /run/end ]; do sleep 0.05; done";
 const HANGS = "ExecStart=/bin/sh -c 'trap \"\" TERM; while :; do sleep 1; done'";
 
 const scenarios: Readonly<Record<string, () => Promise<void>>> = {
-  async "started, watched and stopped; dots and instances in names"() {
+  async "units are started, monitored and stopped, including instances and names with dots"() {
     for (const name of ["web.service", "my.app.service", "worker@.service"]) {
       const { kind } = unit(name, ["ExecStart=/bin/sleep 1000"]);
       assert.equal((await kind.monitor(never())).state, "stopped");
-      // Neither minds that it is done already.
+      // Repeating a start or a stop is harmless.
       for (let twice = 0; twice < 2; twice++) await kind.start(never());
       assert.deepEqual(await kind.monitor(never()), { state: "running" });
       for (let twice = 0; twice < 2; twice++) {
@@ -78,11 +81,11 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     }
   },
 
-  async "a failure says its exit code and the unit's last words"() {
+  async "the error of a failed unit includes its exit code and last output"() {
     await systemctl("start", "systemd-journald");
     const script = "echo no such disk; sleep 0.2; exit 3";
     const { kind } = unit("web.service", ["Type=forking", `ExecStart=/bin/sh -c '${script}'`]);
-    // Also when systemd itself would not start it any more.
+    // Repeat the start beyond systemd's start limit.
     for (let time = 0; time < 8; time++) {
       await assert.rejects(
         kind.start(never()),
@@ -90,7 +93,8 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       );
     }
 
-    // systemd does not wait for this one. On a busy machine it outlives the look that follows.
+    // systemd does not wait for a simple service. On a busy machine, it may live long enough to
+    // count as started.
     const ends = unit("ends.service", ["ExecStart=/bin/sh -c 'exit 4'"]);
     const said = await ends.kind.start(never()).catch((error: Error) => error.message) ??
       await untilDown(ends.kind);
@@ -102,7 +106,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.match(await untilDown(killed.kind), /result signal, signal 9/);
   },
 
-  async "on its way up is not failed, but not for ever"() {
+  async "an activating unit counts as running until its start timeout has passed"() {
     const { kind } = unit("web.service", [
       `ExecStart=/bin/sh -c '${UNTIL_TOLD}; exit 1'`,
       "Restart=always",
@@ -120,7 +124,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await activeState("web.service"), "inactive");
   },
 
-  async "what systemd restarts again and again has failed, though it is up now and then"() {
+  async "a unit that systemd keeps restarting counts as failed"() {
     const { kind } = unit("web.service", [
       `ExecStart=/bin/sh -c '${UNTIL_TOLD}; sleep 0.3'`,
       "Restart=always",
@@ -134,7 +138,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await kind.stop(never(), false), { clean: true });
   },
 
-  async "a oneshot runs when it remains, and else says what it needs"() {
+  async "a oneshot unit counts as running only with RemainAfterExit=yes"() {
     const once = ["Type=oneshot", "ExecStart=/bin/true"];
     const remains = unit("remains.service", [...once, "RemainAfterExit=yes"]);
     await remains.kind.start(never());
@@ -143,8 +147,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await assert.rejects(ends.kind.start(never()), /needs RemainAfterExit=yes/);
   },
 
-  async "a start that takes too long is taken back"() {
-    // It would be started as soon as the other has come up, long after nobody wants it.
+  async "the job of a start that times out is cancelled"() {
+    // Unless its job is cancelled, the unit would start when its dependency is up, long after the
+    // timeout.
     unit("before.service", ["Type=oneshot", "ExecStart=/bin/sleep 1000"]);
     const { kind } = unit("web.service", ["ExecStart=/bin/sleep 1000"]);
     await Deno.mkdir("/etc/systemd/system/web.service.d");
@@ -161,7 +166,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await activeState("web.service"), "inactive");
   },
 
-  async "a stop that hangs is followed by KILL, whatever the unit would do then"() {
+  async "a forced stop kills a hung unit despite Restart= and a hanging ExecStopPost="() {
     const { kind } = unit("web.service", [
       HANGS,
       "ExecStopPost=/bin/sleep 1000",
@@ -178,7 +183,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.match(await activeState("web.service"), /^(inactive|failed)$/);
   },
 
-  async "what is missing, masked or enabled is told"() {
+  async "a missing, masked or enabled unit is reported"() {
     const missing = config("nothing.service");
     const why = /nothing\.service does not exist\. Install/;
     await assert.rejects(new SystemdKind(missing, testContext()).start(never()), why);
@@ -204,7 +209,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.match(finding ?? "", /starts at boot.*Run "systemctl disable web\.service"$/);
   },
 
-  async "what runs before its group does is stopped"() {
+  async "the cleanup stops a unit that is running before its group has started"() {
     const web = unit("web.service", ["ExecStart=/bin/sleep 1000"]);
     const other = unit("other.service", ["ExecStart=/bin/sleep 1000"]);
     await systemctl("start", "web.service");
@@ -214,7 +219,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await activeState("web.service"), "inactive");
   },
 
-  async "what the boot is about to start is not started"() {
+  async "the cleanup cancels a start that the boot has queued"() {
     unit("before.service", ["Type=oneshot", "ExecStart=/bin/sleep 1000"]);
     const web = unit("web.service", [
       "ExecStart=/bin/sleep 1000",
@@ -230,8 +235,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await activeState("web.service"), "inactive");
   },
 
-  async "a unit that stands for others has stopped when they have"() {
-    // As Debian's postgresql.service: systemctl stop waits for the empty unit alone.
+  async "the stop of a wrapper unit waits until its parts have stopped"() {
+    // This imitates Debian's postgresql.service, where systemctl stop waits only for the empty
+    // wrapper unit.
     const all = unit("all.service", [
       "Type=oneshot",
       "RemainAfterExit=yes",
@@ -266,8 +272,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await findingsOf(all.config), []);
   },
 
-  async "an alias that goes with its unit's enablement is named"() {
-    // As Debian's mysql.service: without the finding one would disable it, and have no unit any more.
+  async "check reports an alias that would disappear when its unit is disabled"() {
+    // This imitates Debian's mysql.service. Without the finding, an administrator would disable the
+    // unit and lose the alias.
     unit("mariadb.service", [
       "ExecStart=/bin/sleep 1000",
       "[Install]",
@@ -283,8 +290,8 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.match(enabled ?? "", /Run "systemctl disable mariadb\.service"$/);
   },
 
-  async "a unit made of an init script boots by that script's links"() {
-    // Generators are run anew by each reload; this mount is seen here alone.
+  async "check reports the runlevel links of a unit generated from an init script"() {
+    // Every reload runs the generators again. The changes are visible only in this mount namespace.
     const generators = "/usr/lib/systemd/system-generators";
     const text = `#!/bin/sh\nprintf '[Service]\\nExecStart=/bin/true\\n' >"$3/old.service"\n`;
     await Deno.writeTextFile(`${generators}/sysv`, text, { mode: 0o755 });
@@ -300,7 +307,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     );
   },
 
-  async "a socket that would start it anywhere is named"() {
+  async "check reports an enabled socket that would start the unit on any node"() {
     const web = unit("web.service", ["ExecStart=/bin/sleep 1000"]);
     await Deno.writeTextFile(
       "/etc/systemd/system/web.socket",
@@ -313,8 +320,9 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     );
   },
 
-  async "a unit ends with the lease of an agent that systemd has cleared away"() {
-    // Breaks when KillMode ends the guard, Restart= undoes its work, or what a stop runs is ended, too.
+  async "the guard kills a unit even after systemd has cleaned up the dead agent's service"() {
+    // Breaks when KillMode kills the guard, Restart= undoes its work, or the guard also kills the
+    // unit's stop command.
     const dir = "/run/agent";
     await Deno.mkdir(dir);
     await installLauncher(dir);
@@ -354,7 +362,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(Deno.readTextFileSync("/run/pids"), `${pid}\n`);
   },
 
-  async "a machine without systemd says so"() {
+  async "the start and check of a unit report that systemd is not running"() {
     await Deno.rename("/run/systemd/system", "/run/systemd/gone");
     const web = config("web.service");
     await assert.rejects(

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs a command beside a real systemd of its own, in namespaces that vanish with it: nothing of this
-# machine is seen or changed by its units. Exit code 77: systemd cannot be had here.
+# machine is seen or changed by its units. Exit code 77: systemd cannot run on this machine.
 #
 # Usage: with_systemd.sh COMMAND…   (as root)
 #
@@ -18,7 +18,7 @@ case ${BASCULE_STAGE-} in
   ;;
 
 outside)
-  # A control group of its own, to be taken away in the end.
+  # Use a separate control group, which is removed at the end.
   mount --make-rprivate / && mount -t tmpfs tmpfs /mnt && mkdir /mnt/cgroup || exit 77
   mount -t cgroup2 cgroup2 /mnt/cgroup || exit 77
   group=/mnt/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/bascule-systemd-$$

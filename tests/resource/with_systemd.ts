@@ -21,7 +21,6 @@ const SHARED = [
 
 /** The systems whose systemd is tested. */
 export const SYSTEMS = ["this machine", "Debian 13"] as const;
-/** One of them. */
 export type System = typeof SYSTEMS[number];
 
 /** The root folder of a system. That of Debian 13 is built once, and kept in the cache. */
