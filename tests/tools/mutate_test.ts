@@ -61,3 +61,9 @@ Deno.test("a patch fails unless its text occurs exactly once", () => {
   assert.throws(() => applyPatch("a b", patch), /src\/x.ts holds the following 0 times, not once/);
   assert.throws(() => applyPatch("one one", patch), /holds the following 2 times/);
 });
+
+Deno.test("a patch applies to reformatted code, but not to changed code", () => {
+  const patch = { file: "a.ts", before: "call(a, b);", after: "skip();" };
+  assert.equal(applyPatch("call(\n  a,\n  // Why.\n  b,\n);\n", patch), "skip();\n");
+  assert.throws(() => applyPatch("call(a, c);\n", patch), /0 times/);
+});

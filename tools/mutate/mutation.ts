@@ -64,7 +64,7 @@ export class StalePatch extends Error {
 
 /** The text of a file with a patch applied. Throws a {@linkcode StalePatch}. */
 export function applyPatch(text: string, { file, before, after }: Patch): string {
-  const parts = text.split(before);
+  const parts = text.split(text.includes(before) ? before : ignoringLayout(before));
   if (parts.length !== 2) {
     throw new StalePatch(
       `${file} holds the following ${parts.length - 1} times, not once; ` +
@@ -84,4 +84,11 @@ export function checkPatches({ patches }: Mutation): void {
       Deno.readTextFileSync(new URL(`../../${file}`, import.meta.url));
     texts.set(file, applyPatch(text, patch));
   }
+}
+
+/** Matches the code regardless of line breaks, trailing commas and comments between its lines. */
+function ignoringLayout(code: string): RegExp {
+  const tokens = code.replace(/^\s*\/\/.*|,(?=\s*[)\]}])/gm, "").match(/\w+|\S/g) ?? [];
+  const gap = String.raw`(?:,(?=\s*[)\]}]))?(?:\s|//.*\n)*`;
+  return new RegExp(tokens.map((token) => token.replace(/\W/, "\\$&")).join(gap));
 }
