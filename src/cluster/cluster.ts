@@ -130,7 +130,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     seq: 0,
     sentAt: [],
     lastHeartbeat: -Infinity,
-    urgent: true,
+    heartbeatRequested: true,
     membership: createMembership(config.nodes, node, now),
     acceptor,
     voteTime: 0,
@@ -198,7 +198,7 @@ function createRegisters(
   for (const name of config.cluster.quorum === "fencing" ? accepted.keys() : []) {
     if (!registers.has(name)) registers.set(name, createRegister(name));
   }
-  for (const [name, group] of groups) group.left = epochs.get(name) ?? null;
+  for (const [name, group] of groups) group.leftoverEpoch = epochs.get(name) ?? null;
   registers.get("cluster")!.notBefore = epochs.size > 0 ? now : now + pause;
   return tables;
 }
@@ -224,7 +224,7 @@ export function step(state: ClusterState, now: number, ...events: ClusterEvent[]
   tickMembership(state);
   listen(state, gap);
   // Peers drop the requests of a run that has not told them that it hears them: that would cost a keepalive.
-  if (state.urgent && awaitsAdoption(state)) sendHeartbeat(state);
+  if (state.heartbeatRequested && awaitsAdoption(state)) sendHeartbeat(state);
   scope = settle(state, scope);
   if (heartbeatDue(state)) {
     if (scope !== null) scope = settle(state, null);
@@ -247,7 +247,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleFrame(state, event.link, event.frame);
     case "replica":
       state.replicas.set(event.volume, event.report);
-      state.urgent = true;
+      state.heartbeatRequested = true;
       return;
     case "minted":
       if (!event.unfit) confirmAnnouncement(state, event);
@@ -282,14 +282,14 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleVoteTime(state, event.took);
     case "unfit":
       state.unfit = event.reason;
-      state.urgent = true;
+      state.heartbeatRequested = true;
       return;
     case "unready":
       state.unready = event.groups;
       return;
     case "file":
       state.file = event.found;
-      state.urgent = true;
+      state.heartbeatRequested = true;
       return;
     case "holdKept":
       return handleHoldKept(state, event.durable);
@@ -382,7 +382,7 @@ function fillVoters(state: ClusterState): void {
 
 /** When the voters become known everybody wants to read every group: likely owners go first. */
 function spreadFirstReads(state: ClusterState): void {
-  for (const { register, left } of state.groups.values()) {
+  for (const { register, leftoverEpoch: left } of state.groups.values()) {
     const each = state.registers.get(register)!;
     if (each.known !== null || each.failures > 0 || each.attempt || left !== null) continue;
     const rank = readRank(state, each);

@@ -48,11 +48,11 @@ function driveNode(state: ClusterState): void {
   drivePower(state);
   driveInterfaces(state);
   const have = hasQuorum(state);
-  if (have !== (state.quorumSince !== null)) state.urgent = true;
+  if (have !== (state.quorumSince !== null)) state.heartbeatRequested = true;
   state.quorumSince = have ? state.quorumSince ?? state.now : null;
   if (state.phase === "starting" && have) {
     state.phase = "running";
-    state.urgent = true;
+    state.heartbeatRequested = true;
   }
   if (state.registers.size === state.groups.size + 1) return;
   for (const [name, register] of state.registers) {

@@ -40,7 +40,7 @@ const HOLD_SPACING = 50;
 
 /** Milliseconds from the last heartbeat to the next. News do not wait, but what changes at once is told in one. */
 export function heartbeatSpacing(state: ClusterState): number {
-  const { timing: { keepalive }, urgent, restart } = state;
+  const { timing: { keepalive }, heartbeatRequested: urgent, restart } = state;
   // A heartbeat lists every group, so one for each piece of news would overload a large cluster.
   const spacing = urgent ? Math.max(keepalive / 40, 8 * batchTime(state)) : keepalive;
   return restart === null ? spacing : Math.min(spacing, HOLD_SPACING);
@@ -97,7 +97,7 @@ export function sendHeartbeat(state: ClusterState): void {
   const seq = broadcast(state, heartbeat);
   voteForOwn(state, asks, seq);
   state.lastHeartbeat = state.now;
-  state.urgent = false;
+  state.heartbeatRequested = false;
 }
 
 function heardFrames(state: ClusterState): Heartbeat["heard"] {
@@ -187,6 +187,6 @@ function hearVersion(state: ClusterState, name: RegisterName, version: number): 
 function readDelay(state: ClusterState, register: Register): number {
   const { keepalive } = state.timing;
   const group = groupOfRegister(state, register.name);
-  if (group && (group.phase !== "idle" || group.left !== null)) return 0;
+  if (group && (group.phase !== "idle" || group.leftoverEpoch !== null)) return 0;
   return (keepalive / 8) * (readRank(state, register) + nextBetween(state.random, 0, 1));
 }

@@ -176,7 +176,7 @@ function beginRun(
   peer.heartbeatSeq = 0;
   for (const link of peer.links) link.lastSeq = 0;
   // It must hear its own number from us before it counts.
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }
 
 /** The peer's present run is over for certain: no frame of it counts any more. */
@@ -260,7 +260,7 @@ function changeLiveness(state: ClusterState, peer: Peer, liveness: Liveness): vo
   }
   if (!isAlive(peer)) peer.aliveSince = state.now;
   peer.liveness = liveness;
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }
 
 function tickLinks(state: ClusterState, peer: Peer): void {

@@ -12,7 +12,7 @@ export function handleNetwork(state: ClusterState, event: NetworkEvent): void {
   switch (event.type) {
     case "reach":
       state.reach = event.targets;
-      state.urgent = true;
+      state.heartbeatRequested = true;
       return;
     case "interfaces":
       state.network.interfaces = event.interfaces;

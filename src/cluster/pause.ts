@@ -32,5 +32,5 @@ export function handlePause(state: ClusterState, gap: number): void {
     const mayDouble = state.config.cluster.quorum === "survivor";
     if (isServing(group) && (mayDouble || !isSole(state, group))) group.awaitingRead = true;
   }
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }

@@ -23,7 +23,7 @@ export function driveShutdown(state: ClusterState): void {
   if (now < state.acceptor.hold.until) return;
   if (awaitsFollowers(state)) return;
   const groups = [...state.groups.values()];
-  const busy = groups.filter(({ phase, left, arrival }) =>
+  const busy = groups.filter(({ phase, leftoverEpoch: left, arrival }) =>
     phase !== "idle" || left !== null || arrival !== null
   );
   // The peer takes the vote that is handed over as proof that no resource runs on this node.
@@ -37,7 +37,7 @@ export function driveShutdown(state: ClusterState): void {
     if (groups.some((group) => now - shutdown.at < staysFor(state, group))) return;
     concludePlan(state);
     // Ended without a last word, the others would learn of the release only after deadtime.
-    if (state.urgent || state.lastHeartbeat < shutdown.idleAt) return;
+    if (state.heartbeatRequested || state.lastHeartbeat < shutdown.idleAt) return;
     shutdown.done = true;
     emit(state, { type: "shutdownDone" });
     return;
@@ -68,7 +68,7 @@ function concludePlan(state: ClusterState): void {
   if (!shutdown?.plan || shutdown.plan.done) return;
   const ending = shutdown.plan.action === "battery" && { ending: batteryEnding(state) };
   shutdown.plan = { ...shutdown.plan, done: true, ...ending };
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }
 
 /** The longest that a stop of all groups may take, milliseconds. */

@@ -301,7 +301,7 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
   }
   return {
     name,
-    owner: group.underMark ? state.self.node : record?.owner?.node ?? null,
+    owner: group.servesAsSoleReplica ? state.self.node : record?.owner?.node ?? null,
     state: groupStateOf(state, group, record, now),
     epoch: record?.epoch ?? group.epoch,
     leaseUntil: group.leaseUntil,
@@ -355,8 +355,8 @@ function groupStateOf(
     case "starting":
     case "running":
       if (isFrozen(group, now)) return "frozen";
-      if (group.bare) return group.phase === "running" ? "stopped" : "stopping";
-      return group.part === null ? group.phase : "starting";
+      if (group.isStoppedWithVolumes) return group.phase === "running" ? "stopped" : "stopping";
+      return group.volumeSubset === null ? group.phase : "starting";
     case "stopping":
     case "releasing":
       return "stopping";

@@ -5,7 +5,7 @@ import { type ClusterState, note } from "./state/cluster_state.ts";
 export function handleVoteTime(state: ClusterState, took: number): void {
   const { self: { node }, timing: { keepalive, warntime }, config: { paths } } = state;
   state.voteTime = Math.max(took, 0.8 * state.voteTime);
-  if (took >= keepalive / 4) state.urgent = true;
+  if (took >= keepalive / 4) state.heartbeatRequested = true;
   if (took < warntime / 2) return;
   const ms = Math.round(took);
   const text =

@@ -42,7 +42,7 @@ for (const [mode, shape] of Object.entries(MODES)) {
     const world = serving(shape);
     const hasMoved = () => world.owner() === "b";
     const starts = () => {
-      const { phase, part } = world.node("a").state!.groups.get("web")!;
+      const { phase, volumeSubset: part } = world.node("a").state!.groups.get("web")!;
       return phase === "starting" && part === null;
     };
     for (let crash = 0; crash < 12 && !hasMoved(); crash++) {

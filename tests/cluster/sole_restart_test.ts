@@ -20,7 +20,7 @@ function serveUnderMark(world: World, others: readonly string[]): void {
   world.crash("a");
   world.start("a");
   world.until("a serves again", () => world.owner() === "a", 9 * DEADTIME);
-  assert.ok(world.node("a").state!.groups.get("web")!.underMark);
+  assert.ok(world.node("a").state!.groups.get("web")!.servesAsSoleReplica);
 }
 
 function withTwoVolumes(seed: number): World {

@@ -17,7 +17,7 @@ Deno.test("a new Primary reads the records of its users, and their mounts contin
   const shared = after(LAYOUTS.single, 100, power("n1", null));
   shared.served("n3");
   const { registers, groups } = shared.world.machine("n2").agent!.state;
-  assert.ok(registers.get("group:web")!.confirmedAt >= groups.get("@data")!.since);
+  assert.ok(registers.get("group:web")!.confirmedAt >= groups.get("@data")!.epochBeganAt);
   assert.deepEqual(shared.interrupted, []);
 });
 

@@ -108,11 +108,11 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: "src/cluster/groups/ending.ts",
       before: `  group.phase = "stopping";
-  group.forced = false;
-  state.urgent`,
+  group.isStoppingByForce = false;
+  state.heartbeatRequested`,
       after: `  group.phase = "releasing";
-  group.forced = false;
-  state.urgent`,
+  group.isStoppingByForce = false;
+  state.heartbeatRequested`,
     }],
   },
   {
@@ -166,7 +166,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
       after: "      context.superblock.update({}, () => {",
     }, {
       file: LEASE,
-      before: `    !group.requests.some(({ kind }) => kind === "grow") &&\n`,
+      before: `    !group.memberRequests.some(({ kind }) => kind === "grow") &&\n`,
       after: "",
     }, {
       file: "src/cluster/groups/in_sync_set.ts",

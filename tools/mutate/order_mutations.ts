@@ -40,7 +40,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     },
     patches: [{
       file: "src/cluster/groups/lifecycle.ts",
-      before: "    group.part = group.volumes.map(({ name }) => name);\n",
+      before: "    group.volumeSubset = group.volumes.map(({ name }) => name);\n",
       after: "",
     }],
   },

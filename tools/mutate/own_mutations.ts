@@ -219,12 +219,13 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: "src/cluster/groups/lifecycle.ts",
       before:
-        "  if (ownEpoch && group.underMark && record.owner?.node === state.self.node) return;\n",
+        "  if (ownEpoch && group.servesAsSoleReplica && record.owner?.node === state.self.node) return;\n",
       after: "",
     }, {
       file: "src/cluster/groups/lifecycle.ts",
       before: "!(ownEpoch && mine)",
-      after: "!(ownEpoch && (mine || group.underMark && record.owner?.node === state.self.node))",
+      after:
+        "!(ownEpoch && (mine || group.servesAsSoleReplica && record.owner?.node === state.self.node))",
     }],
   },
   {

@@ -127,7 +127,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     world: ASLEEP,
     patches: [{
       file: ADOPTION,
-      before: "record.owner?.node === state.self.node && epoch === group.left",
+      before: "record.owner?.node === state.self.node && epoch === group.leftoverEpoch",
       after: "epoch > 0",
     }],
   },
@@ -135,7 +135,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     number: 208,
     name: "adopts-by-node",
     ...STORIES,
-    patches: [{ file: ADOPTION, before: " && epoch === group.left", after: "" }],
+    patches: [{ file: ADOPTION, before: " && epoch === group.leftoverEpoch", after: "" }],
   },
   {
     number: 209,
@@ -164,7 +164,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     ...STORIES,
     patches: [{
       file: "src/cluster/groups/ending.ts",
-      before: " && group.left === null) {",
+      before: " && group.leftoverEpoch === null) {",
       after: ") {",
     }],
   },

@@ -62,7 +62,7 @@ export class NetworkWatch {
       runs: (name) => {
         const group = this.#state?.groups.get(name);
         const isOpen = this.#state === null || group && (isAdoptable(group) || isStarting(group));
-        return isOpen ? null : group?.phase === "running" && group.leaving === null;
+        return isOpen ? null : group?.phase === "running" && group.pendingStopReason === null;
       },
       expects: (name) => this.#state !== null && isExpected(this.#state, name),
       isReliedOn: (check) =>

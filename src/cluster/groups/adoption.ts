@@ -25,8 +25,8 @@ function againstAdoption(state: ClusterState, group: Group): string | null {
   if (record === null) return "the group is not in the cluster state";
   if (sameIncarnation(record.owner, state.self)) return null;
   const epoch = highestEpoch(state, group, record);
-  if (record.owner?.node === state.self.node && epoch === group.left) return null;
-  return `the resources were started in epoch ${group.left}, but the group is now in epoch ` +
+  if (record.owner?.node === state.self.node && epoch === group.leftoverEpoch) return null;
+  return `the resources were started in epoch ${group.leftoverEpoch}, but the group is now in epoch ` +
     `${epoch} and has ${activeNodeText(record.owner)}`;
 }
 
@@ -38,14 +38,14 @@ export function awaitsAdoption({ phase, groups }: ClusterState): boolean {
 /** Gives up what is left, if something is. */
 export function sweepLeft(state: ClusterState, group: Group, reason: string): void {
   if (!isAdoptable(group)) return;
-  group.left = "sweeping";
+  group.leftoverEpoch = "sweeping";
   emit(state, { type: "sweep", group: group.config.name, reason });
 }
 
 /** Whoever ordered the sweep, it is over. */
 export function handleSwept(state: ClusterState, name: string): void {
   const group = state.groups.get(name);
-  if (group !== undefined) group.left = null;
+  if (group !== undefined) group.leftoverEpoch = null;
 }
 
 /**

@@ -15,7 +15,7 @@ import { isSole } from "./lease.ts";
 export function needsLaterEpoch(state: ClusterState, group: Group): boolean {
   if (state.config.cluster.quorum !== "survivor" || decidesAlone(state)) return false;
   if (group.phase !== "starting" && group.phase !== "running") return false;
-  if (!isSole(state, group) || group.leaving !== null) return false;
+  if (!isSole(state, group) || group.pendingStopReason !== null) return false;
   return [...state.membership.peers.values()].some((peer) => {
     const { lostEpochs, replicas } = peer.heartbeat ?? {};
     const seen = group.volumes.map(({ name }) => replicas?.[name]?.epoch ?? 0);
@@ -25,5 +25,5 @@ export function needsLaterEpoch(state: ClusterState, group: Group): boolean {
 
 /** Whether a running group can change its epoch without a stop: all of it runs, and is meant to. */
 export function canMoveOn(group: Group, record: GroupRecord): boolean {
-  return group.part === null && !record.stopped && group.decision.action !== "release";
+  return group.volumeSubset === null && !record.stopped && group.decision.action !== "release";
 }

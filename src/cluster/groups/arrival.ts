@@ -13,7 +13,7 @@ import { whyLessConnected } from "../ownership/lost_network.ts";
 
 /** Takes the record after `followed`, and composes the message if this node has become the owner. */
 export function watchArrival(state: ClusterState, group: Group, record: GroupRecord): void {
-  const isNewEpoch = group.followed?.epoch !== record.epoch;
+  const isNewEpoch = group.followedRecord?.epoch !== record.epoch;
   if (isNewEpoch && sameIncarnation(record.owner, state.self)) {
     group.announcement = describe(state, group);
   }
@@ -31,7 +31,7 @@ export function noteRunning(state: ClusterState, group: Group): void {
 
 /** Null if the group did not come from another node. */
 function describe(state: ClusterState, group: Group): string | null {
-  const { followed: record, lastOwner: from, config: { name } } = group;
+  const { followedRecord: record, lastOwner: from, config: { name } } = group;
   const { node } = state.self;
   if (state.commands.some(({ command }) => command.type === "promote" && command.group === name)) {
     return `Group ${name} is running on ${node} after a forced promotion`;

@@ -50,7 +50,7 @@ export function drivePower(state: ClusterState): void {
   if (supply !== power.supply) {
     if (supply === "mains" || power.supply === "mains") power.changedAt = now;
     power.supply = supply;
-    state.urgent = true;
+    state.heartbeatRequested = true;
     if (supply === "mains") {
       note(state, "info", "on-mains", `${node} has mains power again`, {}, { node });
     } else if (supply === "battery") {

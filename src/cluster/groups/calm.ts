@@ -37,7 +37,7 @@ export function watchNodes(state: ClusterState, group: Group): void {
     const rating = peerRating(state, group, peer);
     const lead = (own === null ? 0 : (reached ?? 0) - own) + penalty - rating.penalty;
     const behind = lead < 0 || rating.failed !== undefined;
-    keep(group.calmSince, node, state.now, isCalm(state, group, peer) && !behind);
+    keep(group.healthySince, node, state.now, isCalm(state, group, peer) && !behind);
     keep(group.betterSince, node, state.now, isAlive(peer) && lead > 0);
   }
 }

@@ -12,17 +12,17 @@ import { activeNodeText, UNCLEAN_STOP } from "../../protocol/wording.ts";
 /** Stops the group in order; the release follows when it stopped clean. */
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
   const { name } = group.config;
-  group.leaving = null;
+  group.pendingStopReason = null;
   sweepLeft(state, group, reason);
   // What an earlier run left has to be gone before the release: a stop waits for that.
-  if (group.phase === "taken" && group.left === null) {
+  if (group.phase === "taken" && group.leftoverEpoch === null) {
     group.phase = "releasing";
     return dropLease(state, group);
   }
   group.gathered = false;
   group.phase = "stopping";
-  group.forced = false;
-  state.urgent = true;
+  group.isStoppingByForce = false;
+  state.heartbeatRequested = true;
   note(state, "info", "stop", `Stopping group ${name} on ${state.self.node}: ${reason}`, {
     epoch: group.epoch,
   }, {
@@ -33,7 +33,7 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
 
 /** A newer epoch is known chosen, or the own one ended: nothing of it may go on. */
 export function depose(state: ClusterState, group: Group, record: GroupRecord): void {
-  if (group.forced) return;
+  if (group.isStoppingByForce) return;
   const { name } = group.config;
   const text =
     `Group ${name} now has ${activeNodeText(record.owner)}, so ${state.self.node} is stopping ` +
@@ -50,39 +50,39 @@ export function yieldToConflict(state: ClusterState, group: Group): void {
   const { node } = state.self;
   const text = `${node} cannot keep group ${name}: it ${conflictAt(state, node, name)}`;
   note(state, "error", "config-differs", text, { epoch: group.epoch }, { group: name });
-  if (group.phase === "taken" && group.left === null) beginStop(state, group, text);
+  if (group.phase === "taken" && group.leftoverEpoch === null) beginStop(state, group, text);
   else endByForce(state, group);
 }
 
 /** Nothing of this life of the group may go on: what it started is stopped without asking anybody. */
 export function endByForce(state: ClusterState, group: Group): void {
-  if (group.forced || group.phase === "idle") return;
+  if (group.isStoppingByForce || group.phase === "idle") return;
   const { name } = group.config;
   const { node } = state.self;
   const started = group.phase !== "taken" && group.phase !== "releasing";
   // Stopping takes its time; the addresses are another node's already.
   if (started && group.frozenSince === null) emit(state, { type: "suspend", group: name });
-  group.forced = true;
-  group.leaving = null;
+  group.isStoppingByForce = true;
+  group.pendingStopReason = null;
   dropLease(state, group);
-  group.requests.length = 0;
+  group.memberRequests.length = 0;
   if (!started) {
-    return endLife(state, group, "deposed-idle", `Group ${name} was not running on ${node}`);
+    return endTenure(state, group, "deposed-idle", `Group ${name} was not running on ${node}`);
   }
   group.phase = "stopping";
   emit(state, { type: "stop", group: name, epoch: group.epoch, forced: true });
 }
 
 /** Nothing of the group runs here any more. */
-export function endLife(state: ClusterState, group: Group, rule: Rule, text: string): void {
+export function endTenure(state: ClusterState, group: Group, rule: Rule, text: string): void {
   group.phase = "idle";
-  group.underMark = false;
-  group.part = null;
-  group.bare = false;
-  group.forced = false;
-  group.heldFailure = null;
-  group.requests.length = 0;
-  state.urgent = true;
+  group.servesAsSoleReplica = false;
+  group.volumeSubset = null;
+  group.isStoppedWithVolumes = false;
+  group.isStoppingByForce = false;
+  group.deferredFailure = null;
+  group.memberRequests.length = 0;
+  state.heartbeatRequested = true;
   dropLease(state, group);
   note(state, "info", rule, text, { epoch: group.epoch }, { group: group.config.name });
 }
@@ -92,14 +92,14 @@ export function handleStopped(state: ClusterState, group: Group, clean: boolean)
   if (group.phase !== "stopping") return;
   const { name } = group.config;
   const { node } = state.self;
-  if (group.forced) {
-    return endLife(state, group, "ended", `Group ${name} was stopped by force on ${node}`);
+  if (group.isStoppingByForce) {
+    return endTenure(state, group, "ended", `Group ${name} was stopped by force on ${node}`);
   }
   if (!clean) {
     // Not released: the others take it when the lease has run out, as from a dead owner. Without a
     // lease a volume cannot be drained; that says nothing against this node.
     if (group.frozenSince === null) markFailed(state, group, UNCLEAN_STOP, Infinity);
-    return endLife(
+    return endTenure(
       state,
       group,
       "ended",
@@ -108,8 +108,8 @@ export function handleStopped(state: ClusterState, group: Group, clean: boolean)
     );
   }
   // The epoch of a mark belongs to an earlier run, so this run cannot release it.
-  if (group.underMark) {
-    return endLife(state, group, "ended", `Group ${name} has stopped on ${node}`);
+  if (group.servesAsSoleReplica) {
+    return endTenure(state, group, "ended", `Group ${name} has stopped on ${node}`);
   }
   group.phase = "releasing";
   dropLease(state, group);

@@ -193,8 +193,8 @@ export function gatherStanding(state: ClusterState, group: Group): Standing {
     maintenance: cluster?.maintenance ?? false,
     serving: isServing(group),
     adopts: group.phase === "idle" && isAdoptable(group),
-    part: group.bare ? null : group.part,
-    bare: group.bare,
+    part: group.isStoppedWithVolumes ? null : group.volumeSubset,
+    bare: group.isStoppedWithVolumes,
     sole: isSole(state, group),
     freeFor: freeSince === null ? null : now - freeSince,
     waitedFor: group.waiting === null ? 0 : now - group.waiting.since,
@@ -202,7 +202,7 @@ export function gatherStanding(state: ClusterState, group: Group): Standing {
     initdeadPassed: now - state.startedAt >= timing.initdead,
     // A take is two votes of a majority, one after the other.
     delayPerRank: 2 * timing.keepalive + 2 * Math.min(slowestVote(state), timing.deadtime),
-    rests: now - group.since < restAfterTake(state),
+    rests: now - group.epochBeganAt < restAfterTake(state),
     settleTime: timing.deadtime,
     pingSettle: state.config.cluster.pingSettle,
   };
@@ -267,7 +267,7 @@ function nodeFacts(
     // An agent in a crash loop may never be silent for long enough to count as down.
     aliveFor: alive ? state.now - Math.max(peer.aliveSince, peer.formerHeard ?? -Infinity) : 0,
     standby,
-    calmFor: heldFor(group.calmSince, node, state.now),
+    calmFor: heldFor(group.healthySince, node, state.now),
     failed: failureOf(peer, group),
     unfit: peer.heartbeat?.unfit,
     reaches: alive && peer.heartbeat ? reachOf(group.config.ping, peer.heartbeat.reach) : null,

@@ -7,16 +7,16 @@ import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { endByForce } from "./ending.ts";
-import { holdFailure } from "./maintenance.ts";
+import { deferFailure } from "./maintenance.ts";
 
 /**
  * Ends it by force, as a stop in order would wait for the volume. Whoever has an up-to-date replica takes it then;
  * this node does, once its disk is open again.
  */
 export function endWithoutDisk(state: ClusterState, group: Group): void {
-  if (group.forced || state.restart === "parked") return;
+  if (group.isStoppingByForce || state.restart === "parked") return;
   const volume = group.volumes.find((each) =>
-    (group.part?.includes(each.name) ?? true) && isLost(state, each) &&
+    (group.volumeSubset?.includes(each.name) ?? true) && isLost(state, each) &&
     waitsFor(state, group, each)
   );
   if (volume === undefined) return;
@@ -25,7 +25,9 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
     `volume ${volume.name} has no working disk on ${state.self.node} and cannot use the other ` +
     "replica";
   if (state.maintenance) {
-    if (group.heldFailure === null && group.phase === "running") holdFailure(state, group, reason);
+    if (group.deferredFailure === null && group.phase === "running") {
+      deferFailure(state, group, reason);
+    }
     return;
   }
   const known = { epoch: group.epoch, volume: volume.name };

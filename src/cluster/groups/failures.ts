@@ -26,7 +26,7 @@ export function markFailed(
   const first = group.failed?.cause ?? group.failed?.reason;
   const cause = reason === UNCLEAN_STOP && first !== reason && first;
   group.failed = { reason, ...(cause && { cause }), cleanups, at: state.now, until };
-  state.urgent = true;
+  state.heartbeatRequested = true;
   const when = until === Infinity
     ? `until you run "bascule cleanup ${name}"`
     : `for ${Math.ceil(bar / 1000)} s`;
@@ -87,5 +87,5 @@ export function clearFailure(state: ClusterState, group: Group): void {
       `${Math.round((state.now - failed.at) / 1000)} s. The failure was: ${failed.reason}`;
     note(state, "info", "failure-aged", text, { failures: group.failures }, { group: name });
   } else return;
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }

@@ -31,7 +31,7 @@ export function requestMember(
 }
 
 function push(group: Group, request: MemberRequest): void {
-  const { requests } = group;
+  const { memberRequests: requests } = group;
   if (request.kind === "shrink") {
     // A grow that was not proposed yet is overtaken; one that was is settled first.
     const waiting = requests.findIndex((each) =>
@@ -54,11 +54,11 @@ export function nextMemberChange(
   record: GroupRecord,
 ): Change | null {
   watchMembers(state, group, record);
-  for (let i = 0; i < group.requests.length;) {
-    const change = changeFor(state, group, record, group.requests[i]!);
+  for (let i = 0; i < group.memberRequests.length;) {
+    const change = changeFor(state, group, record, group.memberRequests[i]!);
     if (change === "wait") i++;
     else if (change !== null) return change;
-    else group.requests.splice(i, 1);
+    else group.memberRequests.splice(i, 1);
   }
   return null;
 }
@@ -135,7 +135,10 @@ function watchMembers(state: ClusterState, group: Group, record: GroupRecord): v
     for (const replicaId of upToDate) {
       if (replicaId === own?.replicaId) continue;
       const holder = holderOf(state, name, replicaId);
-      const seen = Math.max(group.since, group.memberSeen.get(memberKey(name, replicaId)) ?? 0);
+      const seen = Math.max(
+        group.epochBeganAt,
+        group.memberSeen.get(memberKey(name, replicaId)) ?? 0,
+      );
       // When both are shut down the other waits for this node, and stays up to date.
       const reason = holder?.heartbeat?.phase === "stopping" && state.phase !== "stopping"
         ? `${holder.node} is shutting down`

@@ -54,7 +54,7 @@ export function driveInterfaces(state: ClusterState): void {
     const fault = judge(state, each);
     if (fault !== undefined) found.push({ name, links, groups, fault });
     if (fault === before) continue;
-    state.urgent = true;
+    state.heartbeatRequested = true;
     if (fault === undefined) {
       if (!isLogged) continue;
       const text = `Interface ${name} of ${node} no longer shows a fault`;

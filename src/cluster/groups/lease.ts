@@ -143,7 +143,7 @@ export function majorityTime(
 /** Whether every volume of the group bears the mark of this epoch, and nothing is about to end it. */
 export function isSole(state: ClusterState, group: Group): boolean {
   return group.volumes.length > 0 && group.epoch > 0 &&
-    !group.requests.some(({ kind }) => kind === "grow") &&
+    !group.memberRequests.some(({ kind }) => kind === "grow") &&
     group.volumes.every(({ name }) => state.replicas.get(name)?.sole === group.epoch);
 }
 
@@ -151,7 +151,7 @@ export function isSole(state: ClusterState, group: Group): boolean {
 function isDoubled(state: ClusterState, group: Group): boolean {
   if (state.config.cluster.quorum !== "survivor") return false;
   // Under the mark no read can end while the peer is away: it gets the time to be heard, as after a start.
-  const mayEnd = !group.underMark || state.now < state.acceptor.restartedUntil;
+  const mayEnd = !group.servesAsSoleReplica || state.now < state.acceptor.restartedUntil;
   return group.awaitingRead && mayEnd || peerServes(state, group);
 }
 
@@ -170,7 +170,7 @@ function heldUntil(state: ClusterState, group: Group): number {
   if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
   const voters = knownCluster(state)?.voters;
   const fencesPeer = state.fencing.pending !== null && state.config.cluster.quorum === "fencing";
-  if (!voters || group.awaitingRead || group.underMark || fencesPeer) return 0;
+  if (!voters || group.awaitingRead || group.servesAsSoleReplica || fencesPeer) return 0;
   const base = leasesAlone(state, group)
     ? group.votes.get(state.self.node) ?? null
     : majorityTime(voters, (node) => group.votes.get(node));
@@ -215,7 +215,7 @@ export function updateLease(state: ClusterState, group: Group): void {
     if (group.frozenSince === null) return;
     const known = { epoch: group.epoch, frozenForMs: state.now - group.frozenSince };
     group.frozenSince = null;
-    state.urgent = true;
+    state.heartbeatRequested = true;
     if (group.phase === "taken") return;
     const text =
       `Group ${name} has resumed on ${state.self.node}: the lease was renewed and no failover ` +

@@ -29,7 +29,7 @@ export function driveEnforcement(state: ClusterState): void {
   const isRecent = now - enforcement.requestedAt < REQUEST_LIFETIME * timing.deadtime;
   if (maintenance && version === enforcement.version && isRecent) return;
   state.enforcement = null;
-  state.urgent = true;
+  state.heartbeatRequested = true;
   emit(state, { type: "enforceLeases", on: false });
 }
 
@@ -47,7 +47,7 @@ function requestsEnd({ commands }: ClusterState): boolean {
 /** No resource on this node can outlive its lease any longer. */
 export function handleEnforced(state: ClusterState): void {
   state.enforcement &&= { ...state.enforcement, isDone: true };
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }
 
 /** Whether resources on this node may keep running without a lease. */

@@ -9,7 +9,13 @@ import type { GroupRecord } from "../../protocol/messages.ts";
 import { refusalEnds } from "../register/windows.ts";
 import { filesDiffer } from "../register/reservations.ts";
 import { electorateFor } from "../register/electorate.ts";
-import { abandonGathering, goOn, isFree, needsRead, startChange } from "../register/proposer.ts";
+import {
+  abandonGathering,
+  isFree,
+  needsRead,
+  resumeProposal,
+  startChange,
+} from "../register/proposer.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, isLeaving, isServing } from "../state/group_state.ts";
 import {
@@ -29,7 +35,7 @@ import { admitStart, driveArrival } from "./migration_target.ts";
 import { warmUp, warmUpAhead } from "./warm_up.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
 import { addVote, clearVotes, holdsLease, isSole, updateLease } from "./lease.ts";
-import { holdFailure } from "./maintenance.ts";
+import { deferFailure } from "./maintenance.ts";
 import { orderReplicas } from "./replica_orders.ts";
 import { releaseChange, takeChange } from "./record_changes.ts";
 import { reviewLeft, sweepLeft } from "./adoption.ts";
@@ -37,7 +43,7 @@ import {
   beginStop,
   depose,
   endByForce,
-  endLife,
+  endTenure,
   handleStopped,
   yieldToConflict,
 } from "./ending.ts";
@@ -47,7 +53,7 @@ import { afterFence } from "./required_fence.ts";
 import { isShutDown } from "./shutdown_plan.ts";
 import { leave } from "./stop_order.ts";
 import { decideWithTies } from "./tied_decision.ts";
-import { startUnderMark } from "./under_mark.ts";
+import { startAsSoleReplica } from "./under_mark.ts";
 import { ratingOf } from "../../config/constraints/check_results.ts";
 import { endWithoutReplication } from "./lost_replication.ts";
 
@@ -61,7 +67,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
   warmUpAhead(state, group);
   endWithoutDisk(state, group);
   endWithoutReplication(state, group);
-  endHold(state, group);
+  applyDeferredFailure(state, group);
   watchNodes(state, group);
   updateLease(state, group);
   if (group.phase === "running" && group.frozenSince === null) group.servedIn = group.epoch;
@@ -72,13 +78,13 @@ export function driveGroup(state: ClusterState, group: Group): void {
   if (isShutDown(state, group)) leave(state, group, "the agent is shutting down");
   const register = state.registers.get(group.register)!;
   if (group.frozenSince !== null && readAgain(state, group)) register.wantRead = true;
-  if (startUnderMark(state, group)) return;
+  if (startAsSoleReplica(state, group)) return;
   // What others must see of the decision does not wait for the register to be free.
   const decision = needsRead(register) ? null : decideNow(state, group);
   if (group.phase === "stopping") gatherForRelease(state, group, register);
-  if (group.phase === "releasing") goOn(state, register);
+  if (group.phase === "releasing") resumeProposal(state, register);
   // A reunion waits for claims, which change with heartbeats and with reports of the own replicas.
-  if (state.config.cluster.quorum === "survivor") goOn(state, register);
+  if (state.config.cluster.quorum === "survivor") resumeProposal(state, register);
   if (decision === null || !isFree(state, register)) return;
   const change = nextChange(state, group, decision);
   const electorate = change && electorateFor(state, group.register);
@@ -139,10 +145,10 @@ function warnOfLoss(state: ClusterState, group: Group): void {
  */
 function gatherForRelease(state: ClusterState, group: Group, register: Register): void {
   const record = knownGroup(state, group);
-  if (group.forced || group.underMark || record === null) return;
+  if (group.isStoppingByForce || group.servesAsSoleReplica || record === null) return;
   const { attempt } = register;
   // The command that made it stop waits for the successor, not for the register.
-  const wanted = group.requests.length > 0 ||
+  const wanted = group.memberRequests.length > 0 ||
     state.commands.some(({ wants }) => wants === group.register);
   const late = attempt !== null && state.now - attempt.startedAt >= state.timing.keepalive;
   if (wanted || late) return abandonGathering(register);
@@ -169,7 +175,7 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
   if (phase === "releasing") {
     return record === null ? null : releaseChange(group, record);
   }
-  if (isServing(group) && !group.underMark) {
+  if (isServing(group) && !group.servesAsSoleReplica) {
     if (record === null) return null;
     if (!needsLaterEpoch(state, group)) {
       return nextMemberChange(state, group, record) ?? abandonedMove(state, group, record);
@@ -181,7 +187,7 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
     }
     return null;
   }
-  const retake = group.underMark && (phase === "running" || phase === "starting");
+  const retake = group.servesAsSoleReplica && (phase === "running" || phase === "starting");
   if ((phase !== "idle" && !retake) || decision.action !== "take" || state.shutdown) return null;
   if (state.restart !== null) return null;
   // A person who promotes by force wants something else.
@@ -199,22 +205,27 @@ function followRecord(state: ClusterState, group: Group): void {
   const mine = sameIncarnation(record.owner, state.self);
   const ownEpoch = record.epoch === group.epoch;
   // The volumes serve in the epoch of an earlier run, and would take its record for a stranger's.
-  if (ownEpoch && group.underMark && record.owner?.node === state.self.node) return;
-  const fresh = record.version > (group.followed?.version ?? 0);
+  if (ownEpoch && group.servesAsSoleReplica && record.owner?.node === state.self.node) return;
+  const fresh = record.version > (group.followedRecord?.version ?? 0);
   if (fresh) {
     watchArrival(state, group, record);
-    group.followed = record;
+    group.followedRecord = record;
   }
   if (mine && record.epoch > group.epoch) {
     if (fresh) tellRecord(state, group, record);
-    if (group.phase === "idle") beginLife(state, group, record);
+    if (group.phase === "idle") beginTenure(state, group, record);
     else if ((group.phase === "starting" || group.phase === "running") && !state.shutdown) {
-      moveOn(state, group, record);
+      continueInNewEpoch(state, group, record);
     }
     return;
   }
   if (group.phase === "releasing" && ownEpoch && record.owner === null) {
-    endLife(state, group, "released", `${state.self.node} has released group ${group.config.name}`);
+    endTenure(
+      state,
+      group,
+      "released",
+      `${state.self.node} has released group ${group.config.name}`,
+    );
   } else if (group.phase !== "idle" && !(ownEpoch && mine)) {
     depose(state, group, record);
   }
@@ -229,15 +240,15 @@ function tellRecord(state: ClusterState, group: Group, record: GroupRecord): voi
   emit(state, { type: "record", group: group.config.name, record: told });
 }
 
-function beginLife(state: ClusterState, group: Group, record: GroupRecord): void {
+function beginTenure(state: ClusterState, group: Group, record: GroupRecord): void {
   group.epoch = record.epoch;
-  group.since = state.now;
-  group.underMark = false;
-  group.part = partOf(state, group, record);
-  group.forced = false;
-  group.requests.length = 0;
+  group.epochBeganAt = state.now;
+  group.servesAsSoleReplica = false;
+  group.volumeSubset = partOf(state, group, record);
+  group.isStoppingByForce = false;
+  group.memberRequests.length = 0;
   group.phase = "taken";
-  state.urgent = true;
+  state.heartbeatRequested = true;
   if (state.shutdown) beginStop(state, group, "the agent is shutting down");
 }
 
@@ -263,9 +274,9 @@ function partOf(state: ClusterState, group: Group, record: GroupRecord): readonl
 }
 
 /** The take under a standing mark is chosen: the group goes on, in the new epoch. */
-function moveOn(state: ClusterState, group: Group, record: GroupRecord): void {
+function continueInNewEpoch(state: ClusterState, group: Group, record: GroupRecord): void {
   clearVotes(group);
-  beginLife(state, group, record);
+  beginTenure(state, group, record);
   // It runs already: without a lease it is suspended, not held back.
   beginStart(state, group);
 }
@@ -275,14 +286,14 @@ function moveOn(state: ClusterState, group: Group, record: GroupRecord): void {
  * again.
  */
 function startTaken(state: ClusterState, group: Group): void {
-  if (group.leaving !== null) return;
+  if (group.pendingStopReason !== null) return;
   const { stopped, bare } = knownGroup(state, group) ?? {};
-  if (group.part === null && (stopped || bare)) {
+  if (group.volumeSubset === null && (stopped || bare)) {
     if (!bare) return;
-    group.bare = true;
-    group.part = group.volumes.map(({ name }) => name);
+    group.isStoppedWithVolumes = true;
+    group.volumeSubset = group.volumes.map(({ name }) => name);
   }
-  if (group.part === null && !isAdoptable(group)) {
+  if (group.volumeSubset === null && !isAdoptable(group)) {
     if (hasRivalHere(state, group)) return;
     if (!admitStart(state, group)) return;
     noteStartWithout(state, group);
@@ -293,8 +304,8 @@ function startTaken(state: ClusterState, group: Group): void {
 function beginStart(state: ClusterState, group: Group): void {
   const record = knownGroup(state, group)!;
   group.phase = "starting";
-  const { part } = group;
-  const purpose = group.bare ? ", because the group is stopped" : " for a resync";
+  const { volumeSubset: part } = group;
+  const purpose = group.isStoppedWithVolumes ? ", because the group is stopped" : " for a resync";
   const what = part === null
     ? `group ${group.config.name}`
     : `only the volumes of group ${group.config.name} (${part.join(", ")})`;
@@ -303,9 +314,13 @@ function beginStart(state: ClusterState, group: Group): void {
     group: group.config.name,
   });
   if (part !== null) {
-    sweepLeft(state, group, group.bare ? "the group is stopped" : "only a resync is running");
+    sweepLeft(
+      state,
+      group,
+      group.isStoppedWithVolumes ? "the group is stopped" : "only a resync is running",
+    );
   }
-  if (isAdoptable(group)) group.left = null;
+  if (isAdoptable(group)) group.leftoverEpoch = null;
   const start = { type: "start", group: group.config.name, record } as const;
   emit(state, part === null ? start : { ...start, part });
 }
@@ -322,16 +337,16 @@ function readAgain(state: ClusterState, group: Group): boolean {
 /** The group failed here beyond mending: it is stopped, and others may take it. */
 function failHere(state: ClusterState, group: Group, reason: string): void {
   if (state.restart === "parked") return;
-  if (state.maintenance) return holdFailure(state, group, reason);
+  if (state.maintenance) return deferFailure(state, group, reason);
   markFailed(state, group, reason);
   beginStop(state, group, reason);
 }
 
 /** What was held back in maintenance is acted upon when that is over. */
-function endHold(state: ClusterState, group: Group): void {
-  const reason = group.heldFailure;
+function applyDeferredFailure(state: ClusterState, group: Group): void {
+  const reason = group.deferredFailure;
   if (state.maintenance || reason === null) return;
-  group.heldFailure = null;
+  group.deferredFailure = null;
   if (group.phase === "starting" || group.phase === "running") failHere(state, group, reason);
 }
 
@@ -346,8 +361,8 @@ export function runnerAnswered(
     case "started":
       if (group.phase !== "starting") return;
       group.phase = "running";
-      if (group.ties.isTied) state.urgent = true;
-      if (group.part !== null) return;
+      if (group.ties.isTied) state.heartbeatRequested = true;
+      if (group.volumeSubset !== null) return;
       return noteRunning(state, group);
     case "startFailed":
     case "failed":

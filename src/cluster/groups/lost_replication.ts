@@ -22,7 +22,7 @@ export function delaysShrink(state: ClusterState, group: Group, request: MemberR
 /** Stops a group by force if it is leaving, and a clean stop would need such a SHRINK. */
 export function endWithoutReplication(state: ClusterState, group: Group): void {
   if (!isServing(group) || !(isLeaving(group) || group.decision.action === "release")) return;
-  for (const request of group.requests) {
+  for (const request of group.memberRequests) {
     const target = targetAtStake(state, group, request);
     if (!target?.advantage) continue;
     const { config: { name }, epoch } = group;

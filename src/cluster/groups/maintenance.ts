@@ -12,7 +12,7 @@ export function followMaintenance(state: ClusterState): void {
   const record = knownCluster(state);
   if (record === null || record.maintenance === state.maintenance) return;
   state.maintenance = record.maintenance;
-  state.urgent = true;
+  state.heartbeatRequested = true;
   const text = record.maintenance
     ? "Maintenance mode is on: the cluster does not start, stop, move or fail over any group"
     : "Maintenance mode is off: the cluster manages its groups again";
@@ -27,8 +27,8 @@ export function followMaintenance(state: ClusterState): void {
 }
 
 /** Keeps a failure of the group for the end of maintenance. */
-export function holdFailure(state: ClusterState, group: Group, reason: string): void {
-  group.heldFailure ??= reason;
+export function deferFailure(state: ClusterState, group: Group, reason: string): void {
+  group.deferredFailure ??= reason;
   const { name } = group.config;
   const text = `Group ${name} failed on ${state.self.node}: ${reason}. No action is taken until ` +
     "maintenance mode ends";

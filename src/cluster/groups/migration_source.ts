@@ -98,7 +98,7 @@ function advance(
   const version = knownGroup(state, group)?.version ?? 0;
   const wasSending = group.departure?.step === "sending";
   group.departure = { ...next, since: state.now, version };
-  state.urgent = true;
+  state.heartbeatRequested = true;
   // To the runner, a guest that has left looks like one that has crashed.
   const on = next.step === "sending";
   if (on || wasSending && group.search === null) {

@@ -27,12 +27,12 @@ export function driveArrival(state: ClusterState, group: Group): void {
   const level = arrival.step === "complete" ? "warning" : "info";
   note(state, level, "migration-discarded", text, { from: arrival.from }, { group: name });
   arrival.step = "discarding";
-  state.urgent = true;
+  state.heartbeatRequested = true;
   emit(state, { type: "migration", action: "discard", group: name, id: arrival.id });
 }
 
 function acceptOffer(state: ClusterState, group: Group): void {
-  const { config, phase, left } = group;
+  const { config, phase, leftoverEpoch: left } = group;
   if (migrationOf(config) === undefined || phase !== "idle" || left !== null) return;
   if (state.shutdown || state.restart || !config.candidates.includes(state.self.node)) return;
   const departure = departureOf(state, group);
@@ -60,7 +60,7 @@ function againstKeeping(
     return record?.stopped ? "the group was stopped" : null;
   }
   // A release can become known before the heartbeat that reports `sent`.
-  const isOverdue = isTaken && state.now - group.since >= state.timing.deadtime;
+  const isOverdue = isTaken && state.now - group.epochBeganAt >= state.timing.deadtime;
   return isExpected && !isOverdue ? null : `${arrival.from} has not completed the migration`;
 }
 
@@ -79,7 +79,7 @@ export function handleMigration(state: ClusterState, event: MigrationEvent): voi
   if (event.action === "send") return handleSent(state, group, event);
   const { arrival } = group;
   if (arrival?.id !== event.id) return;
-  state.urgent = true;
+  state.heartbeatRequested = true;
   if (event.action === "discard") group.arrival = null;
   else if (arrival.step === "preparing") {
     arrival.step = "prepared";

@@ -56,7 +56,7 @@ export function driveMissedPush(state: ClusterState): void {
     note(state, "error", "old-file", text, { pushed: missed!.hash.slice(0, 12) }, { group });
   }
   state.oldFile = changed;
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }
 
 /** Whether the group's other candidates, when last heard, had all gone back to this node's file. */

@@ -133,7 +133,9 @@ export function withTies(state: ClusterState, group: Group, input: OwnershipInpu
 
 /** Whether anything of a group that this one is never with is on this node. It rests on nothing that others say. */
 export function hasRivalHere(state: ClusterState, { ties }: Group): boolean {
-  return groupsNamed(state, ties.rivals).some(({ phase, part, left }) =>
+  return groupsNamed(state, ties.rivals).some((
+    { phase, volumeSubset: part, leftoverEpoch: left },
+  ) =>
     left !== null ||
     part === null && (phase === "starting" || phase === "running" || phase === "stopping")
   );

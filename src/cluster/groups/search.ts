@@ -27,7 +27,7 @@ export function deferStarts(state: ClusterState, group: Group): boolean {
     groupVersion: knownGroup(state, group)?.version ?? 0,
     isDone: false,
   };
-  state.urgent = true;
+  state.heartbeatRequested = true;
   emit(state, { type: "deferStarts", group: group.config.name, on: true });
   return true;
 }
@@ -36,7 +36,7 @@ export function deferStarts(state: ClusterState, group: Group): boolean {
 export function driveSearch(state: ClusterState, group: Group): void {
   const { name } = group.config;
   // The first record that an agent reads counts old cleanups, and the agent searches at its start.
-  const isCleanup = group.followed !== null &&
+  const isCleanup = group.followedRecord !== null &&
     (knownGroup(state, group)?.cleanups ?? 0) > group.cleanups;
   if (isCleanup && !state.maintenance && deferStarts(state, group)) {
     emit(state, { type: "search", group: name });
@@ -60,7 +60,7 @@ export function handleSearched(state: ClusterState, name: string): void {
   const search = state.groups.get(name)?.search;
   if (!search) return;
   search.isDone = true;
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }
 
 /** The key `searching` of the next heartbeat. */

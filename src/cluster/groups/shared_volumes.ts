@@ -41,7 +41,7 @@ export function driveSharedVolumes(
     }
     if (!isServing(primary)) continue;
     for (const user of users) evictIfLost(state, user);
-    const unread = unreadSince(state, users, primary.since);
+    const unread = unreadSince(state, users, primary.epochBeganAt);
     for (const register of unread) {
       register.wantRead = true;
       read(state, register);

@@ -35,7 +35,7 @@ export function beginShutdown(state: ClusterState, plan: ShutdownPlan | null = n
   }
   state.shutdown.plan ??= plan && { runs: plan.runs, action: plan.action, turn };
   state.phase = "stopping";
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }
 
 /** Whether a shutdown may begin now. Resources stop in order only after they have been adopted. */

@@ -116,8 +116,8 @@ export function noteStartWithout(state: ClusterState, group: Group): void {
 
 /** A group may have failed for the lack of an earlier one: it gets another try when that is back. */
 export function retryWithEarlier(state: ClusterState, group: Group): void {
-  const lacked = group.lacksEarlier;
-  group.lacksEarlier = group.failed !== null &&
+  const lacked = group.lacksEarlierGroup;
+  group.lacksEarlierGroup = group.failed !== null &&
     earlierOn(state, group).some((each) => !isUp(state, each));
-  if (lacked && !group.lacksEarlier) failureMended(state, group.config.name);
+  if (lacked && !group.lacksEarlierGroup) failureMended(state, group.config.name);
 }

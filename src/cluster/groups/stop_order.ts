@@ -13,29 +13,29 @@ import { decideWithTies } from "./tied_decision.ts";
 export function leave(state: ClusterState, group: Group, reason: string): void {
   if (!isStaying(group)) return;
   if (!group.ties.isTied) return beginStop(state, group, reason);
-  group.leaving = reason;
-  state.urgent = true;
+  group.pendingStopReason = reason;
+  state.heartbeatRequested = true;
 }
 
 function isStaying(group: Group): boolean {
-  return group.leaving === null && (isStarting(group) || group.phase === "running");
+  return group.pendingStopReason === null && (isStarting(group) || group.phase === "running");
 }
 
 /** Stops the groups whose turn it is. */
 export function driveLeaving(state: ClusterState, groups: readonly Group[]): void {
-  if (groups.every(({ leaving }) => leaving === null)) return;
+  if (groups.every(({ pendingStopReason: leaving }) => leaving === null)) return;
   // Those that go for the same cause may not have been asked yet, or still start.
   for (const group of groups) {
     if (!group.ties.isTied || !isStaying(group)) continue;
     join(state, group, withMigration(state, group, decideWithTies(state, group)));
   }
-  const due = groups.filter(({ leaving, config: { name } }) =>
+  const due = groups.filter(({ pendingStopReason: leaving, config: { name } }) =>
     leaving !== null &&
     !groups.some((later) =>
       later.ties.earlier.includes(name) && isLeaving(later) && later.phase !== "releasing"
     )
   );
-  for (const group of due) beginStop(state, group, group.leaving!);
+  for (const group of due) beginStop(state, group, group.pendingStopReason!);
 }
 
 function join(state: ClusterState, group: Group, decision: Decision): void {

@@ -27,7 +27,7 @@ export function decideWithTies(state: ClusterState, group: Group): Decision {
   if (settled !== null || standing.serving) group.turn = null;
   if (settled !== null) return settled;
   const input = withNodes(state, group, standing);
-  const isExempt = input.adopts || group.underMark || input.record?.stopped || input.bare;
+  const isExempt = input.adopts || group.servesAsSoleReplica || input.record?.stopped || input.bare;
   if (!group.ties.isTied || isExempt) return decide(input);
   if (!isOwner(input)) return asCandidate(state, group, input);
   const hasPlace = input.part === null && isPlaced(state, group);

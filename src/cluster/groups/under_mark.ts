@@ -15,7 +15,7 @@ import { groupsNamed } from "./whereabouts.ts";
  * No quorum answers, but the superblocks say that nobody else could have taken the group since an
  * earlier run of this agent served it alone: it is served on, in the marked epoch.
  */
-export function startUnderMark(state: ClusterState, group: Group): boolean {
+export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   const { self, now, startedAt, timing } = state;
   const [first] = group.volumes;
   const epoch = first && state.replicas.get(first.name)?.sole;
@@ -23,7 +23,7 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
   // Without a quorum what the own voter accepted last says best whether somebody works here.
   const maintenance = acceptedCluster(state.acceptor)?.maintenance ?? false;
   const barred = state.unfit !== null || group.failed !== null;
-  const adopts = group.left === epoch;
+  const adopts = group.leftoverEpoch === epoch;
   const isEarly = now - startedAt < (adopts ? timing.keepalive : timing.deadtime);
   if (state.shutdown || (maintenance && !adopts) || barred || isEarly) return false;
   const register = state.registers.get(group.register)!;
@@ -37,13 +37,13 @@ export function startUnderMark(state: ClusterState, group: Group): boolean {
     return replica?.sole === epoch && replica.epoch <= epoch;
   });
   if (!marked || !isBorneOut(state, group, epoch) || hasGainedResource(state, group)) return false;
-  if (!adopts && (hasRivalHere(state, group) || awaitsEarlier(state, group))) return false;
-  if (adopts) group.left = null;
+  if (!adopts && (hasRivalHere(state, group) || startEarlierGroups(state, group))) return false;
+  if (adopts) group.leftoverEpoch = null;
   else sweepLeft(state, group, `the group's volumes belong to a different epoch (${epoch})`);
   group.epoch = epoch;
-  group.since = now;
-  group.underMark = true;
-  group.forced = false;
+  group.epochBeganAt = now;
+  group.servesAsSoleReplica = true;
+  group.isStoppingByForce = false;
   group.phase = "starting";
   const reports = Object.fromEntries(
     group.volumes.map(({ name }) => [name, state.replicas.get(name)!]),
@@ -73,8 +73,8 @@ function isBorneOut(state: ClusterState, group: Group, epoch: number): boolean {
 }
 
 /** Without a quorum only those can come that have a mark here, too. */
-function awaitsEarlier(state: ClusterState, { ties }: Group): boolean {
+function startEarlierGroups(state: ClusterState, { ties }: Group): boolean {
   return groupsNamed(state, ties.earlier).some((each) =>
-    startUnderMark(state, each) || each.phase === "starting"
+    startAsSoleReplica(state, each) || each.phase === "starting"
   );
 }

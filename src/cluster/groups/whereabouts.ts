@@ -12,7 +12,7 @@ const HINTS = {
   starting: isStarting,
   stopping: ({ phase }: Group) => phase === "stopping" || phase === "releasing",
   leaving: (group: Group) => group.ties.isTied && isLeaving(group),
-  volumesOnly: (group: Group) => group.part !== null,
+  volumesOnly: (group: Group) => group.volumeSubset !== null,
 };
 
 /** What the next heartbeat says of the own groups. */
@@ -42,7 +42,7 @@ export function holderOf(state: ClusterState, group: Group): string | null {
   const { node } = state.self;
   const record = knownGroup(state, group);
   if (record?.owner === null) return null;
-  if (group.phase !== "idle" && !group.forced || isAdoptable(group)) return node;
+  if (group.phase !== "idle" && !group.isStoppingByForce || isAdoptable(group)) return node;
   if (!record?.owner || record.owner.node === node) return null;
   const { owner, epoch } = record;
   const isHeld = ownerLostSince(state, group, record) === null ||

@@ -273,7 +273,7 @@ function cleanup(state: ClusterState, pending: PendingCommand, group: Group): Pr
   if (record === null) {
     group.failed = null;
     group.failures = 0;
-    state.urgent = true;
+    state.heartbeatRequested = true;
     return { done: true };
   }
   const cleanups = record.cleanups ?? 0;

@@ -236,7 +236,7 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
   const record = knownGroup(state, group);
   const isVoid = record === null && !state.acceptor.accepted.has(group.register);
   const runs = isServing(group) && group.frozenSince === null && !isVoid &&
-    (group.part === null || group.bare);
+    (group.volumeSubset === null || group.isStoppedWithVolumes);
   // An era that has lost its quorum before it was complete may be begun again by the same command.
   if (runs && (canDecide(state) || !isEraIncomplete(state))) {
     return `${name} is already running on ${node}`;

@@ -22,7 +22,7 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
     return { done: true, error: "the agent is already restarting" };
   }
   const groups = [...state.groups.values()];
-  const own = groups.filter(({ phase, left }) => phase !== "idle" || left !== null);
+  const own = groups.filter(({ phase, leftoverEpoch: left }) => phase !== "idle" || left !== null);
   const refusal = againstRestart(state, own);
   const awaited = refusal ?? awaitedFor(state, own, pending.at);
   if (awaited === null) {
@@ -48,7 +48,10 @@ function againstRestart(state: ClusterState, own: readonly Group[]): string | nu
   for (const [name, { departure, arrival }] of state.groups) {
     if (isUnderWay(departure) || arrival !== null) return `group ${name} is migrating`;
   }
-  for (const { phase, part, bare, frozenSince, config: { name } } of own) {
+  for (
+    const { phase, volumeSubset: part, isStoppedWithVolumes: bare, frozenSince, config: { name } }
+      of own
+  ) {
     if (bare) {
       return `group ${name} is stopped, and its volumes may be in use on ${state.self.node}`;
     }

@@ -32,7 +32,7 @@ export function objectionToEnd(state: ClusterState, pending: PendingCommand): Pr
   }
   // The request stops services, so it is not made if the command is about to be refused.
   if (owners.some(({ answeredAt }) => answeredAt <= at)) return "waiting";
-  state.urgent ||= !pending.endsMaintenance;
+  state.heartbeatRequested ||= !pending.endsMaintenance;
   pending.endsMaintenance = true;
   const awaited = owners.filter((peer) => !hasConfirmed(state, peer)).map(({ node }) => node);
   if (owned.has(self.node) && isUnleased(state)) awaited.push(self.node);

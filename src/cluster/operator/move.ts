@@ -62,7 +62,7 @@ export function move(
     }
     pending.target = chosen.node;
     // The owner learns from a heartbeat whether the move is cold.
-    if (migrationOf(group.config)) state.urgent = true;
+    if (migrationOf(group.config)) state.heartbeatRequested = true;
   }
   const { target } = pending;
   if (!pending.recorded && record.wanted !== target) {

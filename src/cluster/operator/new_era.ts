@@ -141,7 +141,7 @@ function openingRecord(
 ): Opening | null {
   if (group === promotion?.group) return promotedRecord(state, group, promotion.lineage);
   const known = knownGroup(state, group);
-  const isServedAlone = isServing(group) && isSole(state, group) && !group.underMark &&
+  const isServedAlone = isServing(group) && isSole(state, group) && !group.servesAsSoleReplica &&
     group.supersededIn !== group.epoch && known?.epoch === group.epoch &&
     sameIncarnation(known.owner, state.self);
   // No other node can have taken it, so it continues in its epoch.

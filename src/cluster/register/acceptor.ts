@@ -312,7 +312,7 @@ export function grantAsked(
     grant(state, group, owner, epoch, seq, windowFor(state, heartbeat.hold));
     // Answer immediately, because a hold runs from the time of the request and the restart needs
     // nearly all of it.
-    if (heartbeat.hold !== undefined && state.restart === null) state.urgent = true;
+    if (heartbeat.hold !== undefined && state.restart === null) state.heartbeatRequested = true;
   }
 }
 
@@ -334,7 +334,7 @@ export function grant(
   // Answer immediately. After so long without a grant, the owner may be waiting with its addresses
   // removed.
   const before = acceptor.granted.get(group);
-  if (!before || now - before.at >= state.timing.warntime) state.urgent = true;
+  if (!before || now - before.at >= state.timing.warntime) state.heartbeatRequested = true;
   acceptor.granted.set(group, { grant: { node, incarnation, epoch, seq, window }, at: now });
   openWindow(state, group, owner, window);
   return true;

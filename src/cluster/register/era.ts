@@ -80,5 +80,5 @@ export function forgetEra(state: ClusterState): void {
   // A fence from the previous era does not lend the peer's vote in the new one.
   state.fencing.pending = null;
   state.fencing.lent = false;
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }

@@ -31,7 +31,7 @@ export function settle(
     note(state, "error", "voters-rolled-back", text, { version, known: before });
     return;
   }
-  if (register.known === null || version > before) state.urgent = true;
+  if (register.known === null || version > before) state.heartbeatRequested = true;
   const at = register.known !== null && version === before ? register.known.at : state.now;
   setKnown(state, register, { record, ballot, at });
   // A peer that announced a higher version is wrong, or is ahead of this read. Its next

@@ -77,5 +77,5 @@ function learn(state: ClusterState, register: Register, tally: Tally): void {
   register.failures = 0;
   register.leaveOut.clear();
   register.notBefore = state.now;
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }

@@ -325,7 +325,7 @@ function fail(
 }
 
 /** Resumes an operation that collected its promises in advance, if it may now send its ACCEPT. */
-export function goOn(state: ClusterState, register: Register): void {
+export function resumeProposal(state: ClusterState, register: Register): void {
   const { attempt } = register;
   if (attempt?.phase === "prepare" && (attempt.change?.mayAccept?.() ?? true)) {
     evaluatePromises(state, register, attempt);

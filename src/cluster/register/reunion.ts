@@ -142,8 +142,8 @@ export function noteParted(state: ClusterState, peer: Peer, { asks }: Heartbeat)
     const epoch = asks[name];
     if (epoch === undefined || !isServing(group) || group.phase === "taken") continue;
     const key = `${peer.node} ${peer.incarnation} ${epoch} ${group.epoch}`;
-    if (group.notedParted === key) continue;
-    group.notedParted = key;
+    if (group.loggedSplitBrain === key) continue;
+    group.loggedSplitBrain = key;
     const [volume] = group.volumes;
     const ways = volume === undefined
       ? "One node is now stopping the group"

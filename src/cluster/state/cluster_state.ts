@@ -91,7 +91,7 @@ export interface ClusterState {
   sentAt: number[];
   lastHeartbeat: number;
   /** Something changed that others should hear of before the next keepalive. */
-  urgent: boolean;
+  heartbeatRequested: boolean;
   readonly membership: Membership;
   readonly acceptor: Acceptor;
   readonly pair: Pair;

@@ -51,24 +51,24 @@ export interface Group {
   /** Of the present life, or of the last one. No life ever continues an earlier one's. */
   epoch: number;
   /** Serving an epoch of an earlier run under the `sole` mark, because no quorum answers. */
-  underMark: boolean;
+  servesAsSoleReplica: boolean;
   /**
    * The volumes that the present life is for; null: all. An owner of a part starts nothing else: it
    * synchronizes them to a node that has the rest, see `ownership/resync_first.ts`.
    */
-  part: readonly string[] | null;
+  volumeSubset: readonly string[] | null;
   /** The part is all its volumes, because an operator has stopped it, see `ownership/stopped.ts`. */
-  bare: boolean;
+  isStoppedWithVolumes: boolean;
   /** Why it stops as soon as the groups after it have; null: it waits for no such turn. */
-  leaving: string | null;
+  pendingStopReason: string | null;
   /** Since when its take waits for earlier groups, and when one of them could last come. */
   turn: { readonly since: number; hopeAt: number } | null;
   /** It has failed here, and a group that it stands after does not run. */
-  lacksEarlier: boolean;
+  lacksEarlierGroup: boolean;
   /** The last results of `groups/places.ts`, each with what it was computed from. */
   readonly plans: Partial<Record<"actual" | "supposed", { key: string; places: Places }>>;
   /** The present stop was ordered by a newer epoch. */
-  forced: boolean;
+  isStoppingByForce: boolean;
   /** Promises for the release were asked for during the present stop. */
   gathered: boolean;
   /** Since when the lease has been lost; null: it is held, or the group is not served here. */
@@ -92,7 +92,7 @@ export interface Group {
   keptUntil: number;
   withdrawn: boolean;
   /** What an earlier run left: the epoch of its start while it may be adopted, see `groups/adoption.ts`. */
-  left: number | "sweeping" | null;
+  leftoverEpoch: number | "sweeping" | null;
   /** Asks and votes for no lease until then, so that a half-made take can be completed. */
   yieldUntil: number;
   /** What keeps it off this node now. */
@@ -101,7 +101,7 @@ export interface Group {
   failures: number;
   failuresSince: number;
   /** It failed in maintenance: acted upon when that ends. */
-  heldFailure: string | null;
+  deferredFailure: string | null;
   /** The search that starts of its resources wait for; null: none. */
   search: Search | null;
   /** The live migrations from and to this node, and the number of those that it has offered. */
@@ -109,9 +109,9 @@ export interface Group {
   arrival: Arrival | null;
   departures: number;
   /** By node: since when it has been without trouble, and since when it reaches more than the owner. */
-  readonly calmSince: Map<string, number>;
+  readonly healthySince: Map<string, number>;
   readonly betterSince: Map<string, number>;
-  readonly requests: MemberRequest[];
+  readonly memberRequests: MemberRequest[];
   /** By voter: its newest grant to any owner. */
   readonly seenGrants: Map<string, Granted>;
   /** The recorded owner's run, once a newer run of its node was heard, and when it was heard last. */
@@ -119,9 +119,9 @@ export interface Group {
   /** By `volume/replica id`: when a live node last showed that replica. */
   readonly memberSeen: Map<string, number>;
   /** When the present life began. */
-  since: number;
+  epochBeganAt: number;
   /** The record of the last `record` effect. */
-  followed: GroupRecord | null;
+  followedRecord: GroupRecord | null;
   decision: Decision;
   /** For `groups/arrival.ts`: the owner before a release, and the pending announcement. */
   lastOwner: string | null;
@@ -138,7 +138,7 @@ export interface Group {
   /** The last epoch in which the group ran with a lease; 0: none. */
   servedIn: number;
   /** Of the last note about a split brain, so that each is said once. */
-  notedParted: string;
+  loggedSplitBrain: string;
 }
 
 /** A group that nothing is known of. */
@@ -157,14 +157,14 @@ export function createGroup(
     register,
     phase: "idle",
     epoch: 0,
-    underMark: false,
-    part: null,
-    bare: false,
-    leaving: null,
+    servesAsSoleReplica: false,
+    volumeSubset: null,
+    isStoppedWithVolumes: false,
+    pendingStopReason: null,
     turn: null,
-    lacksEarlier: false,
+    lacksEarlierGroup: false,
     plans: {},
-    forced: false,
+    isStoppingByForce: false,
     gathered: false,
     frozenSince: null,
     readAt: 0,
@@ -177,24 +177,24 @@ export function createGroup(
     leaseUntil: 0,
     keptUntil: 0,
     withdrawn: false,
-    left: null,
+    leftoverEpoch: null,
     yieldUntil: 0,
     failed: null,
     failures: 0,
     failuresSince: 0,
-    heldFailure: null,
+    deferredFailure: null,
     search: null,
     departure: null,
     arrival: null,
     departures: 0,
-    calmSince: new Map(),
+    healthySince: new Map(),
     betterSince: new Map(),
-    requests: [],
+    memberRequests: [],
     seenGrants: new Map(),
     endedRun: null,
     memberSeen: new Map(),
-    since: 0,
-    followed: null,
+    epochBeganAt: 0,
+    followedRecord: null,
     decision: {
       action: "wait",
       why: { rule: "unread", text: "The state of the group has not been read yet", known: {} },
@@ -207,7 +207,7 @@ export function createGroup(
     warmedUpAt: -Infinity,
     waiting: null,
     servedIn: 0,
-    notedParted: "",
+    loggedSplitBrain: "",
   };
 }
 
@@ -224,7 +224,7 @@ export function volumesOf(
 }
 
 /** Whether an earlier run has left it running, and it may go on. */
-export function isAdoptable({ left }: Group): boolean {
+export function isAdoptable({ leftoverEpoch: left }: Group): boolean {
   return typeof left === "number";
 }
 
@@ -234,14 +234,14 @@ export function isStarting({ phase }: Group): boolean {
 }
 
 /** Whether it is this node's and on its way down. */
-export function isLeaving({ phase, leaving }: Group): boolean {
+export function isLeaving({ phase, pendingStopReason: leaving }: Group): boolean {
   return leaving !== null || phase === "stopping" || phase === "releasing";
 }
 
 /** Phases in which the group's lease is asked for. */
 export function isServing(group: Group): boolean {
   return group.phase === "taken" || group.phase === "starting" || group.phase === "running" ||
-    group.phase === "stopping" && !group.forced;
+    group.phase === "stopping" && !group.isStoppingByForce;
 }
 
 /** The record that `start` gives when a sole replica serves without a quorum's word. */

@@ -78,7 +78,7 @@ function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]
     if (peer?.heartbeat) peer.heartbeat = { ...peer.heartbeat, replicas: {} };
   }
   configureGroups(state, config);
-  state.urgent = true;
+  state.heartbeatRequested = true;
   emit(state, { type: "config", config: state.config });
 }
 

@@ -74,7 +74,7 @@ function hasData(state: ClusterState, group: Group): boolean {
 /** Whether this node would start the group if the peer were off and its vote were this node's. */
 function wouldTake(state: ClusterState, group: Group): boolean {
   // A group that was taken only for a resynchronization needs another take before it can run.
-  const isWhole = group.part === null || group.bare;
+  const isWhole = group.volumeSubset === null || group.isStoppedWithVolumes;
   if (isServing(group) && !isLeaving(group) && isWhole) return false;
   const facts = gatherFacts(state, group);
   const nodes = facts.nodes.map((each) => ({ ...each, alive: each.node === state.self.node }));

@@ -165,5 +165,5 @@ export function lend(
   forgetFailures(state);
   state.fencing.pending = null;
   state.fencing.lent = true;
-  state.urgent = true;
+  state.heartbeatRequested = true;
 }

@@ -64,7 +64,7 @@ export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat)
     const known = { voterId, votes: votes.begun, seen: before.votes };
     note(state, "error", "voter-restored", text, known, { node: peer.node });
   }
-  if (isBehind !== peer.forgetful) state.urgent = true;
+  if (isBehind !== peer.forgetful) state.heartbeatRequested = true;
   peer.forgetful = isBehind;
   const isKnown = before?.voterId === voterId && before.run === run && before.votes === votes.now &&
     (before.era ?? 0) === era;

@@ -133,7 +133,9 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (own.failed !== null && world.harmed.has(machine.name)) return false;
   // In maintenance nothing is started, but what runs must go on.
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;
-  if (cluster.maintenance && (own.part !== null || own.heldFailure !== null)) return false;
+  if (cluster.maintenance && (own.volumeSubset !== null || own.deferredFailure !== null)) {
+    return false;
+  }
   if (!attachedVolumes(group).every((volume) => canAttach(world, machine, volume))) return false;
   const volumes = ownVolumes(group);
   return volumes.length === Object.keys(record.volumes).length &&

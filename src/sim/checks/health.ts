@@ -16,7 +16,8 @@ import type { Judged } from "./survivors.ts";
 export function ownerOf(world: Observed, group: string): Machine | null {
   for (const machine of world.machines) {
     const state = machine.agent?.state.groups.get(group);
-    const serves = state?.phase === "running" && state.frozenSince === null && state.part === null;
+    const serves = state?.phase === "running" && state.frozenSince === null &&
+      state.volumeSubset === null;
     if (serves && machine.runs(group)) {
       return machine;
     }

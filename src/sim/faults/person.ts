@@ -31,7 +31,7 @@ export function giveUpOneSide(world: World): void {
 export function giveUpWhatHoldsUp(world: World): void {
   const { machines, survivors } = world;
   const copied = machines.flatMap(({ agent }) =>
-    [...agent?.state.groups.values() ?? []].flatMap(({ part }) => part ?? [])
+    [...agent?.state.groups.values() ?? []].flatMap(({ volumeSubset: part }) => part ?? [])
   );
   if (survivors === null) return;
   // Once the decision is made, keep discarding, because the replicas may connect and detect the

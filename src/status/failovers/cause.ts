@@ -83,7 +83,9 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
 
 /** Whether the group is being taken from its owner, who has not released it. */
 function isSeized(state: ClusterState, group: Group, from: Tenure): boolean {
-  if (from.node === state.self.node && (group.frozenSince !== null || group.forced)) return true;
+  if (from.node === state.self.node && (group.frozenSince !== null || group.isStoppingByForce)) {
+    return true;
+  }
   // A voter may accept the take before its own timer has declared the lease expired.
   const { takes, value } = state.acceptor.accepted.get(group.register)?.proposal ?? {};
   if (takes?.epoch === from.epoch && value && "owner" in value && value.owner !== null) return true;

@@ -108,7 +108,8 @@ export function moveNote({ group, epoch, kind, from, to, downMs, text }: Move): 
 /** Returns the agent on which all resources of a group are running, as far as this node knows. */
 function servedBy(state: ClusterState, group: Group): Tenure | null {
   if (group.phase === "running") {
-    const serves = group.frozenSince === null && group.part === null && !group.bare;
+    const serves = group.frozenSince === null && group.volumeSubset === null &&
+      !group.isStoppedWithVolumes;
     return serves ? { ...state.self, epoch: group.epoch } : null;
   }
   const record = knownGroup(state, group);
