@@ -8,7 +8,7 @@
 import { type ClusterState, step, tickPeriod, wakeAt } from "../cluster/cluster.ts";
 import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
 import { EventQueue } from "../cluster/event_queue.ts";
-import { runsAt } from "../cluster/groups/facts.ts";
+import { runsAt } from "../cluster/groups/placement/facts.ts";
 import { isAlive } from "../cluster/state/peer_state.ts";
 import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
 import type { MigrationEffect } from "../protocol/migration.ts";

@@ -1,6 +1,6 @@
 /** Notifies the agent of a pushed configuration that requires a restart. */
 import type { ClusterState } from "../cluster/cluster.ts";
-import { pushedConfig } from "../cluster/groups/missed_push.ts";
+import { pushedConfig } from "../cluster/groups/conditions/missed_push.ts";
 import type { Config } from "../config/types.ts";
 
 /** Reports once that a pushed configuration requires a restart. */

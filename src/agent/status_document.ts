@@ -5,10 +5,10 @@
  * @module
  */
 import meta from "../../deno.json" with { type: "json" };
-import { missedPush } from "../cluster/groups/missed_push.ts";
+import { missedPush } from "../cluster/groups/conditions/missed_push.ts";
 import type { ClusterState } from "../cluster/cluster.ts";
-import { powerOf } from "../cluster/groups/power_risk.ts";
-import { searchingNodes } from "../cluster/groups/search.ts";
+import { powerOf } from "../cluster/groups/conditions/power_risk.ts";
+import { searchingNodes } from "../cluster/groups/failures/search.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { hasJustStarted } from "../cluster/register/silent_voters.ts";
 import { knownGroup } from "../cluster/state/cluster_state.ts";

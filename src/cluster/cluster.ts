@@ -31,13 +31,13 @@
  *
  * @module
  */
-import { handleUps } from "./groups/battery_shutdown.ts";
-import { failedBefore, failureMended } from "./groups/failures.ts";
+import { handleUps } from "./groups/stopping/battery_shutdown.ts";
+import { failedBefore, failureMended } from "./groups/failures/failures.ts";
 import { requestMember } from "./groups/in_sync_set.ts";
-import { updateLease } from "./groups/lease.ts";
-import { groupOutcome, runnerAnswered } from "./groups/lifecycle.ts";
-import { handleSearched } from "./groups/search.ts";
-import { beginShutdown } from "./groups/shutdown_plan.ts";
+import { updateLease } from "./groups/lease/lease.ts";
+import { groupOutcome, runnerAnswered } from "./groups/drive_group.ts";
+import { handleSearched } from "./groups/failures/search.ts";
+import { beginShutdown } from "./groups/stopping/shutdown_plan.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
 import { handleCommand } from "./operator/commands.ts";
@@ -47,7 +47,7 @@ import type { Frame, Message, RegisterName } from "../protocol/messages.ts";
 import { createRandom, nextBetween } from "../protocol/random.ts";
 import { SUPPORTED_PROTOCOLS, unfitFor, UnfitProgram } from "../protocol/versions.ts";
 import { createAcceptor, handleAccept, handlePrepare } from "./register/acceptor.ts";
-import { handleMigration } from "./groups/migration_target.ts";
+import { handleMigration } from "./groups/migration/migration_target.ts";
 import { listen } from "./register/listening.ts";
 import { acceptedCluster } from "./register/own_voter.ts";
 import {
@@ -78,8 +78,8 @@ import {
 import { handleFenced } from "./voters/fencing.ts";
 import { votesOf } from "./voters/seen_votes.ts";
 import { confirmAnnouncement } from "./operator/announced_promotion.ts";
-import { handleEnforced } from "./groups/lease_enforcement.ts";
-import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/adoption.ts";
+import { handleEnforced } from "./groups/lease/lease_enforcement.ts";
+import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/failures/adoption.ts";
 import { handleHoldKept } from "./register/windows.ts";
 import { handleAttachment } from "./groups/shared_volumes.ts";
 import { noteEviction } from "./groups/eviction.ts";

@@ -1,10 +1,10 @@
 /** The order in which the core applies its rules after an event. */
-import { drivePower } from "./groups/battery_shutdown.ts";
-import { driveEnforcement } from "./groups/lease_enforcement.ts";
-import { driveGroup } from "./groups/lifecycle.ts";
-import { followMaintenance } from "./groups/maintenance.ts";
-import { driveMissedPush } from "./groups/missed_push.ts";
-import { driveSearch } from "./groups/search.ts";
+import { drivePower } from "./groups/stopping/battery_shutdown.ts";
+import { driveEnforcement } from "./groups/lease/lease_enforcement.ts";
+import { driveGroup } from "./groups/drive_group.ts";
+import { followMaintenance } from "./groups/failures/maintenance.ts";
+import { driveMissedPush } from "./groups/conditions/missed_push.ts";
+import { driveSearch } from "./groups/failures/search.ts";
 import { driveLeaving } from "./groups/stop_order.ts";
 import { driveCommands } from "./operator/commands.ts";
 import { hasQuorum } from "./register/quorum.ts";
@@ -18,7 +18,7 @@ import { driveRead, driveVoters } from "./voters/voters.ts";
 import { forgetHold } from "./register/windows.ts";
 import { driveSharedVolumes } from "./groups/shared_volumes.ts";
 import type { Scope } from "./scope.ts";
-import { driveInterfaces } from "./groups/interface_faults.ts";
+import { driveInterfaces } from "./groups/conditions/interface_faults.ts";
 
 /** Applies the rules of the groups in the scope and, in a full step, those of the whole node. */
 export function drive(state: ClusterState, scope: Scope): void {

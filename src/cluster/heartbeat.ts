@@ -2,19 +2,24 @@
  * Builds the heartbeat that this node sends every `keepalive`, and processes those of its peers.
  */
 import { batchTime } from "./event_queue.ts";
-import { ownReplicas, REASON_MOST, statedFailures, statedUnready } from "./groups/facts.ts";
+import {
+  ownReplicas,
+  REASON_MOST,
+  statedFailures,
+  statedUnready,
+} from "./groups/placement/facts.ts";
 import { seeMembers } from "./groups/in_sync_set.ts";
-import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease.ts";
-import { statedEnforcement } from "./groups/lease_enforcement.ts";
-import { powerOf } from "./groups/power_risk.ts";
-import { statedSearches } from "./groups/search.ts";
-import { hearShutdown } from "./groups/shutdown_plan.ts";
-import { hearLaterEpochs } from "./groups/superseded.ts";
-import { statedPush } from "./groups/missed_push.ts";
-import { statedVolumeUses } from "./groups/volume_uses.ts";
-import { statedGroups } from "./groups/whereabouts.ts";
+import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease/lease.ts";
+import { statedEnforcement } from "./groups/lease/lease_enforcement.ts";
+import { powerOf } from "./groups/conditions/power_risk.ts";
+import { statedSearches } from "./groups/failures/search.ts";
+import { hearShutdown } from "./groups/stopping/shutdown_plan.ts";
+import { hearLaterEpochs } from "./groups/lease/superseded.ts";
+import { statedPush } from "./groups/conditions/missed_push.ts";
+import { statedVolumeUses } from "./groups/record/volume_uses.ts";
+import { statedGroups } from "./groups/placement/group_location.ts";
 import type { Ballot, Heartbeat, NodeIncarnation, RegisterName } from "../protocol/messages.ts";
-import { statedMigrations } from "./groups/migration_hints.ts";
+import { statedMigrations } from "./groups/migration/migration_hints.ts";
 import { nextBetween } from "../protocol/random.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
 import { statedClaims } from "./register/claims.ts";
@@ -33,7 +38,7 @@ import {
 import type { Peer } from "./state/peer_state.ts";
 import type { Register } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
-import { hearNetwork, statedNetwork } from "./groups/interface_faults.ts";
+import { hearNetwork, statedNetwork } from "./groups/conditions/interface_faults.ts";
 
 /** Milliseconds between two heartbeats that ask for a hold: the restart begins with a fresh one. */
 const HOLD_SPACING = 50;

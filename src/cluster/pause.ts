@@ -3,7 +3,7 @@
  * machine or on an overloaded host. Another node may have taken over meanwhile, and frames from
  * that time are still queued in the sockets.
  */
-import { isSole } from "./groups/lease.ts";
+import { isSole } from "./groups/lease/lease.ts";
 import { forgivePause } from "./liveness.ts";
 import { abandonAttempt } from "./register/proposer.ts";
 import { type ClusterState, note } from "./state/cluster_state.ts";

@@ -1,12 +1,12 @@
 /**
  * The end of a planned shutdown: the agent exits when its groups are released and no other node needs
- * it, or after a time limit. `groups/shutdown_plan.ts` begins the shutdown.
+ * it, or after a time limit. `groups/stopping/shutdown_plan.ts` begins the shutdown.
  */
 import { formatSeconds } from "../base/format.ts";
-import { batteryEnding } from "./groups/battery_shutdown.ts";
-import { isUnleased } from "./groups/lease_enforcement.ts";
-import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/shutdown_plan.ts";
-import { totalStopTime } from "./groups/stop_time.ts";
+import { batteryEnding } from "./groups/stopping/battery_shutdown.ts";
+import { isUnleased } from "./groups/lease/lease_enforcement.ts";
+import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/stopping/shutdown_plan.ts";
+import { totalStopTime } from "./groups/stopping/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
 import type { Heartbeat } from "../protocol/messages.ts";

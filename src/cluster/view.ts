@@ -5,10 +5,10 @@ import {
   isComingUp,
   ownReplicas,
   statedUnready,
-} from "./groups/facts.ts";
-import { ownerLostSince } from "./groups/lease.ts";
-import { isUnread, withTies } from "./groups/places.ts";
-import { says } from "./groups/whereabouts.ts";
+} from "./groups/placement/facts.ts";
+import { ownerLostSince } from "./groups/lease/lease.ts";
+import { isUnread, withTies } from "./groups/placement/places.ts";
+import { says } from "./groups/placement/group_location.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
 import { decideByStanding } from "./ownership/decide.ts";
@@ -23,7 +23,7 @@ import type {
   ProtocolRange,
   ReplicaHealth,
 } from "../protocol/messages.ts";
-import { departureOf, describeDeparture } from "./groups/migration_hints.ts";
+import { departureOf, describeDeparture } from "./groups/migration/migration_hints.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
 import {

@@ -2,7 +2,7 @@
  * Computes the core's next deadline. An early tick does nothing and a late tick only causes a
  * delay, so this file lists only the few deadlines that cannot wait for the next regular tick.
  */
-import { ownerLostAt } from "./groups/lease.ts";
+import { ownerLostAt } from "./groups/lease/lease.ts";
 import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
 import type { RegisterName } from "../protocol/messages.ts";

@@ -3,7 +3,7 @@
 /** A summary of the pushed configuration, for nodes that do not have the file. */
 export interface PushedGroups {
   readonly hash: string;
-  /** A digest for each group, see `groups/missed_push.ts`. */
+  /** A digest for each group, see `groups/conditions/missed_push.ts`. */
   readonly groups: readonly string[];
   /** Hashes of the files that the sender ran before. */
   readonly supersedes?: readonly string[];

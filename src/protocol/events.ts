@@ -193,7 +193,7 @@ export type ClusterEffect =
    * if the original cannot be determined.
    */
   | { readonly type: "disown"; readonly volume: string; readonly node: string }
-  /** The own replica has no writes of its own and may be overwritten, see `groups/replica_orders.ts`. */
+  /** The own replica has no writes of its own and may be overwritten, see `groups/record/replica_orders.ts`. */
   | { readonly type: "giveWay"; readonly volume: string }
   /**
    * Pass the group's known-chosen record to its volumes, which need the in-sync set, the epoch and

@@ -22,9 +22,9 @@ export interface VolumeUse {
 export interface GroupHints {
   /** The sender's groups that are starting. A `move` command waits until the start has finished. */
   readonly starting?: readonly string[];
-  /** Groups for whose stray copies the sender is searching its machine, see `groups/search.ts`. */
+  /** Groups for whose stray copies the sender is searching its machine, see `groups/failures/search.ts`. */
   readonly searching?: readonly string[];
-  /** Resources on the sender may run without a lease, see `groups/lease_enforcement.ts`. */
+  /** Resources on the sender may run without a lease, see `groups/lease/lease_enforcement.ts`. */
   readonly unleased?: boolean;
   /** The version of the `cluster` record whose maintenance mode the sender is about to end. */
   readonly endsMaintenance?: number;
@@ -41,7 +41,7 @@ export interface GroupHints {
   readonly volumesOnly?: readonly string[];
   /** The node has no quorum, so no group is released to it and no place is kept for it. */
   readonly cutOff?: boolean;
-  /** See `groups/volume_uses.ts`. */
+  /** See `groups/record/volume_uses.ts`. */
   readonly volumeUses?: readonly VolumeUse[];
   /** `survivor`: by group, see `register/claims.ts`. Sent even if empty, since earlier releases send none. */
   readonly claims?: Readonly<Record<string, Claim>>;

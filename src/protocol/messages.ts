@@ -283,7 +283,7 @@ export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
    */
   readonly era?: number;
   readonly phase: AgentPhase;
-  /** See `groups/shutdown_plan.ts`. */
+  /** See `groups/stopping/shutdown_plan.ts`. */
   readonly shutdown?: StatedShutdown;
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
   /** The groups that the sender is currently banned from running. */

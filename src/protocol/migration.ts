@@ -1,4 +1,4 @@
-/** The heartbeat fields, events and effects of a live migration. See `groups/migration_source.ts`. */
+/** The heartbeat fields, events and effects of a live migration. See `groups/migration/migration_source.ts`. */
 import type { GroupConfig, MigrationSettings } from "../config/types.ts";
 
 /** The steps of a migration on its source. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Groups } from "../../src/agent/groups/groups.ts";
 import { restartGroup } from "../../src/agent/restart/group_restart.ts";
 import { restartInTurn } from "../../src/agent/restart/pushed_restart.ts";
-import { pushedConfig } from "../../src/cluster/groups/missed_push.ts";
+import { pushedConfig } from "../../src/cluster/groups/conditions/missed_push.ts";
 import { DEADTIME } from "../cluster/configs.ts";
 import { ask, settled, tied } from "../cluster/constraint_world.ts";
 

@@ -1,6 +1,6 @@
 /** Live migration in the simulator: the commands, and the cases in which a copy must not be resumed. */
 import assert from "node:assert/strict";
-import { RETRY_AFTER } from "../../src/cluster/groups/migration_source.ts";
+import { RETRY_AFTER } from "../../src/cluster/groups/migration/migration_source.ts";
 import { DEADTIME } from "./configs.ts";
 import type { Wire } from "./devices.ts";
 import { MOVE, settle, STANDBY, withGuest } from "./migrating.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { lineageOf } from "../../src/cluster/groups/facts.ts";
+import { lineageOf } from "../../src/cluster/groups/placement/facts.ts";
 import { EIO } from "../../src/sim/hardware/disk.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";

@@ -114,7 +114,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
   [
     "primary-stops-before-users",
     SCENARIOS,
-    "cluster/groups/shutdown_plan.ts",
+    "cluster/groups/stopping/shutdown_plan.ts",
     "isPrimaryGroup(name)",
     "false",
   ],

@@ -33,7 +33,7 @@ const ROWS: readonly Row[] = [
   [
     "a-place-for-a-cut-off-node",
     CUTS,
-    "src/cluster/groups/whereabouts.ts",
+    "src/cluster/groups/placement/group_location.ts",
     "rankReceivers(input).filter",
     "rankReceivers({ ...input, nodes: input.nodes.map((n) => ({ ...n, cutOff: false })) }).filter",
   ],
@@ -102,7 +102,7 @@ const ROWS: readonly Row[] = [
   [
     "a-take-grants-among-other-files",
     HISTORIES,
-    "src/cluster/groups/lifecycle.ts",
+    "src/cluster/groups/drive_group.ts",
     "  if (filesDiffer(state)) return;\n",
     "",
   ],
@@ -116,14 +116,14 @@ const ROWS: readonly Row[] = [
   [
     "no-file-is-superseded",
     "tests/cluster/missed_push_test.ts",
-    "src/cluster/groups/missed_push.ts",
+    "src/cluster/groups/conditions/missed_push.ts",
     "ran.filter((each) => each !== hash);\n  return",
     "ran.filter(() => false);\n  return",
   ],
   [
     "a-hopeless-owner-asks",
     CUTS,
-    "src/cluster/groups/lease.ts",
+    "src/cluster/groups/lease/lease.ts",
     " && !isHopeless(state, group)",
     "",
   ],
@@ -147,7 +147,7 @@ export const LASTING_FAULT_MUTATIONS: readonly Mutation[] = [
     seeds: 800,
     theme: "push",
     patches: [{
-      file: "src/cluster/groups/lifecycle.ts",
+      file: "src/cluster/groups/drive_group.ts",
       before: "record: told }",
       after: "record }",
     }],

@@ -7,7 +7,7 @@ import { GRANTED_AFTER_THE_PROMISE, growInDoubt, ONLY_THE_WITNESS_RETURNS } from
 
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
 const WINDOWS = "src/cluster/register/windows.ts";
-const LEASE = "src/cluster/groups/lease.ts";
+const LEASE = "src/cluster/groups/lease/lease.ts";
 
 export const LEASE_MUTATIONS: readonly Mutation[] = [
   {
@@ -106,7 +106,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     name: "release-while-running",
     seeds: 50,
     patches: [{
-      file: "src/cluster/groups/ending.ts",
+      file: "src/cluster/groups/stopping/ending.ts",
       before: `  group.phase = "stopping";
   group.isStoppingByForce = false;
   state.heartbeatRequested`,

@@ -1,7 +1,7 @@
 /** Mutations of the rules for ending maintenance mode and for the search for stray copies. */
 import type { Mutation } from "./mutation.ts";
 
-const SEARCH = "src/cluster/groups/search.ts";
+const SEARCH = "src/cluster/groups/failures/search.ts";
 const END = "src/cluster/operator/maintenance.ts";
 
 /** No simulated operator starts a service manually, so a file of tests has to find each of these. */

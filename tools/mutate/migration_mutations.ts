@@ -27,5 +27,5 @@ export const MIGRATION_MUTATIONS: readonly Mutation[] = TABLE.map((
   name,
   seeds: 1,
   test: "tests/cluster/migration_test.ts",
-  patches: [{ file: `src/cluster/groups/${file}`, before, after }],
+  patches: [{ file: `src/cluster/groups/migration/${file}`, before, after }],
 }));

@@ -64,7 +64,7 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     seeds: 100,
     mode: "survivor",
     patches: [{
-      file: "src/cluster/groups/record_changes.ts",
+      file: "src/cluster/groups/record/record_changes.ts",
       before: `  if (!decidesApart(state)) return after + 1;`,
       after: `  if (after >= 0) return after + 1;`,
     }],
@@ -97,7 +97,7 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     seeds: 1,
     test: "tests/cluster/after_promotion_test.ts",
     patches: [{
-      file: "src/cluster/groups/record_changes.ts",
+      file: "src/cluster/groups/record/record_changes.ts",
       before: "(isAllGained ? borneLineage(state, group) : base?.lineage)",
       after: "base?.lineage",
     }],

@@ -14,7 +14,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
     world: tiedBy("app:after:web"),
     patches: [{
-      file: "src/cluster/groups/start_order.ts",
+      file: "src/cluster/groups/placement/start_order.ts",
       before: "missing.length === 0",
       after: "missing.length >= 0",
     }],
@@ -25,7 +25,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
     world: tiedBy("batch:neverWith:web"),
     patches: [{
-      file: "src/cluster/groups/places.ts",
+      file: "src/cluster/groups/placement/places.ts",
       before: " || ableNodes(input).length === 0",
       after: "",
     }],
@@ -39,7 +39,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
       faults: [{ at: 20_000, fault: "command", command: { type: "stop", group: "web" } }],
     },
     patches: [{
-      file: "src/cluster/groups/lifecycle.ts",
+      file: "src/cluster/groups/drive_group.ts",
       before: "    group.volumeSubset = group.volumes.map(({ name }) => name);\n",
       after: "",
     }],

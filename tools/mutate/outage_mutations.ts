@@ -88,7 +88,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
     seeds: 100,
     world: CALM,
     patches: [{
-      file: "src/cluster/groups/lifecycle.ts",
+      file: "src/cluster/groups/drive_group.ts",
       before: "  endWithoutDisk(state, group);\n",
       after: "",
     }],

@@ -44,7 +44,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     name: "take-keeps-the-epoch",
     seeds: 50,
     patches: [{
-      file: "src/cluster/groups/record_changes.ts",
+      file: "src/cluster/groups/record/record_changes.ts",
       before: "    const epoch = nextEpoch(state, highestEpoch(state, group, base));",
       after: "    const epoch = Math.max(highestEpoch(state, group, base), 1);",
     }],
@@ -54,7 +54,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     name: "address-stays-without-lease",
     seeds: 50,
     patches: [{
-      file: "src/cluster/groups/lease.ts",
+      file: "src/cluster/groups/lease/lease.ts",
       before: `    emit(state, { type: "suspend", group: name });\n`,
       after: "",
     }],
@@ -65,7 +65,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     seeds: 100,
     world: RETAKES,
     patches: [{
-      file: "src/cluster/groups/record_changes.ts",
+      file: "src/cluster/groups/record/record_changes.ts",
       before: "  const keeps = base !== null && base.owner === null && forced === undefined;",
       after:
         "  const keeps = base !== null && forced === undefined && (base.owner === null || base.owner.node === state.self.node);",
@@ -217,12 +217,12 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     name: "earlier-run-deposes-its-successor",
     seeds: 200,
     patches: [{
-      file: "src/cluster/groups/lifecycle.ts",
+      file: "src/cluster/groups/drive_group.ts",
       before:
         "  if (ownEpoch && group.servesAsSoleReplica && record.owner?.node === state.self.node) return;\n",
       after: "",
     }, {
-      file: "src/cluster/groups/lifecycle.ts",
+      file: "src/cluster/groups/drive_group.ts",
       before: "!(ownEpoch && mine)",
       after:
         "!(ownEpoch && (mine || group.servesAsSoleReplica && record.owner?.node === state.self.node))",

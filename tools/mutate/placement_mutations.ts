@@ -15,7 +15,7 @@ const INSTANCES: Finder = { seeds: 1, test: "tests/cluster/instances_test.ts" };
 const DECIDE = "ownership/decide.ts";
 const CANDIDATES = "ownership/candidates.ts";
 const RESERVATIONS = "register/reservations.ts";
-const INTERFACES = "groups/interface_faults.ts";
+const INTERFACES = "groups/conditions/interface_faults.ts";
 const BOTH = "isInstance(group) && isInstance(reservation.group)";
 
 /** The files are in `src/cluster`. */
@@ -37,7 +37,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
   [
     "after-every-instance",
     INSTANCES,
-    "groups/start_order.ts",
+    "groups/placement/start_order.ts",
     "!isForeignInstance(name, node)",
     "true",
   ],
@@ -48,7 +48,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "!isInstance(config.name)",
     "true",
   ],
-  ["a-move-outranks-the-score", CHECKS, "groups/places.ts", "isBest ? claim", "true ? claim"],
+  ["a-move-outranks-the-score", CHECKS, "groups/placement/places.ts", "isBest ? claim", "true ? claim"],
   [
     "a-lost-carrier-moves-nothing",
     CABLE_WORLDS,
@@ -74,7 +74,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
   [
     "asynchronous-writes-are-discarded",
     CABLES,
-    "groups/lost_replication.ts",
+    "groups/stopping/lost_replication.ts",
     'protocol === "A"',
     "!protocol",
   ],

@@ -5,9 +5,9 @@ import type { Options } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 
 const WINDOWS = "src/cluster/register/windows.ts";
-const LEASE = "src/cluster/groups/lease.ts";
-const ADOPTION = "src/cluster/groups/adoption.ts";
-const LIFE = "src/cluster/groups/lifecycle.ts";
+const LEASE = "src/cluster/groups/lease/lease.ts";
+const ADOPTION = "src/cluster/groups/failures/adoption.ts";
+const LIFE = "src/cluster/groups/drive_group.ts";
 const SHUTDOWN = "src/cluster/shutdown.ts";
 
 const STORIES = { seeds: 1, test: "tests/cluster/restart_test.ts" };
@@ -163,7 +163,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     name: "release-with-things-left",
     ...STORIES,
     patches: [{
-      file: "src/cluster/groups/ending.ts",
+      file: "src/cluster/groups/stopping/ending.ts",
       before: " && group.leftoverEpoch === null) {",
       after: ") {",
     }],

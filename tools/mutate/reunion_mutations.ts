@@ -22,17 +22,17 @@ const PATCHES: Readonly<Record<string, Patch>> = {
     after: "false && hello.epoch > newestEpoch",
   },
   "the-winner-keeps-its-epoch": {
-    file: "src/cluster/groups/lifecycle.ts",
+    file: "src/cluster/groups/drive_group.ts",
     before: "if (!needsLaterEpoch(state, group))",
     after: "if (true)",
   },
   "volumes-part-one-by-one": {
-    file: "src/cluster/groups/record_changes.ts",
+    file: "src/cluster/groups/record/record_changes.ts",
     before: "if (!decidesApart(state) || !decidesAlone(state)) return [];",
     after: "if (true) return [];",
   },
   "volumes-give-way-one-by-one": {
-    file: "src/cluster/groups/replica_orders.ts",
+    file: "src/cluster/groups/record/replica_orders.ts",
     before: "const isUnwritten = reports.every(",
     after: "const isUnwritten = reports.some(",
   },

@@ -20,7 +20,7 @@ const ROLES = "src/volume/roles/roles.ts";
 const OBJECTION = "src/volume/target/objection.ts";
 const TARGET = "src/volume/target/target_link.ts";
 const WRITES = "src/volume/requests/write.ts";
-const GROUP = "src/cluster/groups/lifecycle.ts";
+const GROUP = "src/cluster/groups/drive_group.ts";
 
 /** Disables a second safeguard, which prevents a resync from overwriting a diverged replica. */
 const GENERATIONS: Patch = {
@@ -203,7 +203,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     seeds: 100,
     world: TAKEOVER_SHOWS,
     patches: [{
-      file: "src/cluster/groups/record_changes.ts",
+      file: "src/cluster/groups/record/record_changes.ts",
       before: "  const keeps = base !== null && base.owner === null && forced === undefined;",
       after: "  const keeps = base !== null && forced === undefined;",
     }],
@@ -262,7 +262,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
     world: RELEASE_UNANSWERED,
     patches: [{
-      file: "src/cluster/groups/ending.ts",
+      file: "src/cluster/groups/stopping/ending.ts",
       before: `  group.phase = "releasing";
   dropLease(state, group);
 }`,
@@ -270,9 +270,9 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
 }`,
     }, {
       file: GROUP,
-      before: `  if (group.phase === "releasing") goOn(state, register);
+      before: `  if (group.phase === "releasing") resumeProposal(state, register);
 `,
-      after: `  if (group.phase === "releasing") goOn(state, register);
+      after: `  if (group.phase === "releasing") resumeProposal(state, register);
   const { attempt } = register;
   const unanswered = attempt?.phase === "accept" &&
     state.now - attempt.acceptSentAt >= state.timing.keepalive / 4;

@@ -1,6 +1,6 @@
 /** Derives from the cluster state what this node's requests to an endpoint can prove. */
-import { runsAt } from "../../cluster/groups/facts.ts";
-import { reachOf } from "../../cluster/groups/calm.ts";
+import { runsAt } from "../../cluster/groups/placement/facts.ts";
+import { reachOf } from "../../cluster/groups/conditions/node_stability.ts";
 import { disconnections } from "../../protocol/client_network.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";

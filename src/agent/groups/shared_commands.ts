@@ -13,7 +13,7 @@ import {
 import { groupsNamed, writtenName } from "../../config/constraints/instances.ts";
 import { detachingChange } from "../../config/changes/attachment_changes.ts";
 import type { FileState } from "../config_file.ts";
-import { holderOf } from "../../cluster/groups/whereabouts.ts";
+import { holderOf } from "../../cluster/groups/placement/group_location.ts";
 
 /** Carries out a command with `proceed`, and the commands that it implies with `ask`. Resolves to an error or null. */
 export async function withSharedVolumes(

@@ -3,7 +3,7 @@
  * without a switchover.
  */
 import type { ClusterState } from "../../cluster/cluster.ts";
-import { runsAt } from "../../cluster/groups/facts.ts";
+import { runsAt } from "../../cluster/groups/placement/facts.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isUnderWay } from "../../cluster/state/migration_state.ts";
 import { pause } from "../../os/process/timers.ts";

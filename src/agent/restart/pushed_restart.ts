@@ -1,6 +1,6 @@
 /** Restarts the agents in place, one after another, when a pushed change requires a restart. */
 import type { ClusterState } from "../../cluster/cluster.ts";
-import { pushedConfig } from "../../cluster/groups/missed_push.ts";
+import { pushedConfig } from "../../cluster/groups/conditions/missed_push.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isAlive } from "../../cluster/state/peer_state.ts";
 import type { Config } from "../../config/types.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { type ClusterState, createCluster } from "../../cluster/cluster.ts";
-import { countRun } from "../../cluster/groups/withdrawal.ts";
+import { countRun } from "../../cluster/groups/failures/withdrawal.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { votedLog } from "../../cluster/voters/copied_voter.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";

@@ -1,5 +1,5 @@
 /** Applies the record of a group to the local replicas of its volumes. */
-import { lineageOf } from "../../cluster/groups/facts.ts";
+import { lineageOf } from "../../cluster/groups/placement/facts.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";

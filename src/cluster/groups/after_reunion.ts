@@ -6,7 +6,7 @@ import { decidesAlone } from "../register/pair_quorum.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
-import { isSole } from "./lease.ts";
+import { isSole } from "./lease/lease.ts";
 
 /**
  * Whether the own epoch has won against a later one. The peer's replicas refuse a Primary of an earlier epoch

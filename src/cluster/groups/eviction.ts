@@ -10,7 +10,7 @@ import { refusalLasts } from "../register/windows.ts";
 import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { chosenPurpose, type Outcome } from "../state/register_state.ts";
-import { holderOf } from "./whereabouts.ts";
+import { holderOf } from "./placement/group_location.ts";
 import { decidesAlone } from "../register/pair_quorum.ts";
 
 /** Proposes the eviction of an instance that has lost its lease. Maintenance mode is no exception. */

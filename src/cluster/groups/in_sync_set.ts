@@ -15,8 +15,8 @@ import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isServing, type MemberRequest } from "../state/group_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
-import { growChange, plainChange, shrinkChange } from "./record_changes.ts";
-import { delaysShrink } from "./lost_replication.ts";
+import { growChange, plainChange, shrinkChange } from "./record/record_changes.ts";
+import { delaysShrink } from "./stopping/lost_replication.ts";
 
 /** Takes a volume's request. Those of another epoch, or of a volume of no group, are dropped. */
 export function requestMember(

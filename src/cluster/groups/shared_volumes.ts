@@ -14,14 +14,14 @@ import {
 } from "../../protocol/shared.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
-import { endByForce } from "./ending.ts";
+import { endByForce } from "./stopping/ending.ts";
 import { evictIfLost } from "./eviction.ts";
-import { failureMended, markFailed } from "./failures.ts";
-import { says } from "./whereabouts.ts";
+import { failureMended, markFailed } from "./failures/failures.ts";
+import { says } from "./placement/group_location.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import { emptyVersion } from "../register/era.ts";
 import type { Register } from "../state/register_state.ts";
-import { holdsLease } from "./lease.ts";
+import { holdsLease } from "./lease/lease.ts";
 import { isAlive } from "../state/peer_state.ts";
 
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */

@@ -5,9 +5,9 @@
 import type { Decision } from "../../protocol/decision.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isStarting } from "../state/group_state.ts";
-import { withMigration } from "./migration_source.ts";
-import { beginStop } from "./ending.ts";
-import { decideWithTies } from "./tied_decision.ts";
+import { withMigration } from "./migration/migration_source.ts";
+import { beginStop } from "./stopping/ending.ts";
+import { decideWithTies } from "./placement/constrained_decision.ts";
 
 /** A planned stop. It is not taken back: other groups, on other nodes too, act on it. */
 export function leave(state: ClusterState, group: Group, reason: string): void {

@@ -4,11 +4,11 @@
  * record.
  */
 import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
-import { gatherFacts, runsAt } from "../groups/facts.ts";
-import { migrationError } from "../groups/migration_hints.ts";
-import { OFFER_PATIENCE } from "../groups/migration_source.ts";
-import { withTies } from "../groups/places.ts";
-import { plainChange } from "../groups/record_changes.ts";
+import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
+import { migrationError } from "../groups/migration/migration_hints.ts";
+import { OFFER_PATIENCE } from "../groups/migration/migration_source.ts";
+import { withTies } from "../groups/placement/places.ts";
+import { plainChange } from "../groups/record/record_changes.ts";
 import { rankCandidates } from "../ownership/candidates.ts";
 import { migrationOf } from "../../protocol/migration.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";

@@ -5,10 +5,10 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { ownReplicas } from "../groups/facts.ts";
-import { endByForce } from "../groups/ending.ts";
-import { takeChange } from "../groups/record_changes.ts";
-import { awaitingFence, epochsOf, markFenced } from "../groups/required_fence.ts";
+import { ownReplicas } from "../groups/placement/facts.ts";
+import { endByForce } from "../groups/stopping/ending.ts";
+import { takeChange } from "../groups/record/record_changes.ts";
+import { awaitingFence, epochsOf, markFenced } from "../groups/lease/required_fence.ts";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { isPast, ownEra } from "../register/era.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";

@@ -1,6 +1,6 @@
 /** Prepares a restart in place: the voters reserve this node's groups until the agent is back. */
-import { isSole } from "../groups/lease.ts";
-import { gatherFacts, runsAt } from "../groups/facts.ts";
+import { isSole } from "../groups/lease/lease.ts";
+import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
 import { factsOf, objection } from "../ownership/candidates.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { isListed } from "../register/own_voter.ts";

@@ -1,5 +1,5 @@
 /** Checks whether maintenance mode may end. */
-import { isUnleased } from "../groups/lease_enforcement.ts";
+import { isUnleased } from "../groups/lease/lease_enforcement.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";

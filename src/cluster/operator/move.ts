@@ -1,9 +1,9 @@
 /** The commands `move` and `unmove`. */
-import { gatherFacts, isJoining, runsAt } from "../groups/facts.ts";
-import { departureOf, migrationError } from "../groups/migration_hints.ts";
-import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/places.ts";
-import { powerRisk } from "../groups/power_risk.ts";
-import { plainChange } from "../groups/record_changes.ts";
+import { gatherFacts, isJoining, runsAt } from "../groups/placement/facts.ts";
+import { departureOf, migrationError } from "../groups/migration/migration_hints.ts";
+import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/placement/places.ts";
+import { powerRisk } from "../groups/conditions/power_risk.ts";
+import { plainChange } from "../groups/record/record_changes.ts";
 import { factsOf, JOINING, type Ranked, rankReceivers } from "../ownership/candidates.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { migrationOf } from "../../protocol/migration.ts";

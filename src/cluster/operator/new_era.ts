@@ -18,9 +18,9 @@
  */
 import { setAccepted } from "../state/acceptor_state.ts";
 import { createHash } from "node:crypto";
-import { ownReplicas } from "../groups/facts.ts";
-import { isSole } from "../groups/lease.ts";
-import { highestEpoch } from "../groups/record_changes.ts";
+import { ownReplicas } from "../groups/placement/facts.ts";
+import { isSole } from "../groups/lease/lease.ts";
+import { highestEpoch } from "../groups/record/record_changes.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type {
   Ballot,

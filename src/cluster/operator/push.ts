@@ -1,5 +1,5 @@
 /** `config push`, which records the hash of a configuration. See `voters/config_push.ts`. */
-import { reservationAgainst } from "../groups/conflicts.ts";
+import { reservationAgainst } from "../groups/lease/conflicts.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";

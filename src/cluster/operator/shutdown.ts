@@ -4,7 +4,7 @@ import {
   beginShutdown,
   mayBeginShutdown,
   plannedPeers,
-} from "../groups/shutdown_plan.ts";
+} from "../groups/stopping/shutdown_plan.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";

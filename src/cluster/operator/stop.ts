@@ -3,10 +3,10 @@
  * miss it.
  */
 import { UNCLEAN_STOP } from "../../protocol/wording.ts";
-import { gatherFacts, runsAt } from "../groups/facts.ts";
-import { plainChange } from "../groups/record_changes.ts";
-import { canCome, isUp } from "../groups/start_order.ts";
-import { holderOf, says } from "../groups/whereabouts.ts";
+import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
+import { plainChange } from "../groups/record/record_changes.ts";
+import { canCome, isUp } from "../groups/placement/start_order.ts";
+import { holderOf, says } from "../groups/placement/group_location.ts";
 import { factsOf } from "../ownership/candidates.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { protocolOf, WITH_STOPS } from "../../protocol/versions.ts";

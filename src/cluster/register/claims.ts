@@ -15,7 +15,7 @@ import { acceptedGroup } from "./own_voter.ts";
 /** For so many deadtimes after a peer's return, a reunion waits for volumes to freeze or to open. */
 const PATIENCE = 2;
 
-/** The node that took the group in the record's epoch, see `nextEpoch` in `groups/record_changes.ts`. */
+/** The node that took the group in the record's epoch, see `nextEpoch` in `groups/record/record_changes.ts`. */
 export function takerOf({ config: { nodes } }: ClusterState, record: GroupRecord): string {
   return record.owner?.node ?? nodes[record.epoch % nodes.length]!.name;
 }

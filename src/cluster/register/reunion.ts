@@ -117,7 +117,7 @@ function withoutTakes({ value }: Proposal): Proposal {
  * Compares two diverged records; the greater one wins. The higher epoch wins first. Within an
  * epoch, the record that the owner wrote wins, even a release, because only the owner knows which
  * replicas lack writes. The version and then the ballot break ties. Two owners never use the same
- * epoch (see `groups/record_changes.ts`).
+ * epoch (see `groups/record/record_changes.ts`).
  */
 function compareSides(state: ClusterState, one: Side, other: Side): number {
   const a = one.proposal.value;

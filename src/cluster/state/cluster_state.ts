@@ -144,9 +144,9 @@ export interface ClusterState {
   };
   /** As last told by a `maintenance` effect. */
   maintenance: boolean;
-  /** Frames are ignored until then. See `groups/withdrawal.ts`. */
+  /** Frames are ignored until then. See `groups/failures/withdrawal.ts`. */
   withdrawnUntil: number;
-  /** Leases are enforced in spite of maintenance mode. See `groups/lease_enforcement.ts`. */
+  /** Leases are enforced in spite of maintenance mode. See `groups/lease/lease_enforcement.ts`. */
   enforcement: {
     /** The version of the `cluster` record at the last request. */
     readonly version: number;
@@ -157,7 +157,7 @@ export interface ClusterState {
   pushed: Config;
   /** What the configuration file holds, where that is not what runs. */
   file: { readonly config: Config; readonly live: boolean } | null;
-  /** Hashes of the files that this node has run, the newest last, see `groups/missed_push.ts`. */
+  /** Hashes of the files that this node has run, the newest last, see `groups/conditions/missed_push.ts`. */
   ran: readonly string[];
   /** Groups that this node does not take, because it has missed a push that changed them. */
   oldFile: readonly string[];

@@ -27,7 +27,7 @@ export interface MemberRequest {
   readonly at: number;
 }
 
-/** A search for stray copies of a group, see `groups/search.ts`. */
+/** A search for stray copies of a group, see `groups/failures/search.ts`. */
 export interface Search {
   readonly since: number;
   /** A node that knows these versions of the two records has begun its own search. */
@@ -65,7 +65,7 @@ export interface Group {
   turn: { readonly since: number; hopeAt: number } | null;
   /** It has failed here, and a group that it stands after does not run. */
   lacksEarlierGroup: boolean;
-  /** The last results of `groups/places.ts`, each with what it was computed from. */
+  /** The last results of `groups/placement/places.ts`, each with what it was computed from. */
   readonly plans: Partial<Record<"actual" | "supposed", { key: string; places: Places }>>;
   /** The present stop was ordered by a newer epoch. */
   isStoppingByForce: boolean;
@@ -79,7 +79,7 @@ export interface Group {
   awaitingRead: boolean;
   /** The own epoch that a later epoch or era has ended, even under a `sole` mark; 0: none. */
   supersededIn: number;
-  /** The epoch whose owner is confirmed to be off, see `groups/required_fence.ts`; 0: none. */
+  /** The epoch whose owner is confirmed to be off, see `groups/lease/required_fence.ts`; 0: none. */
   fencedIn: number;
   /** By voter: sending time of the newest own frame that it granted in this epoch. */
   readonly votes: Map<string, number>;
@@ -91,7 +91,7 @@ export interface Group {
   leaseUntil: number;
   keptUntil: number;
   withdrawn: boolean;
-  /** What an earlier run left: the epoch of its start while it may be adopted, see `groups/adoption.ts`. */
+  /** What an earlier run left: the epoch of its start while it may be adopted, see `groups/failures/adoption.ts`. */
   leftoverEpoch: number | "sweeping" | null;
   /** Asks and votes for no lease until then, so that a half-made take can be completed. */
   yieldUntil: number;
@@ -123,10 +123,10 @@ export interface Group {
   /** The record of the last `record` effect. */
   followedRecord: GroupRecord | null;
   decision: Decision;
-  /** For `groups/arrival.ts`: the owner before a release, and the pending announcement. */
+  /** For `groups/start_announcement.ts`: the owner before a release, and the pending announcement. */
   lastOwner: string | null;
   announcement: string | null;
-  /** When an own replica last got an order, see `groups/replica_orders.ts`. */
+  /** When an own replica last got an order, see `groups/record/replica_orders.ts`. */
   orderedAt: number;
   /** Cleanups that the known record counts, and its version when the last one was seen there. */
   cleanups: number;

@@ -5,7 +5,7 @@
  * this configuration on disk then applies all of it. If any part requires a restart, the agent
  * applies none of it until the restart. The voters follow according to `voter_change.ts`.
  */
-import { reservationAgainst } from "../groups/conflicts.ts";
+import { reservationAgainst } from "../groups/lease/conflicts.ts";
 import { changeMembers } from "../liveness.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import {

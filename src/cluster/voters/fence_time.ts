@@ -6,9 +6,9 @@
  * serve best has the first turn. A later turn only delays the fencing, because the peer may be
  * dead.
  */
-import { gatherFacts } from "../groups/facts.ts";
-import { peerRating, reachOf } from "../groups/calm.ts";
-import { holdsLease } from "../groups/lease.ts";
+import { gatherFacts } from "../groups/placement/facts.ts";
+import { peerRating, reachOf } from "../groups/conditions/node_stability.ts";
+import { holdsLease } from "../groups/lease/lease.ts";
 import { decide } from "../ownership/decide.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";

@@ -9,12 +9,17 @@
  * confirmation and be alive, because each would have been off before the other was told so.
  *
  * In mode `majority`, a fence gives no vote. It only lets this node take the groups that require
- * one, see `groups/required_fence.ts`.
+ * one, see `groups/lease/required_fence.ts`.
  *
  * @module
  */
 import { devicesOf } from "../../config/types.ts";
-import { awaitingFence, epochsOf, markFenced, ownerToFence } from "../groups/required_fence.ts";
+import {
+  awaitingFence,
+  epochsOf,
+  markFenced,
+  ownerToFence,
+} from "../groups/lease/required_fence.ts";
 import { endRun } from "../liveness.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import { isLent } from "../register/electorate.ts";

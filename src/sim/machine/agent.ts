@@ -11,7 +11,7 @@ import {
 } from "../../cluster/cluster.ts";
 import { EventQueue } from "../../cluster/event_queue.ts";
 import { EffectQueue, type PromptEffect } from "../../cluster/effect_queue.ts";
-import { lineageOf } from "../../cluster/groups/facts.ts";
+import { lineageOf } from "../../cluster/groups/placement/facts.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord, ProtocolRange, VoterLogRecord } from "../../protocol/messages.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";

@@ -1,7 +1,7 @@
 /**
  * The guards of a simulated machine. Resources outlive their agent process until its lease ends.
  */
-import { countRun, type RunHistory } from "../../cluster/groups/withdrawal.ts";
+import { countRun, type RunHistory } from "../../cluster/groups/failures/withdrawal.ts";
 import { CRASH_LOOP, STABLE_AFTER_MS } from "../../resource/guard/crash_loop.ts";
 import type { Environment } from "../ground/environment.ts";
 import { Violation } from "../ground/violation.ts";

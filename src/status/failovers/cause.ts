@@ -1,6 +1,6 @@
 /** Determines why a group left a node, from what the cluster core knows while the group is down. */
-import { gatherFacts } from "../../cluster/groups/facts.ts";
-import { ownerLostSince } from "../../cluster/groups/lease.ts";
+import { gatherFacts } from "../../cluster/groups/placement/facts.ts";
+import { ownerLostSince } from "../../cluster/groups/lease/lease.ts";
 import { factsOf, riskOf } from "../../cluster/ownership/candidates.ts";
 import type { NodeIncarnation } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { isComingUp } from "../../cluster/groups/facts.ts";
-import { ownerLostSince } from "../../cluster/groups/lease.ts";
-import { says } from "../../cluster/groups/whereabouts.ts";
+import { isComingUp } from "../../cluster/groups/placement/facts.ts";
+import { ownerLostSince } from "../../cluster/groups/lease/lease.ts";
+import { says } from "../../cluster/groups/placement/group_location.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";

@@ -1,5 +1,5 @@
 /** Dates the moment at which clients lost a group that continued to run. */
-import { reachOf } from "../../cluster/groups/calm.ts";
+import { reachOf } from "../../cluster/groups/conditions/node_stability.ts";
 import { PING_MISSES } from "../../protocol/client_network.ts";
 import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";

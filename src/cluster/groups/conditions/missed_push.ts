@@ -1,0 +1,92 @@
+/**
+ * Handles a node that was offline during a configuration push. The node does not take a group whose
+ * addresses or volumes the push changed, because it would serve at an address that clients no
+ * longer use and that may have been reassigned. It takes any other group, because old timeouts or
+ * arguments are better than no service.
+ *
+ * Hashes have no order, so a file that differs from the pushed one could also be newer. The nodes
+ * that have the pushed file therefore list the files that they used before it. The node that was
+ * offline does not need to remember anything.
+ */
+import { createHash } from "node:crypto";
+import { providesVolume } from "../../config/constraints/shared.ts";
+import type { Config, GroupConfig } from "../../../config/types.ts";
+import type { ConfigHints, PushedGroups } from "../../../protocol/config_hints.ts";
+import { type ClusterState, knownCluster, note, rememberFiles } from "../../state/cluster_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
+
+/** So many files a node remembers having run. */
+const FILES_KEPT = 16;
+
+/** What was pushed last, where it runs here or waits in the file. */
+export function pushedConfig(state: ClusterState): Config | null {
+  const hash = knownCluster(state)?.config;
+  if (state.pushed.hash === hash) return state.pushed;
+  return state.file !== null && state.file.config.hash === hash ? state.file.config : null;
+}
+
+/** The last push, if a peer lists this node's file as superseded by it; null: none was missed. */
+export function missedPush(state: ClusterState): PushedGroups | null {
+  const hash = knownCluster(state)?.config;
+  if (hash === undefined || pushedConfig(state) !== null) return null;
+  for (const { heartbeat } of state.membership.peers.values()) {
+    const pushed = heartbeat?.pushed;
+    if (pushed?.hash === hash && pushed.supersedes?.includes(state.pushed.hash)) return pushed;
+  }
+  return null;
+}
+
+/** Remembers the file that runs, and finds the groups that a missed push has changed. */
+export function driveMissedPush(state: ClusterState): void {
+  const { pushed: { hash, groups }, self: { node } } = state;
+  if (state.ran.at(-1) !== hash) {
+    state.ran = [...state.ran.filter((each) => each !== hash), hash].slice(-FILES_KEPT);
+    rememberFiles(state);
+  }
+  const missed = missedPush(state);
+  const changed = missed === null ? [] : groups
+    .filter((group) => group.candidates.includes(node) && !missed.groups.includes(digestOf(group)))
+    .filter((group) => !isRolledBack(state, group)).map(({ name }) => name);
+  if (changed.join() === state.oldFile.join()) return;
+  for (const group of changed.filter((name) => !state.oldFile.includes(name))) {
+    const text =
+      `${node} missed a configuration push that changed the addresses or volumes of group ` +
+      `${group}, so it cannot take over the group. Copy the current configuration file to ` +
+      `${node} and restart its agent`;
+    note(state, "error", "old-file", text, { pushed: missed!.hash.slice(0, 12) }, { group });
+  }
+  state.oldFile = changed;
+  state.heartbeatRequested = true;
+}
+
+/** Whether the group's other candidates, when last heard, had all gone back to this node's file. */
+function isRolledBack({ membership, pushed }: ClusterState, { candidates }: GroupConfig): boolean {
+  const others = candidates.flatMap((node) => membership.peers.get(node) ?? []);
+  return others.length > 0 &&
+    others.every(({ heartbeat }) =>
+      heartbeat?.configHash === pushed.hash && heartbeat.fileHash === undefined
+    );
+}
+
+/** What a heartbeat says of it. Those that are not heard are told, too: they may take as soon as they are. */
+export function statedPush(state: ClusterState): Pick<ConfigHints, "pushed" | "oldFile"> {
+  const { oldFile, ran } = state;
+  if (oldFile.length > 0) return { oldFile };
+  const config = pushedConfig(state);
+  if (config === null) return {};
+  const { hash, groups } = config;
+  const allRunIt = [...state.membership.peers.values()].every((peer) =>
+    isAlive(peer) && peer.heartbeat?.configHash === hash
+  );
+  if (allRunIt) return {};
+  const supersedes = ran.filter((each) => each !== hash);
+  return { pushed: { hash, groups: groups.map(digestOf), supersedes } };
+}
+
+/** Part of the protocol: other releases compare it with their own. */
+function digestOf({ name, resources }: GroupConfig): string {
+  const parts = resources.flatMap((each) =>
+    each.kind === "ip" ? [`ip:${each.address}`] : providesVolume(each.kind) ? [each.id] : []
+  );
+  return createHash("sha256").update([name, ...parts.sort()].join(" ")).digest("hex").slice(0, 8);
+}

@@ -1,0 +1,65 @@
+/** Derives what the faults of client interfaces mean for the placement of one group. */
+import type { NetworkFacts } from "../../ownership/input.ts";
+import { disconnections } from "../../../protocol/client_network.ts";
+import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
+import { awaitsVerdict, recoveryTime } from "./interface_faults.ts";
+
+/** An outage that is shorter than this many milliseconds, or than deadtime, moves no group. */
+const LONGEST_FLAP = 2000;
+
+/** Returns the facts about a node, or undefined if no network affects the group's placement. */
+export function networkFacts(
+  state: ClusterState,
+  group: Group,
+  node: string,
+): NetworkFacts | undefined {
+  const { network: { faults, outages, recoveredAt }, membership: { peers }, timing } = state;
+  if (!faults.get(node)?.length && outages.size === 0 && recoveredAt.size === 0) return undefined;
+  const names = watchedGroups(state, group);
+  if (names.length === 0) return undefined;
+  // The time of the last heartbeat is used, because a silent peer may have the same fault.
+  const reportedAt = peers.get(node)?.lastHeard ?? state.now;
+  const recovery = Math.max(
+    ...names.map((each) => recoveredAt.get(`${node} ${each}`) ?? -Infinity),
+  );
+  const hasSettled = reportedAt - recovery >= recoveryTime(state);
+  const own = disconnections(faults.get(state.self.node), names);
+  const lostAt = Math.max(...own.map(({ name }) => outages.get(name)!.since));
+  const isSilent = faults.get(node)?.some(({ fault, groups }) =>
+    fault === "silent" && names.some((name) => groups.includes(name))
+  );
+  const flap = Math.max(LONGEST_FLAP, timing.deadtime);
+  return {
+    lost: disconnections(faults.get(node), names),
+    isSteady: hasSettled && !isSilent,
+    outlasts: state.now - lostAt >= flap && reportedAt - lostAt >= flap / 2 &&
+      (recovery < lostAt || hasSettled),
+  };
+}
+
+/** Whether a local interface of the group has fallen silent, and may soon prove to be isolated. */
+export function mayBeCutOff(state: ClusterState, group: Group): boolean {
+  const names = watchedGroups(state, group);
+  return state.network.interfaces.some((each) =>
+    each.groups.some((name) => names.includes(name)) && awaitsVerdict(state, each)
+  );
+}
+
+/** Colocated groups move together, so each of them needs the networks of all. */
+function watchedGroups(state: ClusterState, group: Group): string[] {
+  if (hasOlderCandidate(state, group)) return [];
+  return group.ties.partners.filter((name) => {
+    const each = state.groups.get(name)!;
+    return each.config.onNetworkLoss === undefined && !knownGroup(state, each)?.stopped;
+  });
+}
+
+/** Version 0.2.0 would not report the same fault, and would hand the group back for ever. */
+function hasOlderCandidate({ membership }: ClusterState, { config }: Group): boolean {
+  return config.candidates.some((node) => {
+    const peer = membership.peers.get(node);
+    return peer?.heartbeat && isAlive(peer) && peer.heartbeat.network === undefined;
+  });
+}

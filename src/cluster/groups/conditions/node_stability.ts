@@ -1,0 +1,62 @@
+/**
+ * Tracks how long each node has been healthy, and how long it has had a higher score than
+ * the owner. A group moves only because of a lasting condition, never because of a single
+ * observation.
+ */
+import { type ClusterState, knownCluster } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { isAlive, type Peer } from "../../state/peer_state.ts";
+import { type Rating, ratingOf } from "../../config/constraints/check_results.ts";
+
+/** How many of the group's ping targets a node reaches; null: it has not measured all of them yet. */
+export function reachOf(
+  targets: readonly string[],
+  reach: Readonly<Record<string, boolean>>,
+): number | null {
+  let reached = 0;
+  for (const target of targets) {
+    if (!Object.hasOwn(reach, target)) return null;
+    if (reach[target]) reached++;
+  }
+  return reached;
+}
+
+/** What the group's checks showed about a peer in its last heartbeat. */
+export function peerRating({ config }: ClusterState, group: Group, { heartbeat }: Peer): Rating {
+  return ratingOf(group.config, heartbeat?.reach, heartbeat?.configHash === config.hash);
+}
+
+/** Keeps the group's memory of all peers up to date. */
+export function watchNodes(state: ClusterState, group: Group): void {
+  const { ping } = group.config;
+  const own = reachOf(ping, state.reach);
+  const { penalty } = ratingOf(group.config, state.reach);
+  for (const peer of state.membership.peers.values()) {
+    const { node, heartbeat } = peer;
+    const reached = isAlive(peer) && heartbeat ? reachOf(ping, heartbeat.reach) : null;
+    const rating = peerRating(state, group, peer);
+    const lead = (own === null ? 0 : (reached ?? 0) - own) + penalty - rating.penalty;
+    const behind = lead < 0 || rating.failed !== undefined;
+    keep(group.healthySince, node, state.now, isCalm(state, group, peer) && !behind);
+    keep(group.betterSince, node, state.now, isAlive(peer) && lead > 0);
+  }
+}
+
+function isCalm(state: ClusterState, group: Group, peer: Peer): boolean {
+  const { node, heartbeat, liveness, links } = peer;
+  return liveness === "alive" && heartbeat?.phase === "running" && links.every(({ up }) => up) &&
+    !heartbeat.network?.faults?.some(({ groups }) => groups.includes(group.config.name)) &&
+    heartbeat.failed[group.config.name] === undefined &&
+    !(knownCluster(state)?.standby.includes(node) ?? false);
+}
+
+function keep(since: Map<string, number>, node: string, now: number, holds: boolean): void {
+  if (!holds) since.delete(node);
+  else if (!since.has(node)) since.set(node, now);
+}
+
+/** Milliseconds for which it has held; 0: it does not. */
+export function heldFor(since: ReadonlyMap<string, number>, node: string, now: number): number {
+  const at = since.get(node);
+  return at === undefined ? 0 : now - at;
+}

@@ -1,0 +1,72 @@
+/**
+ * Adoption of resources that the previous agent process left running. They keep running only if
+ * this process takes the group directly from the epoch in which they were started. After any other
+ * epoch, another node may have written to the volumes, so a mounted file system would be stale.
+ */
+import { sameIncarnation } from "../../../protocol/ballot.ts";
+import { HOLD } from "../../register/windows.ts";
+import { type ClusterState, emit, knownGroup } from "../../state/cluster_state.ts";
+import { type Group, isAdoptable } from "../../state/group_state.ts";
+import { markFailed } from "./failures.ts";
+import { highestEpoch } from "../record/record_changes.ts";
+import { activeNodeText } from "../../../protocol/wording.ts";
+
+/** Sweeps what cannot be adopted. Each record that a take is built on is seen here first. */
+export function reviewLeft(state: ClusterState, group: Group): void {
+  const reason = isAdoptable(group) ? againstAdoption(state, group) : null;
+  if (reason !== null) sweepLeft(state, group, reason);
+}
+
+function againstAdoption(state: ClusterState, group: Group): string | null {
+  if (state.shutdown) return "the agent is shutting down";
+  if (group.failed !== null) return group.failed.reason;
+  if (state.registers.get(group.register)!.known === null) return null;
+  const record = knownGroup(state, group);
+  if (record === null) return "the group is not in the cluster state";
+  if (sameIncarnation(record.owner, state.self)) return null;
+  const epoch = highestEpoch(state, group, record);
+  if (record.owner?.node === state.self.node && epoch === group.leftoverEpoch) return null;
+  return `the resources were started in epoch ${group.leftoverEpoch}, but the group is now in epoch ` +
+    `${epoch} and has ${activeNodeText(record.owner)}`;
+}
+
+/** Whether this run has just begun, and what is left has no time to lose. */
+export function awaitsAdoption({ phase, groups }: ClusterState): boolean {
+  return phase === "starting" && [...groups.values()].some(isAdoptable);
+}
+
+/** Gives up what is left, if something is. */
+export function sweepLeft(state: ClusterState, group: Group, reason: string): void {
+  if (!isAdoptable(group)) return;
+  group.leftoverEpoch = "sweeping";
+  emit(state, { type: "sweep", group: group.config.name, reason });
+}
+
+/** Whoever ordered the sweep, it is over. */
+export function handleSwept(state: ClusterState, name: string): void {
+  const group = state.groups.get(name);
+  if (group !== undefined) group.leftoverEpoch = null;
+}
+
+/**
+ * Each take opens the window anew, so an agent that keeps dying would hold the others off for ever. It stands back
+ * just long enough for them to take the group: they may be unable to.
+ */
+export function handleCrashLoop(state: ClusterState, name: string, deaths: number): void {
+  const group = state.groups.get(name);
+  if (group === undefined) return;
+  const bar = HOLD + 3 * state.timing.deadtime;
+  banAtStart(state, group, `the agent crashed ${deaths} times in a row`, bar);
+}
+
+/** Bans the group from this node for `length` milliseconds, before its record has been read. */
+export function banAtStart(
+  state: ClusterState,
+  group: Group,
+  reason: string,
+  length: number,
+): void {
+  markFailed(state, group, reason, length);
+  // The record is not known yet, and the cleanups that it counts are from before.
+  group.failed = { ...group.failed!, cleanups: Infinity };
+}

@@ -1,0 +1,36 @@
+/**
+ * Maintenance mode, in which the cluster does not react to an administrator's work. Nothing is
+ * started, stopped or moved, but monitoring continues. The safety rules still apply: a lost lease
+ * freezes the group, and a newer epoch stops it.
+ */
+import { type ClusterState, emit, knownCluster, note } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { deferStarts } from "./search.ts";
+
+/** Follows the cluster's record, and gives the word on to those who run resources. */
+export function followMaintenance(state: ClusterState): void {
+  const record = knownCluster(state);
+  if (record === null || record.maintenance === state.maintenance) return;
+  state.maintenance = record.maintenance;
+  state.heartbeatRequested = true;
+  const text = record.maintenance
+    ? "Maintenance mode is on: the cluster does not start, stop, move or fail over any group"
+    : "Maintenance mode is off: the cluster manages its groups again";
+  note(state, "info", record.maintenance ? "maintenance" : "maintenance-over", text, {
+    version: record.version,
+  });
+  // Starts are deferred first: the runners restart what has failed as soon as maintenance ends.
+  const groups = record.maintenance ? [] : [...state.groups.values()];
+  const searched = groups.filter((group) => deferStarts(state, group));
+  emit(state, { type: "maintenance", on: record.maintenance });
+  for (const { config } of searched) emit(state, { type: "search", group: config.name });
+}
+
+/** Keeps a failure of the group for the end of maintenance. */
+export function deferFailure(state: ClusterState, group: Group, reason: string): void {
+  group.deferredFailure ??= reason;
+  const { name } = group.config;
+  const text = `Group ${name} failed on ${state.self.node}: ${reason}. No action is taken until ` +
+    "maintenance mode ends";
+  note(state, "error", "failed-held", text, { epoch: group.epoch, reason }, { group: name });
+}

@@ -1,0 +1,78 @@
+/**
+ * Handles a resource that another node has in a different group. See `register/reservations.ts`.
+ */
+import type { Config } from "../../../config/types.ts";
+import type { Reservation } from "../../../protocol/config_hints.ts";
+import { digestOf, layoutOf } from "../../../protocol/layout.ts";
+import { conflictingReservation, fileOf, sharedResource } from "../../register/reservations.ts";
+import type { ClusterState } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+
+/** The conflict that keeps a node from running a group, as the end of a sentence; null: none. */
+export function conflictAt(state: ClusterState, node: string, group: string): string | null {
+  const file = fileOf(state, node);
+  const reservation = conflictingReservation(state, file, group);
+  if (reservation === null) return null;
+  const digest = sharedResource(reservation, file!, group);
+  const resource = state.config.groups.flatMap(({ resources }) => resources)
+    .find((each) => digestOf(each) === digest)?.id ?? "one of its resources";
+  return `would run ${resource} a second time, because ${reservation.node} has a different ` +
+    `configuration file and may be running it in group ${reservation.group} (copy the same file to ` +
+    `both nodes and restart their agents)`;
+}
+
+/**
+ * Whether a conflict keeps this node from a lease. A lease that holds is left alone, because the
+ * other node then gains none. Only survivors can both hold one, and the later name gives way.
+ */
+export function isHeldBack(state: ClusterState, group: Group): boolean {
+  const isLeased = group.leaseUntil > state.now;
+  if (isLeased && state.config.cluster.quorum !== "survivor") return false;
+  const reservation = conflictingReservation(
+    state,
+    fileOf(state, state.self.node),
+    group.config.name,
+  );
+  return reservation !== null && (!isLeased || reservation.node < state.self.node);
+}
+
+/**
+ * Whether a group that is held back has waited long enough, and must leave this node. Of two nodes
+ * that took their groups at the same moment, the later name leaves first. A group that has been
+ * started waits longer than one that has not.
+ */
+export function mustGiveWay(state: ClusterState, group: Group): boolean {
+  if (group.frozenSince === null || state.maintenance) return false;
+  const reservation = conflictingReservation(
+    state,
+    fileOf(state, state.self.node),
+    group.config.name,
+  );
+  if (reservation === null) return false;
+  const deadtimes = (group.phase === "taken" ? 0 : 3) +
+    (reservation.node < state.self.node ? 0 : 1);
+  return state.now - group.frozenSince >= deadtimes * state.timing.deadtime;
+}
+
+/**
+ * Whether a group has a resource that it lacked when this node last ran it, or that another group
+ * had last. Without a quorum the node cannot learn whether that resource runs elsewhere.
+ */
+export function hasGainedResource(state: ClusterState, { config: { name } }: Group): boolean {
+  const file = fileOf(state, state.self.node)!;
+  const { reservations } = state.acceptor;
+  const own = reservations.findLast(({ group, node }) => group === name && node === file.node);
+  return file.layout[name]!.some((resource) => {
+    const last = reservations.findLast(({ resources }) => resources.includes(resource));
+    return own?.resources.includes(resource) === false ||
+      last !== undefined && sharedResource(last, file, name) === resource;
+  });
+}
+
+/** A reservation that keeps a running group from being changed as a pushed file says; null: none. */
+export function reservationAgainst(state: ClusterState, config: Config): Reservation | null {
+  const file = { node: state.self.node, config: config.hash, layout: layoutOf(config) };
+  const own = [...state.groups.values()].filter(({ phase }) => phase !== "idle");
+  return own.map((group) => conflictingReservation(state, file, group.config.name)).find(Boolean) ??
+    null;
+}

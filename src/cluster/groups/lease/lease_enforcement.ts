@@ -1,0 +1,65 @@
+/**
+ * In maintenance mode, resources outlive their agent, so an expired lease does not prove that they
+ * have stopped. A node therefore enforces its leases again before maintenance mode ends and before
+ * its agent exits: its guards get their deadlines back, and the resources that a previous agent
+ * process left are stopped. Until then, the node reports `unleased` in its heartbeats.
+ */
+import type { GroupHints } from "../../../protocol/group_hints.ts";
+import { type ClusterState, emit, knownCluster } from "../../state/cluster_state.ts";
+import { isAdoptable } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
+
+/** Deadtimes for which a request remains in effect, because its proposal may still be chosen. */
+const REQUEST_LIFETIME = 10;
+
+/** Enforces the leases while a node requests that or the agent is shutting down. */
+export function driveEnforcement(state: ClusterState): void {
+  const { enforcement, maintenance, now, timing } = state;
+  const version = knownCluster(state)?.version ?? 0;
+  if (maintenance && (state.shutdown !== null || isRequested(state, version))) {
+    if (enforcement === null) {
+      // An adoption ends within a lease, and keeps the services running.
+      if (state.shutdown === null && [...state.groups.values()].some(isAdoptable)) return;
+      emit(state, { type: "enforceLeases", on: true });
+    }
+    state.enforcement = { version, requestedAt: now, isDone: enforcement?.isDone ?? false };
+    return;
+  }
+  if (!enforcement?.isDone) return;
+  const isRecent = now - enforcement.requestedAt < REQUEST_LIFETIME * timing.deadtime;
+  if (maintenance && version === enforcement.version && isRecent) return;
+  state.enforcement = null;
+  state.heartbeatRequested = true;
+  emit(state, { type: "enforceLeases", on: false });
+}
+
+function isRequested(state: ClusterState, version: number): boolean {
+  return requestsEnd(state) ||
+    [...state.membership.peers.values()].some((peer) =>
+      isAlive(peer) && peer.heartbeat?.endsMaintenance === version
+    );
+}
+
+function requestsEnd({ commands }: ClusterState): boolean {
+  return commands.some(({ endsMaintenance }) => endsMaintenance);
+}
+
+/** No resource on this node can outlive its lease any longer. */
+export function handleEnforced(state: ClusterState): void {
+  state.enforcement &&= { ...state.enforcement, isDone: true };
+  state.heartbeatRequested = true;
+}
+
+/** Whether resources on this node may keep running without a lease. */
+export function isUnleased({ maintenance, enforcement }: ClusterState): boolean {
+  return enforcement === null ? maintenance : !enforcement.isDone;
+}
+
+/** The keys `unleased` and `endsMaintenance` of the next heartbeat. */
+export function statedEnforcement(state: ClusterState): GroupHints {
+  const record = knownCluster(state);
+  return {
+    ...(isUnleased(state) && { unleased: true }),
+    ...(record !== null && requestsEnd(state) && { endsMaintenance: record.version }),
+  };
+}

@@ -1,0 +1,27 @@
+/** Detects, without a quorum read, that a forced promotion has ended the owner's epoch. */
+import type { Heartbeat } from "../../../protocol/messages.ts";
+import { isPast } from "../../register/era.ts";
+import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
+import { type Group, isServing } from "../../state/group_state.ts";
+
+/**
+ * Takes what a peer of the own era serves or grants. A later epoch by a newer record ends the own
+ * one, also under the `sole` mark, after a forced promotion: the read that would tell may have to
+ * wait for slow voters. Epochs alone say nothing, as a node that was just admitted still asks for
+ * that of its former era.
+ */
+export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: Heartbeat): void {
+  if (state.config.cluster.quorum === "survivor") return;
+  for (const group of state.groups.values()) {
+    const { name } = group.config;
+    const epoch = Math.max(asks[name] ?? 0, grants[name]?.epoch ?? 0);
+    if (!isServing(group) || epoch <= group.epoch) continue;
+    const own = knownGroup(state, group)?.version ?? 0;
+    if ((known[group.register]?.version ?? 0) > own) group.supersededIn = group.epoch;
+  }
+}
+
+/** Whether a forced promotion has ended this life of the group, whatever marks and votes say. */
+export function isSuperseded(state: ClusterState, group: Group): boolean {
+  return group.supersededIn === group.epoch || isPast(state);
+}

@@ -1,0 +1,120 @@
+/** Applies ordering and colocation constraints to the decision about a group. */
+import { factsOf, objection } from "../../ownership/candidates.ts";
+import {
+  decide,
+  decideByStanding,
+  isOwner,
+  leaveFailing,
+  serving,
+} from "../../ownership/decide.ts";
+import { release, wait } from "../../ownership/decision.ts";
+import type { OwnershipInput } from "../../ownership/input.ts";
+import type { Decision } from "../../../protocol/decision.ts";
+import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { gatherFacts, gatherStanding, withNodes } from "./facts.ts";
+import {
+  claimedNodes,
+  claimsAround,
+  isPlaced,
+  isUnread,
+  occupiedBy,
+  placesAround,
+  tieAgainst,
+  withTies,
+} from "./places.ts";
+import { awaitEarlier } from "./start_order.ts";
+import { groupsNamed } from "./group_location.ts";
+
+/** Decides for this node. What runs already, left by an earlier run or under a mark, is taken whatever the ties. */
+export function decideWithTies(state: ClusterState, group: Group): Decision {
+  const standing = gatherStanding(state, group);
+  const settled = decideByStanding(standing);
+  if (settled !== null || standing.serving) group.turn = null;
+  if (settled !== null) return settled;
+  const input = withNodes(state, group, standing);
+  const isExempt = input.adopts || group.servesAsSoleReplica || input.record?.stopped || input.bare;
+  if (!group.ties.isTied || isExempt) return decide(input);
+  if (!isOwner(input)) return asCandidate(state, group, input);
+  const hasPlace = input.part === null && isPlaced(state, group);
+  return hasPlace ? asOwner(state, group, input) : decide(withTies(state, group, input));
+}
+
+function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): Decision {
+  const tied = withTies(state, group, input);
+  const decision = decide(tied);
+  if (decision.to === undefined) group.turn = null;
+  // Who takes it in spite of an objection does so for a resync only.
+  if (decision.to === undefined || objection(tied, factsOf(tied, decision.to)!) !== null) {
+    return decision;
+  }
+  return awaitRoom(state, group, decision.to) ?? awaitEarlier(state, group, decision.to) ??
+    decision;
+}
+
+/** Who has to make room does so first. */
+function awaitRoom(state: ClusterState, group: Group, node: string): Decision | null {
+  const unread = groupsNamed(state, group.ties.placed).find((each) => isUnread(state, each));
+  // A new group's register may stay unread for as long as a voter is away.
+  if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
+    return wait("unread", `The state of group ${unread.config.name} has not been read yet`);
+  }
+  const overruled = claimsAround(state, group).filter((each) => each.isOverruled);
+  const placeOf = (name: string) =>
+    overruled.some((each) => each.name === name)
+      ? undefined
+      : occupiedBy(state, state.groups.get(name)!);
+  const against = tieAgainst(group, node, placeOf);
+  if (against === null) return null;
+  return wait(
+    "awaits-room",
+    `The group is waiting to start on ${node}, which currently ${against}`,
+    { to: node },
+  );
+}
+
+function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Decision {
+  const { node } = state.self;
+  const own = decide(input);
+  const places = placesAround(state, group);
+  const to = places.get(group.config.name);
+  if (to === node) {
+    return own.to !== undefined && !mayLead(state, group, own) ? serving(input) : own;
+  }
+  if (own.action === "release" && own.to === to) return own;
+  if (own.why.rule === "check-required") return leaveFailing(factsOf(input, node)!, to);
+  const goes = to === undefined ? "stops, because no other node can run it" : `moves to ${to}`;
+  if (own.why.rule === "standby") {
+    return release("standby", `${node} is in standby mode, so the group ${goes}`, to);
+  }
+  const against = tieAgainst(group, node, (name) => places.get(name));
+  // During a push each of two partners would take the other for the one that cannot move.
+  const isEarly = groupsNamed(state, group.ties.partners).some((each) => {
+    const facts = factsOf(input, occupiedBy(state, each) ?? node);
+    return facts !== undefined && facts.alive && !facts.sameConfig;
+  });
+  if (against === null || isEarly) return serving(input);
+  const isCut = input.nodes.some((each) =>
+    group.config.candidates.includes(each.node) && (!each.alive || each.cutOff)
+  );
+  const result = to === undefined && isCut ? "stops, because no reachable node can run it" : goes;
+  return release("makes-room", `${node} ${against}, so the group ${result}`, to);
+}
+
+/**
+ * Only the first of several partners begins a move, and the others follow it. A failback or a better
+ * score displaces no rival, but the loss of a client network does.
+ */
+function mayLead(state: ClusterState, group: Group, { to, why }: Decision): boolean {
+  const { config: { name }, ties } = group;
+  if (why.rule === "network-lost") {
+    const nodes = claimedNodes(group, gatherFacts(state, group));
+    const place = placesAround(state, group, { leaves: true, nodes }).get(name);
+    return place !== undefined && place !== state.self.node;
+  }
+  const isPinned = why.rule !== "check-score" &&
+    groupsNamed(state, ties.partners).some((each) =>
+      each !== group && knownGroup(state, each)?.wanted === state.self.node
+    );
+  return !isPinned && placesAround(state, group, { leaves: true }).get(name) === to;
+}

@@ -1,0 +1,285 @@
+/** Gathers the input of the ownership decision from records, membership and replica reports. */
+import type { NodeFacts, OwnershipInput, Standing } from "../../ownership/input.ts";
+import type { GroupFailure, GroupRecord, Heartbeat, ReplicaHealth, ReplicaReport } from "../../../protocol/messages.ts";
+import { decidesAlone } from "../../register/pair_quorum.ts";
+import { hasQuorum } from "../../register/quorum.ts";
+import { slowestVote } from "../../register/retry.ts";
+import { type ClusterState, groupOfRegister, knownCluster, knownGroup } from "../../state/cluster_state.ts";
+import { type Group, isAdoptable, isServing } from "../../state/group_state.ts";
+import { answers, isAlive, type Peer } from "../../state/peer_state.ts";
+import { heldFor, peerRating, reachOf } from "../conditions/node_stability.ts";
+import { conflictAt } from "../lease/conflicts.ts";
+import { isSole, ownerLostSince } from "../lease/lease.ts";
+import { powerRisk } from "../conditions/power_risk.ts";
+import { usesElsewhere } from "../record/volume_uses.ts";
+import { ratingOf } from "../../config/constraints/check_results.ts";
+import { networkFacts } from "../conditions/network_facts.ts";
+
+/** Whether the owner on record, another node, says that the group is still on its way up there. */
+export function isComingUp(
+  { membership }: ClusterState,
+  { config: { name } }: Group,
+  { owner }: GroupRecord,
+): boolean {
+  const heartbeat = membership.peers.get(owner?.node ?? "")?.heartbeat;
+  return heartbeat?.starting?.includes(name) ?? false;
+}
+
+/** Where the group runs, as far as its owner has said; null: nowhere, or not yet. */
+export function runsAt(state: ClusterState, group: Group): string | null {
+  const record = knownGroup(state, group);
+  const node = record?.owner?.node;
+  if (record === null || node === undefined) return null;
+  if (node === state.self.node) return group.phase === "running" ? node : null;
+  const heartbeat = state.membership.peers.get(node)?.heartbeat;
+  // Of a start that its agent's end has cut short nothing is heard.
+  if (heartbeat?.phase === "stopping") return null;
+  const asked = heartbeat?.asks[group.config.name];
+  return asked === record.epoch && !isComingUp(state, group, record) ? node : null;
+}
+
+/**
+ * Lineage of a group's data: of its last forced promotion, before one the cluster's; null: not known.
+ * Replicas of another one are not written to.
+ */
+export function lineageOf(state: ClusterState, record: GroupRecord): string | null {
+  return record.lineage ?? knownCluster(state)?.lineage ?? null;
+}
+
+/**
+ * What others should see of an own replica. A pending generation that the known-chosen record names
+ * is the replica's generation: only the superblock has not caught up.
+ */
+export function replicaHealth(
+  state: ClusterState,
+  volume: string,
+  report: ReplicaReport,
+): ReplicaHealth {
+  const { replicaId, disk, epoch, unclean, blank, bound, mark, aheadOf, changed, pending } = report;
+  let { generation } = report;
+  for (const { name } of pending === null ? [] : state.registersOfVolume.get(volume) ?? []) {
+    const group = groupOfRegister(state, name);
+    const named = group && knownGroup(state, group)?.volumes[volume]?.generation;
+    if (named === pending) generation = named;
+  }
+  return {
+    replicaId,
+    disk,
+    generation,
+    epoch,
+    unclean,
+    blank,
+    ...(bound && { bound }),
+    ...(mark !== undefined && { mark }),
+    ...(aheadOf && { aheadOf }),
+    ...(changed !== undefined && { changed }),
+    ...(report.blocked && { blocked: true }),
+  };
+}
+
+/** The local replicas of these volumes, or of all, as other nodes should see them. */
+export function ownReplicas(
+  state: ClusterState,
+  volumes: Iterable<string> = state.replicas.keys(),
+): Record<string, ReplicaHealth> {
+  const replicas: Record<string, ReplicaHealth> = {};
+  for (const volume of volumes) {
+    const report = state.replicas.get(volume);
+    if (report !== undefined) replicas[volume] = replicaHealth(state, volume, report);
+  }
+  return replicas;
+}
+
+/** Characters for the reason of one failure, and of all, in a heartbeat; the journal has them whole. */
+export const REASON_MOST = 300;
+const REASONS_MOST = 4096;
+
+/** The failures of all groups here, as the others are told: a heartbeat has to fit a datagram. */
+export function statedFailures(state: ClusterState): Record<string, GroupFailure> {
+  const stated: Record<string, GroupFailure> = {};
+  for (const [name, group] of state.groups) {
+    const failure = statedFailure(state, group);
+    if (failure === null) continue;
+    const cause = failure.cause && { cause: shortened(state, failure.cause) };
+    stated[name] = { ...failure, reason: shortened(state, failure.reason), ...cause };
+  }
+  return stated;
+}
+
+/** What this machine lacks for groups that neither run nor have failed here: it takes a failure's room. */
+export function statedUnready(state: ClusterState): Pick<Heartbeat, "unready"> {
+  const stated = Object.entries(state.unready).flatMap(([name, reason]) => {
+    const group = state.groups.get(name);
+    return group?.phase === "idle" && group.failed === null
+      ? [[name, shortened(state, reason)]]
+      : [];
+  });
+  return stated.length === 0 ? {} : { unready: Object.fromEntries(stated) };
+}
+
+function shortened({ groups }: ClusterState, reason: string): string {
+  const room = Math.min(REASON_MOST, Math.floor(REASONS_MOST / groups.size));
+  return reason.length <= room ? reason : `${reason.slice(0, room - 1)}…`;
+}
+
+/** What keeps the group off this node; null: nothing. */
+export function statedFailure(state: ClusterState, group: Group): GroupFailure | null {
+  const { failed, failures } = group;
+  if (failed === null) return null;
+  const { reason, cause } = failed;
+  const stated = { reason, ...(cause && { cause }), count: failures };
+  if (failed.until === Infinity) {
+    return isReleased(state, group) ? { ...stated, released: true } : stated;
+  }
+  return { ...stated, againIn: Math.max(0, Math.ceil(failed.until - state.now)) };
+}
+
+/** Whether nothing of the group, not even what withstood its stop, can write to its volumes here. */
+function isReleased(state: ClusterState, { phase, volumes }: Group): boolean {
+  return phase === "idle" &&
+    volumes.every(({ name }) => state.replicas.get(name)?.role === "Secondary");
+}
+
+/** Whether unplanned first takes still wait for nodes that were not heard since the start. */
+export function isBooting(state: ClusterState): boolean {
+  return state.allHeardAt === null && state.now - state.startedAt < state.timing.initdead;
+}
+
+/** The input of the decision about one group. */
+export function gatherFacts(state: ClusterState, group: Group): OwnershipInput {
+  return withNodes(state, group, gatherStanding(state, group));
+}
+
+/** Adds the facts about every node to `standing`. They cost more, and are not always needed. */
+export function withNodes(state: ClusterState, group: Group, standing: Standing): OwnershipInput {
+  const standby = knownCluster(state)?.standby ?? [];
+  const nodes = state.config.nodes.map(({ name }) => {
+    const facts = nodeFacts(state, group, name, standby.includes(name));
+    const conflict = conflictAt(state, name, group.config.name);
+    return conflict === null ? facts : { ...facts, conflict };
+  });
+  // While this node serves the group, its record is the latest.
+  const elsewhere = standing.serving ? [] : usesElsewhere(state, group);
+  // V8 copies a spread object slowly if properties follow it.
+  return Object.assign(standing, { nodes, usesElsewhere: elsewhere });
+}
+
+/** How the group stands, whatever the nodes are like. */
+export function gatherStanding(state: ClusterState, group: Group): Standing {
+  const cluster = knownCluster(state);
+  const record = knownGroup(state, group);
+  const { now, self, timing } = state;
+  const freeSince = record === null
+    ? Math.max(state.registers.get(group.register)?.known?.at ?? now, state.allHeardAt ?? 0)
+    : ownerLostSince(state, group, record);
+  return {
+    group: group.config,
+    volumes: group.volumes,
+    self,
+    record,
+    quorum: hasQuorum(state),
+    quorumFor: quorumFor(state),
+    maintenance: cluster?.maintenance ?? false,
+    serving: isServing(group),
+    adopts: group.phase === "idle" && isAdoptable(group),
+    part: group.isStoppedWithVolumes ? null : group.volumeSubset,
+    bare: group.isStoppedWithVolumes,
+    sole: isSole(state, group),
+    freeFor: freeSince === null ? null : now - freeSince,
+    waitedFor: group.waiting === null ? 0 : now - group.waiting.since,
+    booting: isBooting(state),
+    initdeadPassed: now - state.startedAt >= timing.initdead,
+    // A take is two votes of a majority, one after the other.
+    delayPerRank: 2 * timing.keepalive + 2 * Math.min(slowestVote(state), timing.deadtime),
+    rests: now - group.epochBeganAt < restAfterTake(state),
+    settleTime: timing.deadtime,
+    pingSettle: state.config.cluster.pingSettle,
+  };
+}
+
+/**
+ * Where votes are slow a handover is a long outage, and the better node may lose its turn to this
+ * one, again and again. So the group runs for longer than a handover takes. Milliseconds.
+ */
+function restAfterTake(state: ClusterState): number {
+  const { keepalive, deadtime } = state.timing;
+  const slowest = slowestVote(state);
+  return slowest < keepalive ? 0 : Math.min(8 * slowest, 6 * deadtime);
+}
+
+/** Who decides alone waits for nobody to be heard in a moment. */
+function quorumFor(state: ClusterState): number {
+  if (state.quorumSince === null) return 0;
+  return decidesAlone(state) ? Infinity : state.now - state.quorumSince;
+}
+
+/** What a peer said before it knew of a cleanup is over: else whoever hears of that first takes the group. */
+function failureOf({ heartbeat }: Peer, group: Group): GroupFailure | null {
+  const knows = heartbeat?.known[group.register]?.version ?? 0;
+  return knows < group.cleanedIn ? null : heartbeat?.failed[group.config.name] ?? null;
+}
+
+function nodeFacts(
+  state: ClusterState,
+  group: Group,
+  node: string,
+  standby: boolean,
+): NodeFacts {
+  if (node === state.self.node) {
+    return {
+      node,
+      incarnation: state.self.incarnation,
+      alive: true,
+      phase: state.phase,
+      aliveFor: Infinity,
+      standby,
+      calmFor: Infinity,
+      failed: statedFailure(state, group),
+      unfit: state.unfit ?? undefined,
+      reaches: reachOf(group.config.ping, state.reach),
+      rating: ratingOf(group.config, state.reach),
+      betterFor: 0,
+      powerRisk: powerRisk(state, node),
+      network: networkFacts(state, group, node),
+      sameConfig: true,
+      oldFile: state.oldFile.includes(group.config.name),
+      replicas: ownReplicas(state, group.volumes.map(({ name }) => name)),
+    };
+  }
+  const peer = state.membership.peers.get(node)!;
+  const alive = isAlive(peer);
+  return {
+    node,
+    incarnation: peer.incarnation,
+    alive,
+    phase: peer.heartbeat?.phase ?? null,
+    // An agent in a crash loop may never be silent for long enough to count as down.
+    aliveFor: alive ? state.now - Math.max(peer.aliveSince, peer.formerHeard ?? -Infinity) : 0,
+    standby,
+    calmFor: heldFor(group.healthySince, node, state.now),
+    failed: failureOf(peer, group),
+    unfit: peer.heartbeat?.unfit,
+    reaches: alive && peer.heartbeat ? reachOf(group.config.ping, peer.heartbeat.reach) : null,
+    rating: peerRating(state, group, peer),
+    betterFor: heldFor(group.betterSince, node, state.now),
+    powerRisk: powerRisk(state, node),
+    network: networkFacts(state, group, node),
+    unready: Object.hasOwn(peer.heartbeat?.unready ?? {}, group.config.name),
+    sameConfig: peer.heartbeat === null || peer.heartbeat.configHash === state.config.hash,
+    oldFile: peer.heartbeat?.oldFile?.includes(group.config.name) ?? false,
+    cutOff: alive && isCutOff(state, peer),
+    joining: isJoining(state, node),
+    replicas: peer.heartbeat?.replicas ?? {},
+  };
+}
+
+/** A node that has just appeared has no quorum yet, and gets deadtime to find one. */
+function isCutOff({ now, timing }: ClusterState, peer: Peer): boolean {
+  return !answers(peer, timing) ||
+    peer.heartbeat?.cutOff === true && now - peer.aliveSince >= timing.deadtime;
+}
+
+/** Whether the list of voters lacks a node of the configuration. */
+export function isJoining(state: ClusterState, name: string): boolean {
+  return knownCluster(state)?.voters.every(({ node }) => node !== name) ?? false;
+}

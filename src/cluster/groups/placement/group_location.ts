@@ -1,0 +1,80 @@
+/** Reports where a group runs and where it could run, for use by other groups and by commands. */
+import { rankReceivers } from "../../ownership/candidates.ts";
+import { firstTake } from "../../ownership/first_take.ts";
+import type { OwnershipInput } from "../../ownership/input.ts";
+import type { GroupHints } from "../../../protocol/group_hints.ts";
+import { refusalLasts } from "../../register/windows.ts";
+import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
+import { type Group, isAdoptable, isLeaving, isStarting } from "../../state/group_state.ts";
+import { ownerLostSince } from "../lease/lease.ts";
+
+const HINTS = {
+  starting: isStarting,
+  stopping: ({ phase }: Group) => phase === "stopping" || phase === "releasing",
+  leaving: (group: Group) => group.ties.isTied && isLeaving(group),
+  volumesOnly: (group: Group) => group.volumeSubset !== null,
+};
+
+/** What the next heartbeat says of the own groups. */
+export function statedGroups(state: ClusterState): GroupHints {
+  const groups = [...state.groups.values()];
+  const lists = Object.entries(HINTS).flatMap(([key, holds]) => {
+    const names = groups.filter(holds).map(({ config }) => config.name);
+    return names.length === 0 ? [] : [[key, names]];
+  });
+  const cutOff = state.quorumSince === null;
+  return { ...Object.fromEntries(lists), ...(cutOff && { cutOff }) };
+}
+
+/** Whether a node, this one too, said so of a group last. */
+export function says(
+  state: ClusterState,
+  node: string,
+  hint: keyof typeof HINTS,
+  group: Group,
+): boolean {
+  if (node === state.self.node) return HINTS[hint](group);
+  return state.membership.peers.get(node)?.heartbeat?.[hint]?.includes(group.config.name) ?? false;
+}
+
+/** The node on which something of a group may run, also while its agent restarts or is not heard here. */
+export function holderOf(state: ClusterState, group: Group): string | null {
+  const { node } = state.self;
+  const record = knownGroup(state, group);
+  if (record?.owner === null) return null;
+  if (group.phase !== "idle" && !group.isStoppingByForce || isAdoptable(group)) return node;
+  if (!record?.owner || record.owner.node === node) return null;
+  const { owner, epoch } = record;
+  const isHeld = ownerLostSince(state, group, record) === null ||
+    refusalLasts(state, group.config.name, { ...owner, epoch }) > 0 ||
+    isHeardByOthers(state, group, owner.node);
+  return isHeld ? owner.node : null;
+}
+
+/** Whether voters still grant the group to heartbeats of this node that have not come here. */
+export function isHeardByOthers(state: ClusterState, group: Group, node: string): boolean {
+  const peer = state.membership.peers.get(node);
+  if (peer === undefined) return false;
+  // Frames of a run that has never heard this node are counted, but their contents are dropped.
+  const received = peer.heartbeat === null ? 0 : peer.highest;
+  return [...group.seenGrants.values()].some(({ grant, at }) =>
+    grant.node === node && state.now - at < state.timing.deadtime &&
+    (grant.incarnation - peer.incarnation || grant.seq - received) > 0
+  );
+}
+
+/** Nodes that could take a group if there were no other groups, the most wanted first. */
+export function ableNodes(input: OwnershipInput): string[] {
+  const able = rankReceivers(input).filter(({ against }) => against === null)
+    .map(({ node }) => node);
+  if (input.record !== null) return able;
+  const patient = { ...input, booting: false, waitedFor: Infinity };
+  return able.filter((node) =>
+    firstTake({ ...patient, self: { node, incarnation: 0 } }).action === "take"
+  );
+}
+
+/** The groups of these names. */
+export function groupsNamed({ groups }: ClusterState, names: readonly string[]): Group[] {
+  return names.flatMap((name) => groups.get(name) ?? []);
+}

@@ -1,0 +1,142 @@
+/**
+ * Colocation constraints (`together_with`, `never_with`). Passes the known state to
+ * `config/constraints/placement.ts` and provides the result for decisions.
+ */
+import { factsOf, lostNetworks, nodeObjection } from "../../ownership/candidates.ts";
+import type { OwnershipInput } from "../../ownership/input.ts";
+import { place, type Places, type PlacementRequest } from "../../config/constraints/placement.ts";
+import { sameIncarnation } from "../../../protocol/ballot.ts";
+import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { gatherFacts } from "./facts.ts";
+import { overruledAmong, unplaced } from "./overruled_partner.ts";
+import { ableNodes, groupsNamed, holderOf, says } from "./group_location.ts";
+
+/** Whether the place of a group depends on others now. Volumes alone are in nobody's way. */
+export function isPlaced(state: ClusterState, group: Group): boolean {
+  return group.ties.placed.length > 1 && !knownGroup(state, group)?.stopped;
+}
+
+/** The node on which more than the volumes of a group may run. */
+export function occupiedBy(state: ClusterState, group: Group): string | undefined {
+  const node = holderOf(state, group);
+  return node === null || says(state, node, "volumesOnly", group) ? undefined : node;
+}
+
+/** Where the group and those tied to it belong; `supposed`: if this were so of the group. */
+export function placesAround(
+  state: ClusterState,
+  group: Group,
+  supposed?: Partial<PlacementRequest>,
+): Places {
+  const claims = claimsAround(state, group).map((each) => ({
+    ...each,
+    ...(each.name === group.config.name && supposed),
+  })).sort((a, b) => Number(b.isFixed) - Number(a.isFixed));
+  const key = JSON.stringify(claims);
+  const slot = supposed === undefined ? "actual" : "supposed";
+  if (group.plans[slot]?.key !== key) group.plans[slot] = { key, places: place(claims) };
+  return group.plans[slot].places;
+}
+
+/** `isFixed`: the constraints cannot move the group. `isOverruled`: see `overruled_partner.ts`. */
+type GroupClaim = PlacementRequest & { readonly isFixed: boolean; readonly isOverruled?: boolean };
+
+/** The claims of a group and of those that are placed with it, in order of priority. */
+export function claimsAround(state: ClusterState, { ties }: Group): GroupClaim[] {
+  const claims = groupsNamed(state, ties.placed).map((each) => claimOf(state, each));
+  const overruled = overruledAmong(state, claims);
+  return claims.map((each) =>
+    overruled.includes(each.name)
+      ? { ...unplaced(state, each), isFixed: false, isOverruled: true }
+      : each
+  );
+}
+
+/** The nodes that a group asks for. It displaces a lesser rival rather than become unreachable. */
+export function claimedNodes({ config, ties }: Group, input: OwnershipInput): string[] {
+  const able = ableNodes(input);
+  const lesser = ties.placed.slice(ties.placed.indexOf(config.name) + 1);
+  return lesser.some((name) => ties.rivals.includes(name))
+    ? able.filter((node) => lostNetworks(input, node) === lostNetworks(input, able[0]!))
+    : able;
+}
+
+function claimOf(state: ClusterState, group: Group): GroupClaim {
+  const { config: { name }, ties: { partners, rivals } } = group;
+  const input = gatherFacts(state, group);
+  const { record } = input;
+  const claim = { name, partners, rivals, isFixed: false, wanted: record?.wanted };
+  if (record?.stopped || isUnread(state, group)) return { ...claim, nodes: [] };
+  const able = claimedNodes(group, input);
+  const at = occupiedBy(state, group);
+  if (at === undefined) {
+    // A move must not bring groups back to the node that they have just left for a better one.
+    const isBest = claim.wanted !== undefined && claim.wanted === able[0] &&
+      failingLeader(state, group, claim.wanted) === null;
+    return { ...claim, nodes: able, wanted: isBest ? claim.wanted : undefined };
+  }
+  const facts = factsOf(input, at);
+  // Its node would not come to the same result, or has yet to adopt it.
+  if (!facts?.alive || !facts.sameConfig || !sameIncarnation(record?.owner, facts)) {
+    return { ...claim, nodes: [at], at, isFixed: true };
+  }
+  const leaves = says(state, at, "leaving", group);
+  // An owner needs no replica that could take, and no other file.
+  const { conflict: _conflict, ...asOwner } = facts;
+  const rating = { ...facts.rating, pending: undefined };
+  const mayStay = !leaves && nodeObjection({ ...asOwner, oldFile: false, rating }) === null;
+  const wanted = claim.wanted === at ? undefined : claim.wanted;
+  return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
+}
+
+/** The first of a placed group's partners, if its checks rate `node` below its best node. */
+export function failingLeader(state: ClusterState, { ties }: Group, node: string): string | null {
+  const leader = ties.placed.find((name) =>
+    ties.partners.includes(name) && !knownGroup(state, state.groups.get(name)!)?.stopped
+  )!;
+  const input = gatherFacts(state, state.groups.get(leader)!);
+  const penaltyOn = (name = node) => factsOf(input, name)!.rating.penalty;
+  return penaltyOn(ableNodes(input)[0]) < penaltyOn(node) ? leader : null;
+}
+
+/** Whether nothing is known of its record yet. */
+export function isUnread(state: ClusterState, group: Group): boolean {
+  return state.registers.get(group.register)!.known === null;
+}
+
+/** Which other group keeps this one off a node, as the end of a sentence about the node; null: none. */
+export function tieAgainst(
+  { config, ties }: Group,
+  node: string,
+  placeOf: (group: string) => string | undefined,
+): string | null {
+  const rival = ties.rivals.find((name) => placeOf(name) === node);
+  if (rival !== undefined) return `is assigned to group ${rival} (never_with)`;
+  const partner = ties.partners.find((name) =>
+    name !== config.name && (placeOf(name) ?? node) !== node
+  );
+  return partner === undefined ? null : `is not the node of group ${partner} (together_with)`;
+}
+
+/** The facts, with what other groups have against each node. */
+export function withTies(state: ClusterState, group: Group, input: OwnershipInput): OwnershipInput {
+  // One that no node can take has no place yet, and may need a resync to any of them.
+  if (!isPlaced(state, group) || ableNodes(input).length === 0) return input;
+  const places = placesAround(state, group);
+  const nodes = input.nodes.map((facts) => {
+    const tie = tieAgainst(group, facts.node, (name) => places.get(name));
+    return tie === null ? facts : { ...facts, tie };
+  });
+  return { ...input, nodes };
+}
+
+/** Whether anything of a group that this one is never with is on this node. It rests on nothing that others say. */
+export function hasRivalHere(state: ClusterState, { ties }: Group): boolean {
+  return groupsNamed(state, ties.rivals).some((
+    { phase, volumeSubset: part, leftoverEpoch: left },
+  ) =>
+    left !== null ||
+    part === null && (phase === "starting" || phase === "running" || phase === "stopping")
+  );
+}

@@ -1,0 +1,119 @@
+/**
+ * Ordering constraints (`after`) at a start. A group waits for earlier groups that are starting,
+ * but not for groups that cannot start.
+ */
+import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
+import { wait } from "../../ownership/decision.ts";
+import { resyncsFirst } from "../../ownership/resync_first.ts";
+import type { Decision } from "../../../protocol/decision.ts";
+import { type ClusterState, knownGroup, note } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
+import { gatherFacts, runsAt } from "./facts.ts";
+import { failureMended } from "../failures/failures.ts";
+import { isUnread, occupiedBy, withTies } from "./places.ts";
+import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./group_location.ts";
+import { isForeignInstance } from "../../config/constraints/instances.ts";
+import { attachedVolumes, isPrimaryGroup, primaryGroupName } from "../../config/constraints/shared.ts";
+
+/** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
+export function isUp(state: ClusterState, group: Group): boolean {
+  const node = occupiedBy(state, group);
+  if (node === undefined) return isPrimaryGroup(group.config.name) && isReportedUp(state, group);
+  const peer = state.membership.peers.get(node);
+  if (peer !== undefined && !isAlive(peer)) return isHeardByOthers(state, group, node);
+  return runsAt(state, group) === node && !says(state, node, "leaving", group);
+}
+
+/**
+ * Whether the Primary of a shared volume is running. A node may see too few of the grants to its owner,
+ * so the report of an owner that has a quorum is enough.
+ */
+function isReportedUp(state: ClusterState, primary: Group): boolean {
+  const peer = state.membership.peers.get(runsAt(state, primary) ?? "");
+  return peer !== undefined && isAlive(peer) && !peer.heartbeat?.cutOff &&
+    !says(state, peer.node, "leaving", primary) && !says(state, peer.node, "volumesOnly", primary);
+}
+
+/** Whether a group is somewhere, or some node can take it, or has yet to say whether it can. */
+export function canCome(state: ClusterState, group: Group): boolean {
+  if (isUnread(state, group) || holderOf(state, group) !== null) return true;
+  const input = withTies(state, group, gatherFacts(state, group));
+  return ableNodes(input).length > 0 ||
+    input.record !== null &&
+      resyncsFirst(input, input.record, group.config.candidates).length > 0 ||
+    input.nodes.some(({ node, alive, replicas, rating }) =>
+      alive && group.config.candidates.includes(node) &&
+      (rating.pending !== undefined ||
+        group.volumes.some(({ name }) => replicas[name] === undefined))
+    );
+}
+
+/** The longest that these groups may take to stop and to start, each on every candidate; milliseconds. */
+export function timeFor(groups: readonly Group[]): number {
+  return groups.flatMap(({ config: { resources, candidates }, usedVolumes }) =>
+    resources.map((each) => (startTimeOf(each) + stopTimeOf(each, usedVolumes)) * candidates.length)
+  ).reduce((sum, time) => sum + time, 0);
+}
+
+/** The groups that start before this one does on `node`. Instances on other nodes do not count. */
+function earlierOn(state: ClusterState, { ties }: Group, node = state.self.node): Group[] {
+  return groupsNamed(state, ties.earlier.filter((name) => !isForeignInstance(name, node)));
+}
+
+/** The wait of a group that `node` could take now; null: it is its turn. */
+export function awaitEarlier(state: ClusterState, group: Group, node: string): Decision | null {
+  const { now, timing: { deadtime } } = state;
+  const unserved = attachedVolumes(group.config).find((volume) =>
+    !isUp(state, state.groups.get(primaryGroupName(volume))!)
+  );
+  if (unserved !== undefined) {
+    const text = `The group is waiting for the Primary of shared volume ${unserved} (group ${
+      primaryGroupName(unserved)
+    })`;
+    return wait("awaits-primary", text, { volume: unserved });
+  }
+  // A migrated guest has already started, and would stay paused during the wait.
+  if (group.arrival?.step === "complete") return null;
+  const earlier = earlierOn(state, group, node);
+  const missing = earlier.filter((each) =>
+    !knownGroup(state, each)?.stopped && (!isUp(state, each) || isOldNews(state, each, group))
+  );
+  if (missing.length === 0) return null;
+  const turn = group.turn ??= { since: now, hopeAt: now };
+  if (missing.some((each) => canCome(state, each))) turn.hopeAt = now;
+  // Between two owners it may look for a moment as if no node could.
+  if (now - turn.hopeAt >= deadtime) return null;
+  if (now - turn.since >= 10 * deadtime + timeFor(earlier)) return null;
+  const names = missing.map(({ config }) => config.name).join(", ");
+  return wait("after", `The group is waiting for ${names} to start (ordering constraint "after")`, {
+    after: names,
+  });
+}
+
+/** Whether the node of `earlier` spoke last when it still had `later`: what has ended the one may end the other. */
+function isOldNews(state: ClusterState, earlier: Group, later: Group): boolean {
+  const peer = state.membership.peers.get(holderOf(state, earlier) ?? "");
+  return peer !== undefined && isAlive(peer) &&
+    peer.heartbeat?.asks[later.config.name] !== undefined;
+}
+
+/** Says so if a group starts out of order. */
+export function noteStartWithout(state: ClusterState, group: Group): void {
+  const names = earlierOn(state, group).filter((each) => !isUp(state, each))
+    .map(({ config }) => config.name).join(", ");
+  if (names === "" || group.arrival !== null) return;
+  const { name } = group.config;
+  const text =
+    `Group ${name} is starting on ${state.self.node} without ${names}, which should start ` +
+    'first (ordering constraint "after")';
+  note(state, "warning", "out-of-order", text, { after: names }, { group: name });
+}
+
+/** A group may have failed for the lack of an earlier one: it gets another try when that is back. */
+export function retryWithEarlier(state: ClusterState, group: Group): void {
+  const lacked = group.lacksEarlierGroup;
+  group.lacksEarlierGroup = group.failed !== null &&
+    earlierOn(state, group).some((each) => !isUp(state, each));
+  if (lacked && !group.lacksEarlierGroup) failureMended(state, group.config.name);
+}

@@ -1,0 +1,69 @@
+/**
+ * Stops a group whose volume can no longer serve any request. Volumes have no health check, so the
+ * failure is detected from their reports.
+ */
+import { type ClusterState, note } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
+import type { VolumeConfig } from "../../../config/types.ts";
+import { endByForce } from "./ending.ts";
+import { deferFailure } from "../failures/maintenance.ts";
+
+/**
+ * Ends it by force, as a stop in order would wait for the volume. Whoever has an up-to-date replica takes it then;
+ * this node does, once its disk is open again.
+ */
+export function endWithoutDisk(state: ClusterState, group: Group): void {
+  if (group.isStoppingByForce || state.restart === "parked") return;
+  const volume = group.volumes.find((each) =>
+    (group.volumeSubset?.includes(each.name) ?? true) && isLost(state, each) &&
+    waitsFor(state, group, each)
+  );
+  if (volume === undefined) return;
+  const { name } = group.config;
+  const reason =
+    `volume ${volume.name} has no working disk on ${state.self.node} and cannot use the other ` +
+    "replica";
+  if (state.maintenance) {
+    if (group.deferredFailure === null && group.phase === "running") {
+      deferFailure(state, group, reason);
+    }
+    return;
+  }
+  const known = { epoch: group.epoch, volume: volume.name };
+  note(state, "error", "hand-over", `Stopping group ${name} by force: ${reason}`, known, {
+    group: name,
+  });
+  endByForce(state, group);
+}
+
+/** Whether the resources of the group may be waiting for a lost volume. */
+function waitsFor(state: ClusterState, { phase }: Group, volume: VolumeConfig): boolean {
+  const { role, replicaId } = state.replicas.get(volume.name)!;
+  const hasThread = replicaId !== "";
+  // A thread that ends in the promotion fails the start, which bans the node and keeps the cause.
+  if (phase === "starting") return hasThread;
+  // After the demotion, the group needs no disk to be released.
+  if (phase === "stopping") return role === "Primary" || !hasThread;
+  return phase === "running";
+}
+
+function isLost(state: ClusterState, volume: VolumeConfig): boolean {
+  const report = state.replicas.get(volume.name);
+  if (report?.disk !== "Diskless" || report.throughPeer) return false;
+  // While the peer is away nobody could serve, and what waits may go on through it when it is back.
+  return report.role === "Secondary" || volume.replicas.length === 1 ||
+    volume.replicas.some(({ node }) => isHeardByAny(state, node));
+}
+
+/** Whether a peer is heard, or another node went on hearing it for deadtime after this one last did. */
+function isHeardByAny({ membership: { peers }, timing }: ClusterState, node: string): boolean {
+  const peer = peers.get(node);
+  if (peer === undefined) return false;
+  return isAlive(peer) || [...peers.values()].some((other) => {
+    const heard = isAlive(other) ? other.heartbeat?.heard[node] : undefined;
+    return heard !== undefined && (heard.incarnation > peer.incarnation ||
+      heard.incarnation === peer.incarnation &&
+        heard.seq - peer.highest > timing.deadtime / timing.keepalive);
+  });
+}
