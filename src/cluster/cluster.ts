@@ -31,23 +31,37 @@
  *
  * @module
  */
-import { handleUps } from "./groups/stopping/battery_shutdown.ts";
-import { failedBefore, failureMended } from "./groups/failures/failures.ts";
-import { requestMember } from "./groups/in_sync_set.ts";
-import { updateLease } from "./groups/lease/lease.ts";
-import { groupOutcome, runnerAnswered } from "./groups/drive_group.ts";
-import { handleSearched } from "./groups/failures/search.ts";
-import { beginShutdown } from "./groups/stopping/shutdown_plan.ts";
-import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
-import { receiveFrame, tickMembership } from "./liveness.ts";
-import { handleCommand } from "./operator/commands.ts";
-import { handlePause } from "./pause.ts";
 import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
 import type { Frame, Message, RegisterName } from "../protocol/messages.ts";
 import { createRandom, nextBetween } from "../protocol/random.ts";
 import { SUPPORTED_PROTOCOLS, unfitFor, UnfitProgram } from "../protocol/versions.ts";
-import { createAcceptor, handleAccept, handlePrepare } from "./register/acceptor.ts";
+import { drive } from "./drive.ts";
+import { noteEviction } from "./groups/eviction.ts";
+import {
+  awaitsAdoption,
+  handleCrashLoop,
+  handleSwept,
+  recordLeftovers,
+} from "./groups/failures/adoption.ts";
+import { failedBefore, failureMended } from "./groups/failures/failures.ts";
+import { handleSearched } from "./groups/failures/search.ts";
+import { requestMember } from "./groups/in_sync_set.ts";
+import { updateLease } from "./groups/lease/lease.ts";
+import { handleEnforced } from "./groups/lease/lease_enforcement.ts";
 import { handleMigration } from "./groups/migration/migration_target.ts";
+import { groupOutcome } from "./groups/proposals.ts";
+import { handleAttachment } from "./groups/shared_volumes.ts";
+import { handleUps } from "./groups/stopping/battery_shutdown.ts";
+import { beginShutdown } from "./groups/stopping/shutdown_plan.ts";
+import { runnerAnswered } from "./groups/tenure.ts";
+import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
+import { receiveFrame, tickMembership } from "./liveness.ts";
+import { handleNetwork } from "./network_events.ts";
+import { confirmAnnouncement } from "./operator/announced_promotion.ts";
+import { handleCommand } from "./operator/commands.ts";
+import { handlePause } from "./pause.ts";
+import { createAcceptor, handlePrepare } from "./register/acceptor.ts";
+import { requestWriteBack, scheduleAttempt } from "./register/attempts.ts";
 import { listen } from "./register/listening.ts";
 import { acceptedCluster } from "./register/own_voter.ts";
 import {
@@ -55,39 +69,40 @@ import {
   handleMinted,
   handlePromise,
   handleRefused,
+  takeOutcome,
   tickRegister,
 } from "./register/proposer.ts";
+import { restoreReservations } from "./register/reservations.ts";
 import { readRank } from "./register/retry.ts";
+import { handleHoldKept } from "./register/windows.ts";
+import { including, isNodeUnchanged, planReview, type Scope, scopeOf } from "./scope.ts";
 import {
   type ClusterInit,
   type ClusterState,
   configureGroups,
   forgetSendingTimes,
   groupOfRegister,
+  requestHeartbeat,
+  takeEffects,
+  takeLocalMessage,
 } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
+import { createNetwork } from "./state/network_state.ts";
 import { createFencing, createPair } from "./state/pair_state.ts";
 import { createMembership } from "./state/peer_state.ts";
 import { createPower } from "./state/power_state.ts";
+import { fencesForQuorum } from "./state/quorum_policy.ts";
 import {
   chosenPurpose,
   createRegister,
   type Outcome,
   type Register,
 } from "./state/register_state.ts";
+import { handleVoteTime } from "./vote_time.ts";
+import { handleFile } from "./voters/config_push.ts";
+import { acceptAndFollowEra } from "./voters/era_change.ts";
 import { handleFenced } from "./voters/fencing.ts";
 import { votesOf } from "./voters/seen_votes.ts";
-import { confirmAnnouncement } from "./operator/announced_promotion.ts";
-import { handleEnforced } from "./groups/lease/lease_enforcement.ts";
-import { awaitsAdoption, handleCrashLoop, handleSwept } from "./groups/failures/adoption.ts";
-import { handleHoldKept } from "./register/windows.ts";
-import { handleAttachment } from "./groups/shared_volumes.ts";
-import { noteEviction } from "./groups/eviction.ts";
-import { including, isNodeUnchanged, planReview, type Scope, scopeOf } from "./scope.ts";
-import { drive } from "./drive.ts";
-import { handleVoteTime } from "./vote_time.ts";
-import { createNetwork } from "./state/network_state.ts";
-import { handleNetwork } from "./network_events.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
@@ -108,8 +123,7 @@ export function createCluster(init: ClusterInit): ClusterState {
   const random = createRandom(init.seed);
   const speaks = init.speaks ?? SUPPORTED_PROTOCOLS;
   const acceptor = createAcceptor(init.log, init.voterId, now + Math.max(deadtime, hold), hold > 0);
-  acceptor.reservations =
-    init.files?.reservations.map((reservation) => ({ ...reservation, until: 0 })) ?? [];
+  restoreReservations(acceptor, init.files?.reservations ?? []);
   const accepted = acceptedCluster(acceptor);
   const unfit = unfitFor(accepted, speaks);
   if (unfit !== null) throw new UnfitProgram(`${node}: ${unfit}`);
@@ -195,11 +209,11 @@ function createRegisters(
   const tables = { registers, groups, groupOfVolume: new Map<string, Group>() };
   configureGroups(tables, config);
   // A removed group can return while the peer decides alone, so its record must be shared too.
-  for (const name of config.cluster.quorum === "fencing" ? accepted.keys() : []) {
+  for (const name of fencesForQuorum(config) ? accepted.keys() : []) {
     if (!registers.has(name)) registers.set(name, createRegister(name));
   }
-  for (const [name, group] of groups) group.leftoverEpoch = epochs.get(name) ?? null;
-  registers.get("cluster")!.notBefore = epochs.size > 0 ? now : now + pause;
+  for (const [name, group] of groups) recordLeftovers(group, epochs.get(name) ?? null);
+  scheduleAttempt(registers.get("cluster")!, epochs.size > 0 ? now : now + pause);
   return tables;
 }
 
@@ -234,9 +248,7 @@ export function step(state: ClusterState, now: number, ...events: ClusterEvent[]
   }
   planReview(state, scope);
   forgetSendingTimes(state);
-  const { effects } = state;
-  state.effects = [];
-  return effects;
+  return takeEffects(state);
 }
 
 function handleEvent(state: ClusterState, event: ClusterEvent): void {
@@ -247,7 +259,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleFrame(state, event.link, event.frame);
     case "replica":
       state.replicas.set(event.volume, event.report);
-      state.heartbeatRequested = true;
+      requestHeartbeat(state);
       return;
     case "minted":
       if (!event.unfit) confirmAnnouncement(state, event);
@@ -282,15 +294,13 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
       return handleVoteTime(state, event.took);
     case "unfit":
       state.unfit = event.reason;
-      state.heartbeatRequested = true;
+      requestHeartbeat(state);
       return;
     case "unready":
       state.unready = event.groups;
       return;
     case "file":
-      state.file = event.found;
-      state.heartbeatRequested = true;
-      return;
+      return handleFile(state, event.found);
     case "holdKept":
       return handleHoldKept(state, event.durable);
     case "swept":
@@ -323,7 +333,7 @@ function handleMessage(state: ClusterState, from: string, message: Message): voi
     case "PREPARE":
       return handlePrepare(state, from, message);
     case "ACCEPT":
-      return handleAccept(state, from, message);
+      return acceptAndFollowEra(state, from, message);
     case "PROMISE":
       return handlePromise(state, from, message);
     case "ACCEPTED":
@@ -341,14 +351,14 @@ function handleMessage(state: ClusterState, from: string, message: Message): voi
  */
 function settle(state: ClusterState, scope: Scope): Scope {
   for (let round = 0; round < MAX_ROUNDS; round++) {
-    for (let next = state.inbox.shift(); next; next = state.inbox.shift()) {
+    for (let next = takeLocalMessage(state); next; next = takeLocalMessage(state)) {
       if ("register" in next) scope = including(state, scope, next.register);
       handleMessage(state, state.self.node, next);
     }
     if (scope !== null && !isNodeUnchanged(state)) scope = null;
     const registers = scope?.values().map(({ register }) => state.registers.get(register)!);
     for (const register of registers ?? state.registers.values()) tickRegister(state, register);
-    for (let next = state.outcomes.shift(); next; next = state.outcomes.shift()) {
+    for (let next = takeOutcome(state); next; next = takeOutcome(state)) {
       scope = including(state, scope, next.register);
       handleOutcome(state, next);
     }
@@ -375,18 +385,19 @@ function fillVoters(state: ClusterState): void {
   for (const { register } of state.groups.values()) {
     const each = state.registers.get(register)!;
     if (each.known?.record === null) continue;
-    each.forceWriteBack = true;
-    each.wantRead = true;
+    requestWriteBack(each);
   }
 }
 
 /** When the voters become known everybody wants to read every group: likely owners go first. */
 function spreadFirstReads(state: ClusterState): void {
-  for (const { register, leftoverEpoch: left } of state.groups.values()) {
+  for (const { register, leftoverEpoch } of state.groups.values()) {
     const each = state.registers.get(register)!;
-    if (each.known !== null || each.failures > 0 || each.attempt || left !== null) continue;
+    if (each.known !== null || each.failures > 0 || each.attempt || leftoverEpoch !== null) {
+      continue;
+    }
     const rank = readRank(state, each);
     const pause = state.timing.keepalive / 4;
-    each.notBefore = state.now + rank * pause + nextBetween(state.random, 0, pause / 2);
+    scheduleAttempt(each, state.now + rank * pause + nextBetween(state.random, 0, pause / 2));
   }
 }

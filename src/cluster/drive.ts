@@ -1,24 +1,29 @@
 /** The order in which the core applies its rules after an event. */
-import { drivePower } from "./groups/stopping/battery_shutdown.ts";
-import { driveEnforcement } from "./groups/lease/lease_enforcement.ts";
+import { driveInterfaces } from "./groups/conditions/interface_faults.ts";
+import { driveMissedPush } from "./groups/conditions/missed_push.ts";
 import { driveGroup } from "./groups/drive_group.ts";
 import { followMaintenance } from "./groups/failures/maintenance.ts";
-import { driveMissedPush } from "./groups/conditions/missed_push.ts";
 import { driveSearch } from "./groups/failures/search.ts";
+import { driveEnforcement } from "./groups/lease/lease_enforcement.ts";
+import { driveSharedVolumes } from "./groups/shared_volumes.ts";
 import { driveLeaving } from "./groups/stop_order.ts";
+import { drivePower } from "./groups/stopping/battery_shutdown.ts";
 import { driveCommands } from "./operator/commands.ts";
 import { hasQuorum } from "./register/quorum.ts";
+import { forgetHold } from "./register/windows.ts";
+import type { Scope } from "./scope.ts";
 import { driveShutdown } from "./shutdown.ts";
-import { type ClusterState, isRetired } from "./state/cluster_state.ts";
+import {
+  type ClusterState,
+  enterPhase,
+  isRetired,
+  requestHeartbeat,
+} from "./state/cluster_state.ts";
 import { followPush } from "./voters/config_push.ts";
 import { driveFencing } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
 import { askNowAndThen } from "./voters/seen_votes.ts";
 import { driveRead, driveVoters } from "./voters/voters.ts";
-import { forgetHold } from "./register/windows.ts";
-import { driveSharedVolumes } from "./groups/shared_volumes.ts";
-import type { Scope } from "./scope.ts";
-import { driveInterfaces } from "./groups/conditions/interface_faults.ts";
 
 /** Applies the rules of the groups in the scope and, in a full step, those of the whole node. */
 export function drive(state: ClusterState, scope: Scope): void {
@@ -48,11 +53,10 @@ function driveNode(state: ClusterState): void {
   drivePower(state);
   driveInterfaces(state);
   const have = hasQuorum(state);
-  if (have !== (state.quorumSince !== null)) state.heartbeatRequested = true;
+  if (have !== (state.quorumSince !== null)) requestHeartbeat(state);
   state.quorumSince = have ? state.quorumSince ?? state.now : null;
   if (state.phase === "starting" && have) {
-    state.phase = "running";
-    state.heartbeatRequested = true;
+    enterPhase(state, "running");
   }
   if (state.registers.size === state.groups.size + 1) return;
   for (const [name, register] of state.registers) {

@@ -1,31 +1,34 @@
 /**
  * Builds the heartbeat that this node sends every `keepalive`, and processes those of its peers.
  */
+import type { Ballot, Heartbeat, NodeIncarnation, RegisterName } from "../protocol/messages.ts";
+import { nextBetween } from "../protocol/random.ts";
 import { batchTime } from "./event_queue.ts";
+import { hearNetwork, statedNetwork } from "./groups/conditions/interface_faults.ts";
+import { statedPush } from "./groups/conditions/missed_push.ts";
+import { powerOf } from "./groups/conditions/power_risk.ts";
+import { statedSearches } from "./groups/failures/search.ts";
+import { seeMembers } from "./groups/in_sync_set.ts";
+import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease/lease.ts";
+import { statedEnforcement } from "./groups/lease/lease_enforcement.ts";
+import { hearLaterEpochs } from "./groups/lease/superseded.ts";
+import { statedMigrations } from "./groups/migration/migration_hints.ts";
 import {
   ownReplicas,
   REASON_MOST,
   statedFailures,
   statedUnready,
 } from "./groups/placement/facts.ts";
-import { seeMembers } from "./groups/in_sync_set.ts";
-import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease/lease.ts";
-import { statedEnforcement } from "./groups/lease/lease_enforcement.ts";
-import { powerOf } from "./groups/conditions/power_risk.ts";
-import { statedSearches } from "./groups/failures/search.ts";
-import { hearShutdown } from "./groups/stopping/shutdown_plan.ts";
-import { hearLaterEpochs } from "./groups/lease/superseded.ts";
-import { statedPush } from "./groups/conditions/missed_push.ts";
-import { statedVolumeUses } from "./groups/record/volume_uses.ts";
 import { statedGroups } from "./groups/placement/group_location.ts";
-import type { Ballot, Heartbeat, NodeIncarnation, RegisterName } from "../protocol/messages.ts";
-import { statedMigrations } from "./groups/migration/migration_hints.ts";
-import { nextBetween } from "../protocol/random.ts";
+import { statedVolumeUses } from "./groups/record/volume_uses.ts";
+import { hearShutdown } from "./groups/stopping/shutdown_plan.ts";
 import { grantAsked, statedGrants } from "./register/acceptor.ts";
+import { scheduleAttempt } from "./register/attempts.ts";
 import { statedClaims } from "./register/claims.ts";
-import { statedReservations } from "./register/reservations.ts";
 import { ownEra } from "./register/era.ts";
+import { recordReportedVersion } from "./register/known.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
+import { statedReservations } from "./register/reservations.ts";
 import { readRank } from "./register/retry.ts";
 import { noteParted } from "./register/reunion.ts";
 import {
@@ -34,20 +37,20 @@ import {
   groupOfRegister,
   isRetired,
   note,
+  recordHeartbeat,
 } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 import type { Register } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
-import { hearNetwork, statedNetwork } from "./groups/conditions/interface_faults.ts";
 
 /** Milliseconds between two heartbeats that ask for a hold: the restart begins with a fresh one. */
 const HOLD_SPACING = 50;
 
 /** Milliseconds from the last heartbeat to the next. News do not wait, but what changes at once is told in one. */
 export function heartbeatSpacing(state: ClusterState): number {
-  const { timing: { keepalive }, heartbeatRequested: urgent, restart } = state;
+  const { timing: { keepalive }, heartbeatRequested, restart } = state;
   // A heartbeat lists every group, so one for each piece of news would overload a large cluster.
-  const spacing = urgent ? Math.max(keepalive / 40, 8 * batchTime(state)) : keepalive;
+  const spacing = heartbeatRequested ? Math.max(keepalive / 40, 8 * batchTime(state)) : keepalive;
   return restart === null ? spacing : Math.min(spacing, HOLD_SPACING);
 }
 
@@ -101,8 +104,7 @@ export function sendHeartbeat(state: ClusterState): void {
   };
   const seq = broadcast(state, heartbeat);
   voteForOwn(state, asks, seq);
-  state.lastHeartbeat = state.now;
-  state.heartbeatRequested = false;
+  recordHeartbeat(state);
 }
 
 function heardFrames(state: ClusterState): Heartbeat["heard"] {
@@ -174,15 +176,10 @@ function noteUnfit(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void 
 function hearVersion(state: ClusterState, name: RegisterName, version: number): void {
   const register = state.registers.get(name);
   if (!register) return;
-  const { reported } = state.pair;
-  const known = register.known?.record?.version ?? 0;
-  if (version > known && version > (reported.get(name) ?? 0)) reported.set(name, version);
-  if (version <= register.heardVersion) return;
-  register.heardVersion = version;
-  if (version <= known) return;
+  if (!recordReportedVersion(state, register, version)) return;
   // The rival for which a failed operation has been waiting has now finished.
   const earliest = register.failures > 0 ? state.now : register.notBefore;
-  register.notBefore = Math.max(earliest, state.now + readDelay(state, register));
+  scheduleAttempt(register, Math.max(earliest, state.now + readDelay(state, register)));
 }
 
 /**

@@ -7,10 +7,9 @@
  * number is processed once. A process counts only after one of its frames has echoed this agent's
  * incarnation, so frames recorded before this agent started cannot make a peer appear alive.
  */
-import { formatSeconds } from "../base/format.ts";
-import { heardBeside, isSecondMachine, sayOtherSelf } from "./other_self.ts";
 import type { Frame, Heartbeat } from "../protocol/messages.ts";
-import { type ClusterState, note } from "./state/cluster_state.ts";
+import { forgetSecondMachine, heardBeside, isSecondMachine, sayOtherSelf } from "./other_self.ts";
+import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
 import {
   createLinks,
   createPeer,
@@ -19,6 +18,7 @@ import {
   type Peer,
   WINDOW,
 } from "./state/peer_state.ts";
+import { formatSeconds } from "../base/format.ts";
 
 /** Silences are counted in steps of a quarter of a keepalive; so many steps, the last without end. */
 const SILENCE_STEPS = 40;
@@ -168,7 +168,7 @@ function beginRun(
   }
   peer.formerHeard = peer.heartbeat !== null ? peer.lastHeard : peer.formerHeard;
   peer.incarnation = incarnation;
-  peer.second = null;
+  forgetSecondMachine(peer);
   peer.otherDeadtime = false;
   peer.highest = 0;
   peer.seen.fill(0);
@@ -176,7 +176,7 @@ function beginRun(
   peer.heartbeatSeq = 0;
   for (const link of peer.links) link.lastSeq = 0;
   // It must hear its own number from us before it counts.
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
 }
 
 /** The peer's present run is over for certain: no frame of it counts any more. */
@@ -260,7 +260,7 @@ function changeLiveness(state: ClusterState, peer: Peer, liveness: Liveness): vo
   }
   if (!isAlive(peer)) peer.aliveSince = state.now;
   peer.liveness = liveness;
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
 }
 
 function tickLinks(state: ClusterState, peer: Peer): void {
@@ -286,4 +286,10 @@ export function forgivePause(state: ClusterState): void {
     peer.lastHeard = peer.answeredAt = state.now;
     for (const link of peer.links) if (link.up) link.lastHeard = state.now;
   }
+}
+
+/** A renamed node reports the replicas that it had under its old name, and they are not copies. */
+export function forgetReplicas(state: ClusterState, oldName: string): void {
+  const peer = state.membership.peers.get(oldName);
+  if (peer?.heartbeat) peer.heartbeat = { ...peer.heartbeat, replicas: {} };
 }

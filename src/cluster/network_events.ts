@@ -1,6 +1,6 @@
 /** Stores what the agent has measured about this node's networks. */
 import type { ClusterEvent } from "../protocol/events.ts";
-import type { ClusterState } from "./state/cluster_state.ts";
+import { type ClusterState, requestHeartbeat } from "./state/cluster_state.ts";
 
 type NetworkEvent = Extract<
   ClusterEvent,
@@ -12,7 +12,7 @@ export function handleNetwork(state: ClusterState, event: NetworkEvent): void {
   switch (event.type) {
     case "reach":
       state.reach = event.targets;
-      state.heartbeatRequested = true;
+      requestHeartbeat(state);
       return;
     case "interfaces":
       state.network.interfaces = event.interfaces;

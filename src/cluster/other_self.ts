@@ -76,3 +76,8 @@ export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Hea
     "directory, and start the agent";
   note(state, "error", "later-run", text, known, { node });
 }
+
+/** Forgets a rejected agent process, because a newer process of the peer has been accepted. */
+export function forgetSecondMachine(peer: Peer): void {
+  peer.second = null;
+}

@@ -4,10 +4,14 @@
  * that time are still queued in the sockets.
  */
 import { isSole } from "./groups/lease/lease.ts";
+import { setAwaitingRead } from "./groups/lease/suspension.ts";
 import { forgivePause } from "./liveness.ts";
+import { requestRead } from "./register/attempts.ts";
 import { abandonAttempt } from "./register/proposer.ts";
-import { type ClusterState, note } from "./state/cluster_state.ts";
+import { refuseTakesFor } from "./register/windows.ts";
+import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
 import { isServing } from "./state/group_state.ts";
+import { decidesApart } from "./state/quorum_policy.ts";
 
 /**
  * Assumes the worst: every leased group is frozen until a quorum read, running operations are given up,
@@ -22,15 +26,15 @@ export function handlePause(state: ClusterState, gap: number): void {
     `The agent on ${state.self.node} was paused for ${Math.round(gap)} ms, which is longer ` +
     "than its lease. It serves nothing until it has contacted the other nodes";
   note(state, "warning", "own-pause", text, known, { node: state.self.node });
-  state.acceptor.restartedUntil = Math.max(state.acceptor.restartedUntil, state.now + deadtime);
+  refuseTakesFor(state, deadtime);
   forgivePause(state);
   for (const register of state.registers.values()) {
     abandonAttempt(state, register);
-    register.wantRead = true;
+    requestRead(register);
   }
   for (const group of state.groups.values()) {
-    const mayDouble = state.config.cluster.quorum === "survivor";
-    if (isServing(group) && (mayDouble || !isSole(state, group))) group.awaitingRead = true;
+    const mayDouble = decidesApart(state.config);
+    if (isServing(group) && (mayDouble || !isSole(state, group))) setAwaitingRead(group, true);
   }
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
 }

@@ -2,18 +2,24 @@
  * The end of a planned shutdown: the agent exits when its groups are released and no other node needs
  * it, or after a time limit. `groups/stopping/shutdown_plan.ts` begins the shutdown.
  */
-import { formatSeconds } from "../base/format.ts";
-import { batteryEnding } from "./groups/stopping/battery_shutdown.ts";
+import type { Heartbeat } from "../protocol/messages.ts";
 import { isUnleased } from "./groups/lease/lease_enforcement.ts";
-import { awaitsFollowers, awaitsTurn, staysForSurvivor } from "./groups/stopping/shutdown_plan.ts";
+import { batteryEnding } from "./groups/stopping/battery_shutdown.ts";
+import {
+  awaitsFollowers,
+  awaitsTurn,
+  finishPlan,
+  staysForSurvivor,
+} from "./groups/stopping/shutdown_plan.ts";
 import { totalStopTime } from "./groups/stopping/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
-import type { Heartbeat } from "../protocol/messages.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
+import { needsMajority } from "./state/quorum_policy.ts";
 import { handOver } from "./voters/solo.ts";
+import { formatSeconds } from "../base/format.ts";
 
 /** Ends the agent when everything is released, or when waiting for that has no more use. */
 export function driveShutdown(state: ClusterState): void {
@@ -23,8 +29,8 @@ export function driveShutdown(state: ClusterState): void {
   if (now < state.acceptor.hold.until) return;
   if (awaitsFollowers(state)) return;
   const groups = [...state.groups.values()];
-  const busy = groups.filter(({ phase, leftoverEpoch: left, arrival }) =>
-    phase !== "idle" || left !== null || arrival !== null
+  const busy = groups.filter(({ phase, leftoverEpoch, migration: { arrival } }) =>
+    phase !== "idle" || leftoverEpoch !== null || arrival !== null
   );
   // The peer takes the vote that is handed over as proof that no resource runs on this node.
   const hasLeftovers = isUnleased(state);
@@ -66,9 +72,7 @@ export function driveShutdown(state: ClusterState): void {
 function concludePlan(state: ClusterState): void {
   const { shutdown } = state;
   if (!shutdown?.plan || shutdown.plan.done) return;
-  const ending = shutdown.plan.action === "battery" && { ending: batteryEnding(state) };
-  shutdown.plan = { ...shutdown.plan, done: true, ...ending };
-  state.heartbeatRequested = true;
+  finishPlan(state, shutdown.plan.action === "battery" ? batteryEnding(state) : null);
 }
 
 /** The longest that a stop of all groups may take, milliseconds. */
@@ -115,7 +119,7 @@ function staysFor(state: ClusterState, group: Group): number {
   const voters = knownCluster(state)?.voters ?? [];
   const owner = ownerOf(state, group);
   const isAsked = owner?.phase === "running" && owner.asks[group.config.name] !== undefined;
-  if (!isAsked || record === null || config.cluster.quorum !== "majority") return 0;
+  if (!isAsked || record === null || !needsMajority(config)) return 0;
   if (group.volumes.some(({ name }) => state.replicas.has(name))) return 0;
   if (!voters.some(({ node }) => node === self.node)) return 0;
   const remaining = voters.filter(({ node }) => {

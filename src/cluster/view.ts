@@ -1,17 +1,4 @@
 /** The state of the core as plain data, for `status`, the status page and tests. */
-import {
-  gatherFacts,
-  gatherStanding,
-  isComingUp,
-  ownReplicas,
-  statedUnready,
-} from "./groups/placement/facts.ts";
-import { ownerLostSince } from "./groups/lease/lease.ts";
-import { isUnread, withTies } from "./groups/placement/places.ts";
-import { says } from "./groups/placement/group_location.ts";
-import { silenceStep } from "./liveness.ts";
-import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
-import { decideByStanding } from "./ownership/decide.ts";
 import type { Decision } from "../protocol/decision.ts";
 import type {
   AgentPhase,
@@ -23,7 +10,21 @@ import type {
   ProtocolRange,
   ReplicaHealth,
 } from "../protocol/messages.ts";
+import { failureText } from "../protocol/wording.ts";
+import { ownerLostSince } from "./groups/lease/owner_loss.ts";
 import { departureOf, describeDeparture } from "./groups/migration/migration_hints.ts";
+import {
+  gatherFacts,
+  gatherStanding,
+  isComingUp,
+  ownReplicas,
+  statedUnready,
+} from "./groups/placement/facts.ts";
+import { says } from "./groups/placement/group_location.ts";
+import { isUnread, withTies } from "./groups/placement/places.ts";
+import { silenceStep } from "./liveness.ts";
+import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
+import { decideByStanding } from "./ownership/decide.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
 import {
@@ -40,8 +41,8 @@ import {
 } from "./state/cluster_state.ts";
 import { type Group, isLeaving, isServing } from "./state/group_state.ts";
 import { type FrameCounters, isAlive } from "./state/peer_state.ts";
+import { needsMajority } from "./state/quorum_policy.ts";
 import { leavingNodes, pushUnderWay, votersToPush } from "./voters/config_push.ts";
-import { failureText } from "../protocol/wording.ts";
 
 /** How regularly a node is heard: how often its silences lasted so many steps. Milliseconds. */
 export interface SilenceView {
@@ -211,7 +212,7 @@ export function view(state: ClusterState, now: number): ClusterView {
 
 function pairView(state: ClusterState): Pick<ClusterView["quorum"], "solo" | "joint" | "fence"> {
   const fence = fenceView(state);
-  if (state.config.cluster.quorum === "majority") return fence === null ? {} : { fence };
+  if (needsMajority(state.config)) return fence === null ? {} : { fence };
   const solo = knownCluster(state)?.solo;
   return {
     joint: state.pair.joint,
@@ -304,7 +305,7 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
     owner: group.servesAsSoleReplica ? state.self.node : record?.owner?.node ?? null,
     state: groupStateOf(state, group, record, now),
     epoch: record?.epoch ?? group.epoch,
-    leaseUntil: group.leaseUntil,
+    leaseUntil: group.lease.until,
     movedTo: record?.wanted ?? null,
     why: decisionNow(state, group, now),
     failed: Object.fromEntries(
@@ -318,13 +319,13 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
 }
 
 /** Whether it serves nothing now: after a pause of the process nobody may have noticed yet. */
-function isFrozen({ frozenSince, leaseUntil }: Group, now: number): boolean {
+function isFrozen({ lease: { frozenSince, until: leaseUntil } }: Group, now: number): boolean {
   return frozenSince !== null || leaseUntil <= now;
 }
 
 /** The newest decision, unless what is known since says more about why the group does not run. */
 function decisionNow(state: ClusterState, group: Group, now: number): Decision {
-  const { decision } = group;
+  const { decision } = group.placement;
   if (isServing(group) && isFrozen(group, now) && decision.why.rule === "serving") {
     const text = `The group is suspended on ${state.self.node}, because its lease has expired`;
     return { ...decision, why: { rule: "frozen", text, known: decision.why.known } };
@@ -339,7 +340,7 @@ function decisionNow(state: ClusterState, group: Group, now: number): Decision {
   }
   return decideByStanding({
     ...gatherStanding(state, group),
-    sole: group.leaseUntil === Infinity,
+    sole: group.lease.until === Infinity,
   })!;
 }
 
@@ -370,7 +371,7 @@ function groupStateOf(
       }
       if (owned) return isComingUp(state, group, record) ? "starting" : "running";
       if (mayServeUnheard(state, group, record)) return "unknown";
-      return group.failed || hasFailedEverywhere(state, group) ? "failed" : "stopped";
+      return group.failures.ban || hasFailedEverywhere(state, group) ? "failed" : "stopped";
     }
   }
 }

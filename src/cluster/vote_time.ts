@@ -1,11 +1,11 @@
 /** Tracks how long the local voter takes to make a vote durable. */
-import { type ClusterState, note } from "./state/cluster_state.ts";
+import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
 
 /** After a vote that took long, the others have waited for news. */
 export function handleVoteTime(state: ClusterState, took: number): void {
   const { self: { node }, timing: { keepalive, warntime }, config: { paths } } = state;
   state.voteTime = Math.max(took, 0.8 * state.voteTime);
-  if (took >= keepalive / 4) state.heartbeatRequested = true;
+  if (took >= keepalive / 4) requestHeartbeat(state);
   if (took < warntime / 2) return;
   const ms = Math.round(took);
   const text =

@@ -2,12 +2,12 @@
  * Computes the core's next deadline. An early tick does nothing and a late tick only causes a
  * delay, so this file lists only the few deadlines that cannot wait for the next regular tick.
  */
-import { ownerLostAt } from "./groups/lease/lease.ts";
+import type { RegisterName } from "../protocol/messages.ts";
+import { ownerLostAt } from "./groups/lease/owner_loss.ts";
 import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
-import type { RegisterName } from "../protocol/messages.ts";
-import { refusalEnds } from "./register/windows.ts";
 import { hasListened, silenceEnds } from "./register/listening.ts";
+import { refusalEnds } from "./register/windows.ts";
 import { type ClusterState, knownGroup } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
@@ -76,7 +76,7 @@ function isAtRest(state: ClusterState): boolean {
     if (liveness !== "alive") return false;
   }
   for (const { attempt } of state.registers.values()) if (attempt !== null) return false;
-  for (const { phase, decision, frozenSince } of state.groups.values()) {
+  for (const { phase, placement: { decision }, lease: { frozenSince } } of state.groups.values()) {
     const isSteady = phase === "idle" || phase === "running" && frozenSince === null;
     if (!isSteady || decision.action !== "none") return false;
   }
@@ -85,7 +85,7 @@ function isAtRest(state: ClusterState): boolean {
 
 function groupDue(state: ClusterState, group: Group, due: (time: number) => void): void {
   const { keepalive } = state.timing;
-  if (group.leaseUntil !== 0 && group.frozenSince === null) due(group.leaseUntil);
+  if (group.lease.until !== 0 && group.lease.frozenSince === null) due(group.lease.until);
   const record = knownGroup(state, group);
   if (record === null || group.phase !== "idle") return;
   if (record.owner !== null && record.owner.node !== state.self.node) {
@@ -95,8 +95,8 @@ function groupDue(state: ClusterState, group: Group, due: (time: number) => void
     );
   }
   if (state.quorumSince !== null) due(state.quorumSince + 2 * keepalive);
-  if (group.waiting === null) return;
+  if (group.placement.waiting === null) return;
   for (let rank = 1; rank < group.config.candidates.length; rank++) {
-    due(group.waiting.since + rank * 2 * keepalive);
+    due(group.placement.waiting.since + rank * 2 * keepalive);
   }
 }

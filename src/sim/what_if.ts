@@ -263,7 +263,7 @@ function endState(world: World): Omit<EndState, "outages" | "violation"> {
     if (owner !== null) return { name, state: `running on ${owner.name}` };
     const why = machines.flatMap(({ agent, name: node }) => {
       const group = agent?.state.groups.get(name);
-      return group === undefined ? [] : [`${node}: ${group.decision.why.text}`];
+      return group === undefined ? [] : [`${node}: ${group.placement.decision.why.text}`];
     });
     return { name, state: ["not running", ...why].join("; ") };
   });

@@ -4,6 +4,7 @@ import { DEADTIME, KEEPALIVE, makeConfig } from "../cluster/configs.ts";
 import { type ClusterPorts, ClusterShell } from "../../src/agent/cluster_shell.ts";
 import { createCluster } from "../../src/cluster/cluster.ts";
 import type { Frame, Heartbeat, Message, VoterLogRecord } from "../../src/protocol/messages.ts";
+import { markRunning } from "../cluster/running_group.ts";
 
 const VOTERS = ["a", "b", "w"].map((node) => ({ node, voterId: `voter-${node}` }));
 const CLUSTER = {
@@ -103,7 +104,7 @@ class Witness {
 
   /** Marks a group as running on this node. */
   own(group: string): void {
-    this.#shell.state.groups.get(group)!.phase = "running";
+    markRunning(this.#shell.state.groups.get(group)!);
   }
 
   /** Completes the pending write to the disk. */

@@ -5,6 +5,7 @@ import { EffectQueue } from "../../src/cluster/effect_queue.ts";
 import type { ClusterEffect } from "../../src/protocol/events.ts";
 import type { GroupRecord, Heartbeat, VoterLogRecord } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
+import { markRunning } from "./running_group.ts";
 
 const vote = (n = 1, group = "web", kind = "accept") => ({
   type: "persist",
@@ -111,7 +112,7 @@ Deno.test("a hung vote times out only on a node that owns a group", () => {
   take(vote());
   clock.now = 10 * DEADTIME + 10_000;
   assert.equal(queue.isTooLate, false);
-  state.groups.get("web")!.phase = "running";
+  markRunning(state.groups.get("web")!);
   assert.equal(queue.isTooLate, true);
 });
 

@@ -254,7 +254,7 @@ Deno.test("a cleanup ends bans and searches although a new era has reset its cou
   let hasSearched = false;
   world.watch = () => void (hasSearched ||= group.search !== null);
   world.until("b searches", () => hasSearched, DEADTIME);
-  assert.equal(group.failed, null);
+  assert.equal(group.failures.ban, null);
 });
 
 for (const [stopped, promoted] of [["app", "web"], ["web", "web"], ["web", "app"]] as const) {

@@ -41,8 +41,8 @@ export function settle(world: World, guest: Guest, when = ""): string {
   const isSettled = () =>
     guest.runsOn.length === 1 && world.owner() === guest.runsOn[0] &&
     [...world.nodes.values()].every(({ name, state }) =>
-      state === null || state.groups.get("web")!.arrival === null &&
-        state.groups.get("web")!.decision.why.rule !== "migrating" &&
+      state === null || state.groups.get("web")!.migration.arrival === null &&
+        state.groups.get("web")!.placement.decision.why.rule !== "migrating" &&
         (name === world.owner() || !guest.copies.includes(name))
     );
   world.until(`the guest runs on one node ${when}`, isSettled, 40 * DEADTIME);

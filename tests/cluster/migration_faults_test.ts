@@ -63,7 +63,7 @@ function stepsOf({ world, guest }: ReturnType<typeof withGuest>): number[] {
   world.watch = () => {
     const groups = ["a", "b"].map((node) => world.node(node).state!.groups.get("web")!);
     const steps = groups.map((
-      { phase, departure, arrival },
+      { phase, migration: { departure, arrival } },
     ) => [phase, departure?.step, arrival?.step]);
     const progress = [steps, guest.copies, guest.runsOn].join(";");
     if (progress !== seen) times.add(world.now - began + 1e-6);

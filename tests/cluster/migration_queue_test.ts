@@ -11,7 +11,9 @@ function withGuests(count: number, shape: Shape = {}) {
   const guests = [...world.node("a").world.guests.values()];
   world.watch = () => {
     const all = [...world.node("a").state!.groups.values()];
-    assert.ok(all.filter(({ departure }) => departure?.step === "sending").length <= 1);
+    assert.ok(
+      all.filter(({ migration: { departure } }) => departure?.step === "sending").length <= 1,
+    );
   };
   /** For each guest, its node and the number of its boots. */
   const places = () => guests.map(({ runsOn, boots }) => `${runsOn}${boots}`);

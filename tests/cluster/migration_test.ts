@@ -10,7 +10,11 @@ import type { World } from "./world.ts";
 const groupOn = (world: World, node: string) => world.node(node).state!.groups.get("web")!;
 
 function untilSending(world: World): void {
-  world.until("a sends", () => groupOn(world, "a").departure?.step === "sending", DEADTIME);
+  world.until(
+    "a sends",
+    () => groupOn(world, "a").migration.departure?.step === "sending",
+    DEADTIME,
+  );
 }
 
 for (const mode of ["majority", "fencing"] as const) {
@@ -129,7 +133,7 @@ Deno.test("a complete copy is not resumed after the guest has run in another epo
   const { world, guest } = withGuest();
   submit(world, "w", MOVE);
   world.watch = () => {
-    if (groupOn(world, "b").arrival?.step === "complete") world.cut("b", ["a", "w"]);
+    if (groupOn(world, "b").migration.arrival?.step === "complete") world.cut("b", ["a", "w"]);
   };
   world.until("a has booted the guest again", () => guest.boots === 2, 10 * DEADTIME);
   world.watch = null;
@@ -141,7 +145,11 @@ Deno.test("a complete copy is not resumed after the guest has run in another epo
 Deno.test("the guest survives a crash of the source after the target has learned of its arrival", () => {
   const { world, guest } = withGuest();
   submit(world, "w", MOVE);
-  world.until("b knows", () => groupOn(world, "b").arrival?.step === "complete", DEADTIME);
+  world.until(
+    "b knows",
+    () => groupOn(world, "b").migration.arrival?.step === "complete",
+    DEADTIME,
+  );
   world.node("a").kill(true);
   assert.deepEqual([settle(world, guest), guest.boots], ["b", 1]);
 });

@@ -72,7 +72,7 @@ for (const quorum of ["majority", "fencing", "survivor"] as const) {
 
 Deno.test("a stream of events for one group does not delay the end of other groups' leases", () => {
   const state = runningWorld().node("a").state!;
-  const { leaseUntil } = state.groups.get("g9")!;
+  const { until: leaseUntil } = state.groups.get("g9")!.lease;
   const suspends = (now: number) =>
     step(state, now, { type: "mended", group: "g7" })
       .some((effect) => effect.type === "suspend" && effect.group === "g9");

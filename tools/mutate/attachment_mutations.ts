@@ -122,7 +122,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "unheard-primary-is-ignored",
     SCENARIOS,
     CORE,
-    "...primary.seenGrants.values()",
+    "...primary.lease.seenGrants.values()",
     "",
   ],
 ];

@@ -102,7 +102,7 @@ const ROWS: readonly Row[] = [
   [
     "a-take-grants-among-other-files",
     HISTORIES,
-    "src/cluster/groups/drive_group.ts",
+    "src/cluster/groups/proposals.ts",
     "  if (filesDiffer(state)) return;\n",
     "",
   ],
@@ -147,7 +147,7 @@ export const LASTING_FAULT_MUTATIONS: readonly Mutation[] = [
     seeds: 800,
     theme: "push",
     patches: [{
-      file: "src/cluster/groups/drive_group.ts",
+      file: "src/cluster/groups/tenure.ts",
       before: "record: told }",
       after: "record }",
     }],

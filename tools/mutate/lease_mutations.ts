@@ -48,7 +48,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
       before: "  return takes.node === state.self.node ? 0 : refusalLasts(state, group, takes);",
       after: "  return takes.node !== undefined ? 0 : refusalLasts(state, group, takes);",
     }, {
-      file: LEASE,
+      file: "src/cluster/groups/lease/owner_loss.ts",
       before: `  if (peer.liveness === "dead") return peer.lastHeard + deadtime;`,
       after: `  if (peer.liveness !== "alive") return peer.lastHeard;`,
     }],
@@ -107,12 +107,8 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     seeds: 50,
     patches: [{
       file: "src/cluster/groups/stopping/ending.ts",
-      before: `  group.phase = "stopping";
-  group.isStoppingByForce = false;
-  state.heartbeatRequested`,
-      after: `  group.phase = "releasing";
-  group.isStoppingByForce = false;
-  state.heartbeatRequested`,
+      before: 'transition(group, { type: "stop" });',
+      after: 'transition(group, { type: "stop" }); transition(group, { type: "release" });',
     }],
   },
   {
@@ -187,7 +183,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
       after: `  const heard = heartbeat.heard[state.self.node];
   for (const group of state.groups.values()) {
     const sent = heard?.incarnation === state.self.incarnation ? sendingTime(state, heard.seq) : null;
-    if (group.frozenSince === null || !isServing(group) || sent === null) continue;
+    if (group.lease.frozenSince === null || !isServing(group) || sent === null) continue;
     addVote(state, group, peer.node, sent, heartbeat.votersVersion ?? 0);
   }
   for (const [name, given] of Object.entries(heartbeat.grants)) {

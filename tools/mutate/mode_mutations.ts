@@ -42,9 +42,9 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ALONE,
       before:
-        `  if (quorum === "fencing") return record.solo === state.self.node && hasListened(state);`,
+        `  if (fencesForQuorum(state.config)) return record.solo === state.self.node && hasListened(state);`,
       after:
-        `  if (quorum === "fencing") return record.solo === state.self.node && hasListened(state) || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
+        `  if (fencesForQuorum(state.config)) return record.solo === state.self.node && hasListened(state) || !isAlive(peer) && state.now - state.startedAt >= timing.initdead;`,
     }],
   },
   {
@@ -65,7 +65,7 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     mode: "survivor",
     patches: [{
       file: "src/cluster/groups/record/record_changes.ts",
-      before: `  if (!decidesApart(state)) return after + 1;`,
+      before: `  if (!decidesApart(state.config)) return after + 1;`,
       after: `  if (after >= 0) return after + 1;`,
     }],
   },

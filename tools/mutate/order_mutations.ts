@@ -39,9 +39,9 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
       faults: [{ at: 20_000, fault: "command", command: { type: "stop", group: "web" } }],
     },
     patches: [{
-      file: "src/cluster/groups/drive_group.ts",
-      before: "    group.volumeSubset = group.volumes.map(({ name }) => name);\n",
-      after: "",
+      file: "src/cluster/groups/tenure.ts",
+      before: "volumes: group.volumes.map(({ name }) => name)",
+      after: "volumes: null",
     }],
   },
 ];

@@ -91,8 +91,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
       "so that a forgotten doubt costs a round and decides nothing",
     world: CHURN,
     patches: [{
-      file: "src/cluster/register/proposer.ts",
-      before: "  if (accepting && !isImpossible(attempt)) register.doubt = true;\n",
+      file: "src/cluster/register/attempts.ts",
+      before: "  if (mayBeChosen) register.doubt = true;\n",
       after: "",
     }],
   },
@@ -217,12 +217,12 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     name: "earlier-run-deposes-its-successor",
     seeds: 200,
     patches: [{
-      file: "src/cluster/groups/drive_group.ts",
+      file: "src/cluster/groups/tenure.ts",
       before:
         "  if (ownEpoch && group.servesAsSoleReplica && record.owner?.node === state.self.node) return;\n",
       after: "",
     }, {
-      file: "src/cluster/groups/drive_group.ts",
+      file: "src/cluster/groups/tenure.ts",
       before: "!(ownEpoch && mine)",
       after:
         "!(ownEpoch && (mine || group.servesAsSoleReplica && record.owner?.node === state.self.node))",

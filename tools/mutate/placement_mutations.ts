@@ -48,7 +48,13 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "!isInstance(config.name)",
     "true",
   ],
-  ["a-move-outranks-the-score", CHECKS, "groups/placement/places.ts", "isBest ? claim", "true ? claim"],
+  [
+    "a-move-outranks-the-score",
+    CHECKS,
+    "groups/placement/places.ts",
+    "isBest ? claim",
+    "true ? claim",
+  ],
   [
     "a-lost-carrier-moves-nothing",
     CABLE_WORLDS,

@@ -7,7 +7,6 @@ import type { Mutation } from "./mutation.ts";
 import { LOG_ROTS, PROMISES_THEN_RESTARTS, PROPOSES_TWICE, SWAPS } from "./worlds.ts";
 
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
-const REGISTER = "src/cluster/register/proposer.ts";
 
 export const REGISTER_MUTATIONS: readonly Mutation[] = [
   {
@@ -28,7 +27,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     seeds: 50,
     world: PROPOSES_TWICE,
     patches: [{
-      file: REGISTER,
+      file: "src/cluster/register/attempts.ts",
       before: "  const ballot = { n: register.maxN, ...state.self };",
       after: "  const ballot = { n: register.maxN, node: state.self.node, incarnation: 1 };",
     }, {

@@ -142,10 +142,10 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     name: "adopts-at-the-accept",
     ...STORIES,
     patches: [{
-      file: LIFE,
+      file: "src/cluster/groups/proposals.ts",
       before: '  if (change.purpose === "take") warmUp(state, group);',
       after:
-        '  if (change.purpose === "take" && isAdoptable(group)) emit(state, { type: "start", group: group.config.name, record: knownGroup(state, group)! });',
+        '  if (change.purpose === "take" && typeof group.leftoverEpoch === "number") state.effects.push({ type: "start", group: group.config.name, record: knownGroup(state, group)! });',
     }],
   },
   {
@@ -250,7 +250,11 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     number: 221,
     name: "who-stops-takes",
     ...LAST_OUT,
-    patches: [{ file: LIFE, before: '"take" || state.shutdown', after: '"take"' }, {
+    patches: [{
+      file: "src/cluster/groups/proposals.ts",
+      before: '"take" || state.shutdown',
+      after: '"take"',
+    }, {
       file: "src/cluster/ownership/candidates.ts",
       before: 'facts.phase === "stopping"',
       after: "false",

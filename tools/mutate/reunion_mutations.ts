@@ -22,13 +22,13 @@ const PATCHES: Readonly<Record<string, Patch>> = {
     after: "false && hello.epoch > newestEpoch",
   },
   "the-winner-keeps-its-epoch": {
-    file: "src/cluster/groups/drive_group.ts",
+    file: "src/cluster/groups/proposals.ts",
     before: "if (!needsLaterEpoch(state, group))",
     after: "if (true)",
   },
   "volumes-part-one-by-one": {
     file: "src/cluster/groups/record/record_changes.ts",
-    before: "if (!decidesApart(state) || !decidesAlone(state)) return [];",
+    before: "if (!decidesApart(state.config) || !decidesAlone(state)) return [];",
     after: "if (true) return [];",
   },
   "volumes-give-way-one-by-one": {

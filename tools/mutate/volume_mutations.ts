@@ -20,7 +20,6 @@ const ROLES = "src/volume/roles/roles.ts";
 const OBJECTION = "src/volume/target/objection.ts";
 const TARGET = "src/volume/target/target_link.ts";
 const WRITES = "src/volume/requests/write.ts";
-const GROUP = "src/cluster/groups/drive_group.ts";
 
 /** Disables a second safeguard, which prevents a resync from overwriting a diverged replica. */
 const GENERATIONS: Patch = {
@@ -147,7 +146,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     name: "shrink-in-own-acceptor-counts",
     seeds: 300,
     patches: [{
-      file: GROUP,
+      file: "src/cluster/groups/tenure.ts",
       before: `  const record = knownGroup(state, group);
   if (record === null) return;
   const mine = sameIncarnation(record.owner, state.self);
@@ -263,20 +262,20 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     world: RELEASE_UNANSWERED,
     patches: [{
       file: "src/cluster/groups/stopping/ending.ts",
-      before: `  group.phase = "releasing";
+      before: `  transition(group, { type: "release" });
   dropLease(state, group);
 }`,
-      after: `  group.phase = "releasing";
+      after: `  transition(group, { type: "release" });
 }`,
     }, {
-      file: GROUP,
+      file: "src/cluster/groups/proposals.ts",
       before: `  if (group.phase === "releasing") resumeProposal(state, register);
 `,
       after: `  if (group.phase === "releasing") resumeProposal(state, register);
   const { attempt } = register;
   const unanswered = attempt?.phase === "accept" &&
     state.now - attempt.acceptSentAt >= state.timing.keepalive / 4;
-  if (group.phase === "releasing" && unanswered) group.phase = "taken";
+  if (group.phase === "releasing" && unanswered) group.lifecycle = { ...group.lifecycle, phase: "taken" };
 `,
     }, {
       file: PROMOTION,

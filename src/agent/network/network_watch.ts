@@ -142,6 +142,7 @@ function hasCarrier({ groups }: Config, node: string): boolean {
 /** Whether an instance of this node is idle although it is not stopped, banned or ineligible. */
 function isExpected(state: ClusterState, name: string): boolean {
   const group = state.groups.get(name);
-  return group?.phase === "idle" && group.failed === null && !knownGroup(state, group)?.stopped &&
+  return group?.phase === "idle" && group.failures.ban === null &&
+    !knownGroup(state, group)?.stopped &&
     ratingOf(group.config, state.reach).failed === undefined;
 }

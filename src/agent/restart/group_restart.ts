@@ -40,8 +40,10 @@ export async function restartGroup(
   if (owner !== state.self.node) {
     return `${name} is running on ${owner}. Run this command on ${owner}`;
   }
-  if (isUnderWay(group.departure)) {
-    return `${name} is migrating to ${group.departure!.to}. Repeat the command afterwards`;
+  if (isUnderWay(group.migration.departure)) {
+    return `${name} is migrating to ${
+      group.migration.departure!.to
+    }. Repeat the command afterwards`;
   }
   const runner = groups.running.find(({ config }) => config.name === name)?.runner;
   const isUp = () => runner?.resources().every(({ state }) => state === "running");
@@ -70,5 +72,5 @@ export async function restartGroup(
   }
   return isUp()
     ? null
-    : `${name} did not start again on ${owner}: ${group.failed?.reason ?? "it was stopped"}`;
+    : `${name} did not start again on ${owner}: ${group.failures.ban?.reason ?? "it was stopped"}`;
 }

@@ -6,6 +6,7 @@ import { decidesAlone } from "../register/pair_quorum.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
+import { decidesApart } from "../state/quorum_policy.ts";
 import { isSole } from "./lease/lease.ts";
 
 /**
@@ -13,7 +14,7 @@ import { isSole } from "./lease/lease.ts";
  * than they have seen, so the owner must take the group again.
  */
 export function needsLaterEpoch(state: ClusterState, group: Group): boolean {
-  if (state.config.cluster.quorum !== "survivor" || decidesAlone(state)) return false;
+  if (!decidesApart(state.config) || decidesAlone(state)) return false;
   if (group.phase !== "starting" && group.phase !== "running") return false;
   if (!isSole(state, group) || group.pendingStopReason !== null) return false;
   return [...state.membership.peers.values()].some((peer) => {
@@ -25,5 +26,6 @@ export function needsLaterEpoch(state: ClusterState, group: Group): boolean {
 
 /** Whether a running group can change its epoch without a stop: all of it runs, and is meant to. */
 export function canMoveOn(group: Group, record: GroupRecord): boolean {
-  return group.volumeSubset === null && !record.stopped && group.decision.action !== "release";
+  return group.volumeSubset === null && !record.stopped &&
+    group.placement.decision.action !== "release";
 }

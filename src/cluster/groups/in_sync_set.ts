@@ -12,7 +12,8 @@ import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { isOldCopyOf } from "../ownership/replica_fitness.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
-import { type Group, isServing, type MemberRequest } from "../state/group_state.ts";
+import { type Group, isServing } from "../state/group_state.ts";
+import type { MemberRequest } from "../state/lifecycle.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 import { growChange, plainChange, shrinkChange } from "./record/record_changes.ts";
@@ -31,7 +32,7 @@ export function requestMember(
 }
 
 function push(group: Group, request: MemberRequest): void {
-  const { memberRequests: requests } = group;
+  const requests = group.tenure!.memberRequests;
   if (request.kind === "shrink") {
     // A grow that was not proposed yet is overtaken; one that was is settled first.
     const waiting = requests.findIndex((each) =>
@@ -58,7 +59,7 @@ export function nextMemberChange(
     const change = changeFor(state, group, record, group.memberRequests[i]!);
     if (change === "wait") i++;
     else if (change !== null) return change;
-    else group.memberRequests.splice(i, 1);
+    else group.tenure!.memberRequests.splice(i, 1);
   }
   return null;
 }

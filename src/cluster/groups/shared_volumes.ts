@@ -4,6 +4,7 @@
  */
 import { isInstance } from "../../config/constraints/instances.ts";
 import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
+import { sameIncarnation } from "../../protocol/ballot.ts";
 import {
   type Assignment,
   type AttachmentEvent,
@@ -12,17 +13,17 @@ import {
   type RosterEntry,
   type SharingEffect,
 } from "../../protocol/shared.ts";
+import { requestRead } from "../register/attempts.ts";
+import { emptyVersion } from "../register/era.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
-import { endByForce } from "./stopping/ending.ts";
+import { isAlive } from "../state/peer_state.ts";
+import type { Register } from "../state/register_state.ts";
 import { evictIfLost } from "./eviction.ts";
 import { failureMended, markFailed } from "./failures/failures.ts";
-import { says } from "./placement/group_location.ts";
-import { sameIncarnation } from "../../protocol/ballot.ts";
-import { emptyVersion } from "../register/era.ts";
-import type { Register } from "../state/register_state.ts";
 import { holdsLease } from "./lease/lease.ts";
-import { isAlive } from "../state/peer_state.ts";
+import { says } from "./placement/group_location.ts";
+import { endByForce } from "./stopping/ending.ts";
 
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
 export function driveSharedVolumes(
@@ -43,7 +44,7 @@ export function driveSharedVolumes(
     for (const user of users) evictIfLost(state, user);
     const unread = unreadSince(state, users, primary.epochBeganAt);
     for (const register of unread) {
-      register.wantRead = true;
+      requestRead(register);
       read(state, register);
     }
     if (unread.length > 0) continue;
@@ -86,7 +87,7 @@ function reasonOf(volume: string, fault: AttachmentFault): string {
 }
 
 /** Whether the group has a ban that can end as soon as the relay reaches the Primary. */
-function isCutOff({ failed }: Group, volume: string): boolean {
+function isCutOff({ failures: { ban: failed } }: Group, volume: string): boolean {
   return failed !== null && [
     reasonOf(volume, "unreachable"),
     reasonOf(volume, "crashed"),
@@ -132,12 +133,13 @@ function mayBeWaiting(state: ClusterState, primary: Group): boolean {
   const isChanging = says(state, owner.node, "starting", primary) ||
     says(state, owner.node, "stopping", primary);
   if (isAlive(peer) && isChanging) return false;
-  return [state.acceptor.granted.get(primary.config.name), ...primary.seenGrants.values()].some((
-    seen,
-  ) =>
-    seen !== undefined && sameIncarnation(seen.grant, owner) &&
-    state.now - seen.at < state.timing.deadtime
-  );
+  return [state.acceptor.granted.get(primary.config.name), ...primary.lease.seenGrants.values()]
+    .some((
+      seen,
+    ) =>
+      seen !== undefined && sameIncarnation(seen.grant, owner) &&
+      state.now - seen.at < state.timing.deadtime
+    );
 }
 
 /**

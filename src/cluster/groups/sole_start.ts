@@ -5,11 +5,12 @@ import { peerServes } from "../register/pair_quorum.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
 import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, markedRecord } from "../state/group_state.ts";
-import { sweepLeft } from "./failures/adoption.ts";
+import { transition } from "../state/lifecycle.ts";
+import { adoptLeftovers, sweepLeft } from "./failures/adoption.ts";
 import { hasGainedResource } from "./lease/conflicts.ts";
 import { updateLease } from "./lease/lease.ts";
-import { hasRivalHere } from "./placement/places.ts";
 import { groupsNamed } from "./placement/group_location.ts";
+import { hasRivalHere } from "./placement/places.ts";
 
 /**
  * No quorum answers, but the superblocks say that nobody else could have taken the group since an
@@ -22,7 +23,7 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   if (group.phase !== "idle" || !epoch || epoch <= group.epoch) return false;
   // Without a quorum what the own voter accepted last says best whether somebody works here.
   const maintenance = acceptedCluster(state.acceptor)?.maintenance ?? false;
-  const barred = state.unfit !== null || group.failed !== null;
+  const barred = state.unfit !== null || group.failures.ban !== null;
   const adopts = group.leftoverEpoch === epoch;
   const isEarly = now - startedAt < (adopts ? timing.keepalive : timing.deadtime);
   if (state.shutdown || (maintenance && !adopts) || barred || isEarly) return false;
@@ -38,13 +39,9 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   });
   if (!marked || !isBorneOut(state, group, epoch) || hasGainedResource(state, group)) return false;
   if (!adopts && (hasRivalHere(state, group) || startEarlierGroups(state, group))) return false;
-  if (adopts) group.leftoverEpoch = null;
+  if (adopts) adoptLeftovers(group);
   else sweepLeft(state, group, `the group's volumes belong to a different epoch (${epoch})`);
-  group.epoch = epoch;
-  group.epochBeganAt = now;
-  group.servesAsSoleReplica = true;
-  group.isStoppingByForce = false;
-  group.phase = "starting";
+  transition(group, { type: "startAsSole", epoch, at: now });
   const reports = Object.fromEntries(
     group.volumes.map(({ name }) => [name, state.replicas.get(name)!]),
   );
@@ -72,7 +69,10 @@ function isBorneOut(state: ClusterState, group: Group, epoch: number): boolean {
   return group.volumes.every(({ name }) => record.volumes[name]?.upToDate.length === 1);
 }
 
-/** Without a quorum only those can come that have a mark here, too. */
+/**
+ * Starts the groups that are ordered before this one, and returns whether one of them is starting.
+ * Without a quorum, only a group that also has `sole` marks on this node can start.
+ */
 function startEarlierGroups(state: ClusterState, { ties }: Group): boolean {
   return groupsNamed(state, ties.earlier).some((each) =>
     startAsSoleReplica(state, each) || each.phase === "starting"

@@ -80,3 +80,8 @@ function describe(state: ClusterState, group: Group): string | null {
     ? `Switchover: ${moved}, which is its preferred node`
     : `Switchover: ${moved} after ${from} released it`;
 }
+
+/** Makes the next start a plain one, and not a failover or a switchover. */
+export function forgetLastOwner(group: Group): void {
+  group.lastOwner = null;
+}

@@ -3,18 +3,20 @@
  * reverse order.
  */
 import type { Decision } from "../../protocol/decision.ts";
-import { type ClusterState, note } from "../state/cluster_state.ts";
+import { type ClusterState, note, requestHeartbeat } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isStarting } from "../state/group_state.ts";
+import { transition } from "../state/lifecycle.ts";
 import { withMigration } from "./migration/migration_source.ts";
-import { beginStop } from "./stopping/ending.ts";
 import { decideWithTies } from "./placement/constrained_decision.ts";
+import { setDecision } from "./placement/current_decision.ts";
+import { beginStop } from "./stopping/ending.ts";
 
 /** A planned stop. It is not taken back: other groups, on other nodes too, act on it. */
 export function leave(state: ClusterState, group: Group, reason: string): void {
   if (!isStaying(group)) return;
   if (!group.ties.isTied) return beginStop(state, group, reason);
-  group.pendingStopReason = reason;
-  state.heartbeatRequested = true;
+  transition(group, { type: "planStop", reason });
+  requestHeartbeat(state);
 }
 
 function isStaying(group: Group): boolean {
@@ -23,14 +25,14 @@ function isStaying(group: Group): boolean {
 
 /** Stops the groups whose turn it is. */
 export function driveLeaving(state: ClusterState, groups: readonly Group[]): void {
-  if (groups.every(({ pendingStopReason: leaving }) => leaving === null)) return;
+  if (groups.every(({ pendingStopReason }) => pendingStopReason === null)) return;
   // Those that go for the same cause may not have been asked yet, or still start.
   for (const group of groups) {
     if (!group.ties.isTied || !isStaying(group)) continue;
     join(state, group, withMigration(state, group, decideWithTies(state, group)));
   }
-  const due = groups.filter(({ pendingStopReason: leaving, config: { name } }) =>
-    leaving !== null &&
+  const due = groups.filter(({ pendingStopReason, config: { name } }) =>
+    pendingStopReason !== null &&
     !groups.some((later) =>
       later.ties.earlier.includes(name) && isLeaving(later) && later.phase !== "releasing"
     )
@@ -41,7 +43,7 @@ export function driveLeaving(state: ClusterState, groups: readonly Group[]): voi
 function join(state: ClusterState, group: Group, decision: Decision): void {
   if (decision.action !== "release") return;
   const { rule, text, known } = decision.why;
-  group.decision = decision;
+  setDecision(group, decision);
   note(state, "info", rule, text, known, { group: group.config.name });
   leave(state, group, text);
 }

@@ -4,31 +4,40 @@
  * record.
  */
 import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
-import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
+import { migrationOf } from "../../protocol/migration.ts";
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
+import { requestText } from "../../protocol/wording.ts";
+import { forgetGroupFailures } from "../groups/failures/failures.ts";
 import { migrationError } from "../groups/migration/migration_hints.ts";
 import { OFFER_PATIENCE } from "../groups/migration/migration_source.ts";
+import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
 import { withTies } from "../groups/placement/places.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
 import { rankCandidates } from "../ownership/candidates.ts";
-import { migrationOf } from "../../protocol/migration.ts";
-import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isFree, needsRead, startChange } from "../register/proposer.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
-import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownCluster,
+  knownGroup,
+  note,
+  requestHeartbeat,
+} from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
+import { needsMajority } from "../state/quorum_policy.ts";
 import { expectsFence } from "../voters/fencing.ts";
 import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
 import { objectionToEnd } from "./maintenance.ts";
-import { clusterChange, isCurrent } from "./progress.ts";
 import { move, unmove } from "./move.ts";
+import { clusterChange, explainWait, isCurrent, markRecorded } from "./progress.ts";
 import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
-import { requestText } from "../../protocol/wording.ts";
 
 /** An agent that has just started finds its majority within this time, in milliseconds. */
 const QUORUM_PATIENCE = 3000;
@@ -134,7 +143,7 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
 /** How an operator can supply the missing votes. */
 function wayToQuorum({ config, membership, pair, self }: ClusterState): string {
   const [peer] = membership.peers.keys();
-  return config.cluster.quorum === "majority" || !pair.joint
+  return needsMajority(config) || !pair.joint
     ? `. If the other nodes are permanently lost, run "bascule quorum force" on ${self.node}`
     : `. If ${peer} is powered off, run "bascule confirm-off ${peer}" on ${self.node} first`;
 }
@@ -220,7 +229,7 @@ function standby(
   const record = knownCluster(state);
   if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.standby.includes(node) === on) {
-    pending.recorded = true;
+    markRecorded(pending);
     return on ? emptied(state, pending, node) : { done: true };
   }
   if (pending.recorded) {
@@ -244,7 +253,7 @@ function emptied(state: ClusterState, pending: PendingCommand, node: string): Pr
   if (!errors.includes(null)) {
     return { done: true, error: `${node} is in standby mode, but ${errors.join("; ")}` };
   }
-  pending.waitsFor = `${left.map(({ config }) => config.name).join(", ")} to leave ${node}`;
+  explainWait(pending, `${left.map(({ config }) => config.name).join(", ")} to leave ${node}`);
   return "waiting";
 }
 
@@ -271,9 +280,8 @@ function maintenance(
 function cleanup(state: ClusterState, pending: PendingCommand, group: Group): Progress {
   const record = knownGroup(state, group);
   if (record === null) {
-    group.failed = null;
-    group.failures = 0;
-    state.heartbeatRequested = true;
+    forgetGroupFailures(group);
+    requestHeartbeat(state);
     return { done: true };
   }
   const cleanups = record.cleanups ?? 0;

@@ -5,11 +5,13 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { ownReplicas } from "../groups/placement/facts.ts";
-import { endByForce } from "../groups/stopping/ending.ts";
-import { takeChange } from "../groups/record/record_changes.ts";
-import { awaitingFence, epochsOf, markFenced } from "../groups/lease/required_fence.ts";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
+import { failureText } from "../../protocol/wording.ts";
+import { liftBan } from "../groups/failures/failures.ts";
+import { awaitingFence, epochsOf, markFenced } from "../groups/lease/required_fence.ts";
+import { ownReplicas } from "../groups/placement/facts.ts";
+import { takeChange } from "../groups/record/record_changes.ts";
+import { endByForce } from "../groups/stopping/ending.ts";
 import { isPast, ownEra } from "../register/era.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { hasQuorum } from "../register/quorum.ts";
@@ -23,11 +25,11 @@ import { type ClusterState, knownCluster, knownGroup, note } from "../state/clus
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { lend } from "../voters/fencing.ts";
 import { announcePromotion, isAnnouncing } from "./announced_promotion.ts";
 import { beginEra } from "./new_era.ts";
-import { isCurrent, refuse } from "./progress.ts";
-import { failureText } from "../../protocol/wording.ts";
+import { isCurrent, markRecorded, refuse } from "./progress.ts";
 
 /** Deadtimes in which an era that has a quorum admits a node that it hears. */
 const ADMITTED_WITHIN = 6;
@@ -35,7 +37,7 @@ const ADMITTED_WITHIN = 6;
 /** An administrator states that a node is off. In a pair, this counts as a confirmed fence. */
 export function confirmOff(state: ClusterState, pending: PendingCommand, node: string): Progress {
   if (pending.recorded) return forceQuorum(state, pending);
-  const { config: { cluster: { quorum }, volumes }, pair, membership } = state;
+  const { config: { volumes }, pair, membership } = state;
   const peer = membership.peers.get(node);
   if (peer === undefined) {
     const names = [...membership.peers.keys()].join(", ");
@@ -43,7 +45,9 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
       `${node} is not a peer of ${state.self.node}; the other configured nodes are ${names}`,
     );
   }
-  if (quorum === "majority" && !state.config.groups.some(({ requiresFence }) => requiresFence)) {
+  if (
+    needsMajority(state.config) && !state.config.groups.some(({ requiresFence }) => requiresFence)
+  ) {
     return refuse(
       "confirm-off applies only to two-node clusters and to groups with requires_fence, and this " +
         'cluster has quorum = "majority" and no such group. If the majority is permanently lost, ' +
@@ -51,7 +55,7 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
     );
   }
   if (isAlive(peer)) return refuse(`${node} is still sending heartbeats, so it is not powered off`);
-  if (quorum === "majority") return confirmForGroups(state, node);
+  if (needsMajority(state.config)) return confirmForGroups(state, node);
   const record = knownCluster(state);
   if (!pair.joint && volumes.length > 0) {
     return refuse(
@@ -61,11 +65,12 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
         `${node} has are then lost`,
     );
   }
-  if (quorum === "fencing" && !pair.joint) {
+  if (fencesForQuorum(state.config) && !pair.joint) {
     // The peer may have decided alone, and would continue alone after its return. A new era ends that.
     return canDecide(state) ? { done: true } : forceQuorum(state, pending);
   }
-  const lends = quorum === "fencing" && (record === null || record.solo !== state.self.node);
+  const lends = fencesForQuorum(state.config) &&
+    (record === null || record.solo !== state.self.node);
   if (lends) {
     lend(
       state,
@@ -76,7 +81,7 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
         joint: pair.joint,
       },
     );
-  } else if (quorum === "survivor") {
+  } else if (decidesApart(state.config)) {
     pair.confirmedOff = Math.max(1, peer.incarnation);
     const text =
       `An administrator confirmed that ${node} is powered off. ${state.self.node} continues alone`;
@@ -113,7 +118,7 @@ export function forceQuorum(state: ClusterState, pending: PendingCommand): Progr
   if (obstacle !== null) return obstacle;
   if (isAnnouncing(state)) return "waiting";
   beginEra(state, null);
-  pending.recorded = true;
+  markRecorded(pending);
   return "waiting";
 }
 
@@ -128,10 +133,10 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
   if (pending.lineage !== null && record?.lineage === pending.lineage) {
     const { node, incarnation } = record.owner ?? {};
     if (node === state.self.node && group.phase === "running") return { done: true };
-    if (group.failed !== null) {
+    if (group.failures.ban !== null) {
       return refuse(
         `group ${name} was promoted on ${state.self.node} but failed: ` +
-          `${failureText(group.failed)}`,
+          `${failureText(group.failures.ban)}`,
       );
     }
     // The record that the new era began with.
@@ -165,11 +170,11 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
   if (needsEra) {
     if (pending.recorded || !announcePromotion(state, pending, group)) return "waiting";
     beginEra(state, { group, lineage: pending.lineage });
-    pending.recorded = true;
+    markRecorded(pending);
     return "waiting";
   }
   if (!isCurrent(state, group.register, pending)) return "waiting";
-  group.failed = null;
+  liftBan(group);
   return {
     register: group.register,
     change: takeChange(state, group, record, { forced: pending.lineage }),
@@ -235,7 +240,7 @@ function whyUnfit(state: ClusterState, group: Group): string | null {
   // An era that has just begun for another group has voided what this one was started on.
   const record = knownGroup(state, group);
   const isVoid = record === null && !state.acceptor.accepted.has(group.register);
-  const runs = isServing(group) && group.frozenSince === null && !isVoid &&
+  const runs = isServing(group) && group.lease.frozenSince === null && !isVoid &&
     (group.volumeSubset === null || group.isStoppedWithVolumes);
   // An era that has lost its quorum before it was complete may be begun again by the same command.
   if (runs && (canDecide(state) || !isEraIncomplete(state))) {

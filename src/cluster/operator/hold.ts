@@ -4,11 +4,12 @@ import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
 import { factsOf, objection } from "../ownership/candidates.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { isListed } from "../register/own_voter.ts";
-import { isUnderWay } from "../state/migration_state.ts";
 import { countVotes, hasQuorum, majorityOf } from "../register/quorum.ts";
 import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
+import { isUnderWay } from "../state/migration_state.ts";
+import { needsMajority } from "../state/quorum_policy.ts";
 
 /** What has to be left of the hold when the restart begins, in milliseconds. */
 const ENOUGH = 2800;
@@ -22,7 +23,9 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
     return { done: true, error: "the agent is already restarting" };
   }
   const groups = [...state.groups.values()];
-  const own = groups.filter(({ phase, leftoverEpoch: left }) => phase !== "idle" || left !== null);
+  const own = groups.filter(({ phase, leftoverEpoch }) =>
+    phase !== "idle" || leftoverEpoch !== null
+  );
   const refusal = againstRestart(state, own);
   const awaited = refusal ?? awaitedFor(state, own, pending.at);
   if (awaited === null) {
@@ -42,20 +45,18 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
 function againstRestart(state: ClusterState, own: readonly Group[]): string | null {
   const { quorum } = state.config.cluster;
   if (state.shutdown) return "the agent is shutting down";
-  if (quorum !== "majority") {
+  if (!needsMajority(state.config)) {
     return `with quorum = "${quorum}", the other node would consider ${state.self.node} dead`;
   }
-  for (const [name, { departure, arrival }] of state.groups) {
+  for (const [name, { migration: { departure, arrival } }] of state.groups) {
     if (isUnderWay(departure) || arrival !== null) return `group ${name} is migrating`;
   }
-  for (
-    const { phase, volumeSubset: part, isStoppedWithVolumes: bare, frozenSince, config: { name } }
-      of own
-  ) {
-    if (bare) {
+  for (const group of own) {
+    const { phase, volumeSubset, config: { name }, lease: { frozenSince } } = group;
+    if (group.isStoppedWithVolumes) {
       return `group ${name} is stopped, and its volumes may be in use on ${state.self.node}`;
     }
-    if (phase !== "running" || part !== null) {
+    if (phase !== "running" || volumeSubset !== null) {
       return `group ${name} is starting, stopping or moving`;
     }
     if (frozenSince !== null) return `group ${name} has no lease`;
@@ -86,7 +87,7 @@ function restsOnThisVoter(state: ClusterState, group: Group): boolean {
 /** Only grants since the command count: the next run needs these voters for its take. */
 function awaitedFor(state: ClusterState, own: readonly Group[], since: number): string | null {
   const voters = knownCluster(state)?.voters.map(({ node }) => node) ?? [];
-  for (const { keeps, votes, config } of own.filter((group) => !isSole(state, group))) {
+  for (const { config, lease: { keeps, votes } } of own.filter((group) => !isSole(state, group))) {
     const missing = voters.filter((node) =>
       (keeps.get(node) ?? 0) < state.now + ENOUGH || votes.get(node)! < since
     );

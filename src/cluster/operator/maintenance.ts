@@ -1,14 +1,19 @@
 /** Checks whether maintenance mode may end. */
-import { isUnleased } from "../groups/lease/lease_enforcement.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
+import { isUnleased } from "../groups/lease/lease_enforcement.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { needsRead } from "../register/proposer.ts";
-import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  knownGroup,
+  requestHeartbeat,
+} from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { expectsFence } from "../voters/fencing.ts";
-import { isInstance } from "../../config/constraints/instances.ts";
 
 /**
  * In maintenance mode a group outlives its agent, and an owner may never learn that the mode has
@@ -32,7 +37,7 @@ export function objectionToEnd(state: ClusterState, pending: PendingCommand): Pr
   }
   // The request stops services, so it is not made if the command is about to be refused.
   if (owners.some(({ answeredAt }) => answeredAt <= at)) return "waiting";
-  state.heartbeatRequested ||= !pending.endsMaintenance;
+  if (!pending.endsMaintenance) requestHeartbeat(state);
   pending.endsMaintenance = true;
   const awaited = owners.filter((peer) => !hasConfirmed(state, peer)).map(({ node }) => node);
   if (owned.has(self.node) && isUnleased(state)) awaited.push(self.node);

@@ -1,19 +1,19 @@
 /** The commands `move` and `unmove`. */
-import { gatherFacts, isJoining, runsAt } from "../groups/placement/facts.ts";
-import { departureOf, migrationError } from "../groups/migration/migration_hints.ts";
-import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/placement/places.ts";
-import { powerRisk } from "../groups/conditions/power_risk.ts";
-import { plainChange } from "../groups/record/record_changes.ts";
-import { factsOf, JOINING, type Ranked, rankReceivers } from "../ownership/candidates.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { migrationOf } from "../../protocol/migration.ts";
 import { failureText } from "../../protocol/wording.ts";
-import { type ClusterState, knownGroup } from "../state/cluster_state.ts";
+import { powerRisk } from "../groups/conditions/power_risk.ts";
+import { departureOf, migrationError } from "../groups/migration/migration_hints.ts";
+import { gatherFacts, isJoining, runsAt } from "../groups/placement/facts.ts";
+import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/placement/places.ts";
+import { plainChange } from "../groups/record/record_changes.ts";
+import { factsOf, JOINING, type Ranked, rankReceivers } from "../ownership/candidates.ts";
+import { whyLessConnected } from "../ownership/lost_network.ts";
+import { type ClusterState, knownGroup, requestHeartbeat } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
-import { isCurrent } from "./progress.ts";
-import { whyLessConnected } from "../ownership/lost_network.ts";
+import { isCurrent, markRecorded } from "./progress.ts";
 
 /** Another node may have ended a standby or the maintenance a moment ago: what is known has to be as new. */
 function refuse(state: ClusterState, pending: PendingCommand, error: string): Progress {
@@ -62,13 +62,13 @@ export function move(
     }
     pending.target = chosen.node;
     // The owner learns from a heartbeat whether the move is cold.
-    if (migrationOf(group.config)) state.heartbeatRequested = true;
+    if (migrationOf(group.config)) requestHeartbeat(state);
   }
   const { target } = pending;
   if (!pending.recorded && record.wanted !== target) {
     return { register: group.register, change: plainChange("move", record, { wanted: target }) };
   }
-  pending.recorded = true;
+  markRecorded(pending);
   return awaitTarget(state, pending, group, record);
 }
 

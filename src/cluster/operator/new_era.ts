@@ -16,11 +16,8 @@
  *
  * @module
  */
-import { setAccepted } from "../state/acceptor_state.ts";
 import { createHash } from "node:crypto";
-import { ownReplicas } from "../groups/placement/facts.ts";
-import { isSole } from "../groups/lease/lease.ts";
-import { highestEpoch } from "../groups/record/record_changes.ts";
+import { MAX_NODES } from "../../config/types.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type {
   Ballot,
@@ -30,11 +27,16 @@ import type {
   RegisterName,
   VolumeRecord,
 } from "../../protocol/messages.ts";
-import { ERA_VERSIONS, forgetEra, heardEra, ownEra } from "../register/era.ts";
+import { isSole } from "../groups/lease/lease.ts";
+import { setSuperseded } from "../groups/lease/superseded.ts";
+import { ownReplicas } from "../groups/placement/facts.ts";
+import { highestEpoch } from "../groups/record/record_changes.ts";
+import { acceptUnilaterally, forgetEra } from "../register/acceptor.ts";
+import { ERA_VERSIONS, heardEra, ownEra } from "../register/era.ts";
 import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
 import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
-import { MAX_NODES } from "../../config/types.ts";
+import { leaveEra } from "../voters/era_change.ts";
 
 /** So many eras lie between one and the next that a node makes which knows of it. */
 const STRIDE = 2 ** 16;
@@ -106,16 +108,16 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
     return opening === null ? [] : [{ group, value: { ...opening, version } }];
   });
   forgetEra(state);
+  leaveEra(state);
   const accept = (register: RegisterName, proposal: Proposal) => {
     const record = { kind: "accept", register, ballot, proposal } as const;
     const tagged = register === "cluster" ? record : { ...record, era };
     emit(state, { type: "persist", record: tagged });
-    acceptor.promised.set(register, ballot);
-    setAccepted(acceptor, register, { ballot, proposal });
+    acceptUnilaterally(state, register, ballot, proposal);
   };
   for (const each of records) {
     accept(each.group.register, { value: each.value });
-    if (sameIncarnation(each.value.owner, self)) each.group.supersededIn = 0;
+    if (sameIncarnation(each.value.owner, self)) setSuperseded(each.group, false);
   }
   accept("cluster", { value });
   // The record is chosen as soon as it is durable. Reading it back would take further votes, and the
@@ -142,7 +144,7 @@ function openingRecord(
   if (group === promotion?.group) return promotedRecord(state, group, promotion.lineage);
   const known = knownGroup(state, group);
   const isServedAlone = isServing(group) && isSole(state, group) && !group.servesAsSoleReplica &&
-    group.supersededIn !== group.epoch && known?.epoch === group.epoch &&
+    group.lease.supersededIn !== group.epoch && known?.epoch === group.epoch &&
     sameIncarnation(known.owner, state.self);
   // No other node can have taken it, so it continues in its epoch.
   if (isServedAlone) return known;

@@ -28,3 +28,13 @@ export function clusterChange(
 export function refuse(error: string): Progress {
   return { done: true, error };
 }
+
+/** Records that the command has taken effect, so that it never overrides a later command. */
+export function markRecorded(pending: PendingCommand): void {
+  pending.recorded = true;
+}
+
+/** Stores what the command is waiting for, which its answer reports after a timeout. */
+export function explainWait(pending: PendingCommand, waitsFor: string | null): void {
+  pending.waitsFor = waitsFor;
+}

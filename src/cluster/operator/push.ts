@@ -3,7 +3,7 @@ import { reservationAgainst } from "../groups/lease/conflicts.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
-import { clusterChange, isCurrent } from "./progress.ts";
+import { clusterChange, explainWait, isCurrent, markRecorded } from "./progress.ts";
 
 /** A file that was copied just before a push is seen within this time, in milliseconds. */
 const COPY_PATIENCE = 3000;
@@ -34,16 +34,19 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
     const error = missing ?? objectionToPush(state, config);
     return error === null ? clusterChange("push", record, { config: hash }) : { done: true, error };
   }
-  pending.recorded = true;
+  markRecorded(pending);
   if (state.pushed !== config) {
     const reservation = reservationAgainst(state, config);
-    pending.waitsFor = reservation &&
-      `${reservation.node} to apply it, because a resource is still part of group ` +
-        `${reservation.group} on that node`;
+    explainWait(
+      pending,
+      reservation &&
+        `${reservation.node} to apply it, because a resource is still part of group ` +
+          `${reservation.group} on that node`,
+    );
     // What needs a restart cannot be waited for.
     return state.file?.live ? "waiting" : { done: true };
   }
-  pending.waitsFor = pushWaitsFor(state, record);
+  explainWait(pending, pushWaitsFor(state, record));
   if (pending.waitsFor !== null) {
     // A server with a replica is set up after the push, as a rule.
     const comesLater = config.volumes.flatMap(({ replicas }) => replicas)

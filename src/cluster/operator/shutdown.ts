@@ -1,14 +1,14 @@
 /** The `shutdown` command, for one node or for the whole cluster. It needs no quorum. */
+import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import {
   awaitsFollowers,
   beginShutdown,
   mayBeginShutdown,
   plannedPeers,
 } from "../groups/stopping/shutdown_plan.ts";
-import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import { refuse } from "./progress.ts";
+import { markRecorded, refuse } from "./progress.ts";
 
 /** Begins the shutdown. The command is answered when the other nodes have begun theirs. */
 export function shutDown(
@@ -23,7 +23,7 @@ export function shutDown(
     const listed = [self, ...all ? membership.peers.values() : []];
     const runs = Object.fromEntries(listed.map(({ node, incarnation }) => [node, incarnation]));
     beginShutdown(state, { runs, action });
-    pending.recorded = true;
+    markRecorded(pending);
   }
   if (awaitsFollowers(state)) return "waiting";
   const others = plannedPeers(state).filter(({ heartbeat }) => heartbeat?.phase !== "stopping")

@@ -2,19 +2,19 @@
  * The `stop` and `start` commands. The flag is stored in the group's own record, so no take can
  * miss it.
  */
-import { UNCLEAN_STOP } from "../../protocol/wording.ts";
-import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
-import { plainChange } from "../groups/record/record_changes.ts";
-import { canCome, isUp } from "../groups/placement/start_order.ts";
-import { holderOf, says } from "../groups/placement/group_location.ts";
-import { factsOf } from "../ownership/candidates.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { protocolOf, WITH_STOPS } from "../../protocol/versions.ts";
+import { UNCLEAN_STOP } from "../../protocol/wording.ts";
+import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
+import { holderOf, says } from "../groups/placement/group_location.ts";
+import { canCome, isUp } from "../groups/placement/start_order.ts";
+import { plainChange } from "../groups/record/record_changes.ts";
+import { factsOf } from "../ownership/candidates.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isPinned } from "../state/group_state.ts";
 import { againstProtocol, protocolChange } from "../voters/protocol_upgrade.ts";
-import { isCurrent, refuse } from "./progress.ts";
+import { explainWait, isCurrent, markRecorded, refuse } from "./progress.ts";
 
 /** Records the word, and waits until it is carried out. */
 export function stopOrStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
@@ -25,11 +25,11 @@ export function stopOrStart(state: ClusterState, pending: PendingCommand, group:
   if (!isCurrent(state, "cluster", pending) || cluster === null) return "waiting";
   if (!isCurrent(state, group.register, pending)) return "waiting";
   if (record === null) {
-    return refuse(`group ${name} has never been started. ${group.decision.why.text}`);
+    return refuse(`group ${name} has never been started. ${group.placement.decision.why.text}`);
   }
   const { stopped = false, ...rest } = record;
   if (stopped === stops) {
-    pending.recorded = true;
+    markRecorded(pending);
     return stops ? awaitStop(state, pending, group, record) : awaitStart(state, pending, group);
   }
   if (pending.recorded) {
@@ -70,9 +70,10 @@ function awaitStop(
         `remaining resources on ${stuck.node} manually, then run "bascule cleanup ${name}"`,
     );
   }
-  pending.waitsFor = owner === null
-    ? `a node to serve the volumes`
-    : `${name} to stop on ${owner.node}`;
+  explainWait(
+    pending,
+    owner === null ? `a node to serve the volumes` : `${name} to stop on ${owner.node}`,
+  );
   // Only the owner could release it. Its lease has expired, and it reads the record when it returns.
   if (isPinned(group) && owner?.node === group.config.candidates[0] && !holderOf(state, group)) {
     return { done: true };
@@ -84,11 +85,11 @@ function awaitStop(
 }
 
 function awaitStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
-  const { config: { name }, decision: { why } } = group;
+  const { config: { name }, placement: { decision: { why } } } = group;
   // An owner whose start has failed keeps its lease while it stops, so it appears to run the group.
   const owner = factsOf(gatherFacts(state, group), runsAt(state, group) ?? "");
   if (isUp(state, group) && !owner?.failed) return { done: true };
-  pending.waitsFor = `${name} to run`;
+  explainWait(pending, `${name} to run`);
   return isHopeless(state, pending, group)
     ? refuse(`group ${name} is allowed to start, but is not running. ${why.text}`)
     : "waiting";

@@ -22,21 +22,30 @@ import type {
   Takes,
   VoterLogRecord,
 } from "../../protocol/messages.ts";
-import { type Acceptor, setAccepted } from "../state/acceptor_state.ts";
+import { type Acceptor, forgetGroupValues, setAccepted } from "../state/acceptor_state.ts";
 import {
   type ClusterState,
   emit,
   groupRegister,
   isClusterRecord,
   knownCluster,
+  requestHeartbeat,
   sendingTime,
   sendTo,
 } from "../state/cluster_state.ts";
+import { resetRegister } from "../state/register_state.ts";
 import { isFilled } from "./blank_voters.ts";
-import { forgetEra, isPast, ownEra } from "./era.ts";
+import { isPast, ownEra } from "./era.ts";
 import { hearAccepted } from "./learner.ts";
 import { acceptedCluster, acceptedGroup, isListed } from "./own_voter.ts";
-import { openWindow, refusalLasts, refuseAsNewcomer, refusesTakes, windowFor } from "./windows.ts";
+import {
+  closeWindows,
+  openWindow,
+  refusalLasts,
+  refuseAsNewcomer,
+  refusesTakes,
+  windowFor,
+} from "./windows.ts";
 
 /**
  * Rebuilds the voter's state from its log. An empty log creates a new voter with the ID `freshId`.
@@ -255,14 +264,14 @@ function afterAccept(
   value: GroupRecord,
 ): void {
   const group = register.slice("group:".length);
-  const { granted, windows } = state.acceptor;
+  const { granted } = state.acceptor;
   const { owner, epoch } = value;
   const grant = granted.get(group)?.grant;
   if (grant && !(owner && sameIncarnation(grant, owner) && grant.epoch === epoch)) {
     if (owner === null || owner.node === grant.node) granted.delete(group);
   }
   // A window outlasts its grant, because only a release proves that nothing runs under that lease.
-  if (owner === null) windows.delete(group);
+  if (owner === null) closeWindows(state, group);
   if (owner && sameIncarnation(ballot, owner)) {
     const same = grant && sameIncarnation(grant, owner) && grant.epoch === epoch;
     granted.set(group, { grant: same ? grant : { ...owner, epoch, seq: 0 }, at: state.now });
@@ -312,7 +321,7 @@ export function grantAsked(
     grant(state, group, owner, epoch, seq, windowFor(state, heartbeat.hold));
     // Answer immediately, because a hold runs from the time of the request and the restart needs
     // nearly all of it.
-    if (heartbeat.hold !== undefined && state.restart === null) state.heartbeatRequested = true;
+    if (heartbeat.hold !== undefined && state.restart === null) requestHeartbeat(state);
   }
 }
 
@@ -334,7 +343,7 @@ export function grant(
   // Answer immediately. After so long without a grant, the owner may be waiting with its addresses
   // removed.
   const before = acceptor.granted.get(group);
-  if (!before || now - before.at >= state.timing.warntime) state.heartbeatRequested = true;
+  if (!before || now - before.at >= state.timing.warntime) requestHeartbeat(state);
   acceptor.granted.set(group, { grant: { node, incarnation, epoch, seq, window }, at: now });
   openWindow(state, group, owner, window);
   return true;
@@ -365,4 +374,23 @@ function isAcceptedOwner(
 ): boolean {
   const record = acceptedGroup(state.acceptor, groupRegister(group));
   return record?.epoch === epoch && sameIncarnation(record.owner, run);
+}
+
+/** Discards the values, grants and proposals of the previous era. Promises remain. */
+export function forgetEra(state: ClusterState): void {
+  forgetGroupValues(state.acceptor);
+  state.acceptor.granted.clear();
+  closeWindows(state);
+  for (const register of state.registers.values()) resetRegister(register);
+}
+
+/** Accepts a first record of an era that this node begins. No other voter takes part. */
+export function acceptUnilaterally(
+  { acceptor }: ClusterState,
+  register: RegisterName,
+  ballot: Ballot,
+  proposal: Proposal,
+): void {
+  acceptor.promised.set(register, ballot);
+  setAccepted(acceptor, register, { ballot, proposal });
 }

@@ -10,6 +10,7 @@ import type { GroupRecord } from "../../protocol/messages.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { decidesApart } from "../state/quorum_policy.ts";
 import { acceptedGroup } from "./own_voter.ts";
 
 /** For so many deadtimes after a peer's return, a reunion waits for volumes to freeze or to open. */
@@ -22,7 +23,7 @@ export function takerOf({ config: { nodes } }: ClusterState, record: GroupRecord
 
 /** The claims for the next heartbeat, and the own epochs that a reunion has discarded. */
 export function statedClaims(state: ClusterState): Pick<GroupHints, "claims" | "lostEpochs"> {
-  if (state.config.cluster.quorum !== "survivor") return {};
+  if (!decidesApart(state.config)) return {};
   const claims: Record<string, Claim> = {};
   const lostEpochs: Record<string, number> = {};
   for (const [name, group] of state.groups) {
@@ -50,7 +51,7 @@ function ownClaim(state: ClusterState, group: Group): Claim | undefined {
       [report.generation, report.pending].includes(members.generation);
   });
   const wrote = isUsable && reports.some((report) => report!.wroteAlone);
-  const mayWrite = isServing(group) && group.frozenSince === null ||
+  const mayWrite = isServing(group) && group.lease.frozenSince === null ||
     reports.some((report) => report === undefined || report.role === "Primary" && !report.frozen);
   return {
     epoch,

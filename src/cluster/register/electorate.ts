@@ -2,6 +2,7 @@
 import type { ClusterRecord, RegisterName, Voter } from "../../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { answers, isVoting, type Peer } from "../state/peer_state.ts";
+import { fencesForQuorum } from "../state/quorum_policy.ts";
 import type { Electorate } from "../state/register_state.ts";
 import { hasListened } from "./listening.ts";
 import { acceptedCluster } from "./own_voter.ts";
@@ -106,7 +107,7 @@ export function isMyTurn(state: ClusterState): boolean {
  * Whether this node may use its peer's vote in the `cluster` register, in order to become `solo`.
  */
 export function hasLentVote(state: ClusterState): boolean {
-  if (state.config.cluster.quorum !== "fencing") return false;
+  if (!fencesForQuorum(state.config)) return false;
   const record = acceptedCluster(state.acceptor);
   const peer = record && otherVoter(state, record);
   return record !== null && peer !== null && isLent(state, record, peer);

@@ -13,7 +13,6 @@
  */
 import type { RegisterName } from "../../protocol/messages.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
-import { createRegister } from "../state/register_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
 
 /** The number of record versions that are reserved for each era. */
@@ -53,32 +52,4 @@ export function isPast(state: ClusterState): boolean {
  */
 export function isForgotten(state: ClusterState, register: RegisterName): boolean {
   return isPast(state) || ownEra(state) > 0 && !state.acceptor.accepted.has(register);
-}
-
-/** Discards all state of the previous era, after the voter has accepted a record of a new one. */
-export function forgetEra(state: ClusterState): void {
-  const { acceptor } = state;
-  for (const name of [...acceptor.accepted.keys()]) {
-    if (name !== "cluster") acceptor.accepted.delete(name);
-  }
-  acceptor.granted.clear();
-  acceptor.windows.clear();
-  for (const [name, register] of state.registers) {
-    const fresh = createRegister(name);
-    Object.assign(register, fresh, { maxN: register.maxN, leaveOut: new Set() });
-  }
-  for (const group of state.groups.values()) {
-    group.votes.clear();
-    group.keeps.clear();
-    group.earlyVotes.clear();
-    group.supersededIn = group.epoch;
-    group.fencedIn = 0;
-  }
-  state.pair.joint = false;
-  state.pair.reported.clear();
-  state.pair.togetherSince = null;
-  // A fence from the previous era does not lend the peer's vote in the new one.
-  state.fencing.pending = null;
-  state.fencing.lent = false;
-  state.heartbeatRequested = true;
 }

@@ -1,7 +1,13 @@
 /** Stores a record that is known to be chosen, and maintains the indexes that depend on it. */
 import type { Ballot, ClusterRecord, GroupRecord } from "../../protocol/messages.ts";
-import { type ClusterState, isClusterRecord, note } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  isClusterRecord,
+  note,
+  requestHeartbeat,
+} from "../state/cluster_state.ts";
 import type { Attempt, Known, Register } from "../state/register_state.ts";
+import { countAllVoters, recordSuccess } from "./attempts.ts";
 
 /** Ends an attempt that has shown this record to be chosen. */
 export function settle(
@@ -11,7 +17,7 @@ export function settle(
   record: GroupRecord | ClusterRecord | null,
   ballot: Ballot | null,
 ): void {
-  register.attempt = null;
+  recordSuccess(register);
   register.confirmedAt = attempt.startedAt;
   if (attempt.electorate.needed >= 2) {
     register.jointAt = attempt.startedAt;
@@ -19,19 +25,15 @@ export function settle(
   }
   const before = register.known?.record?.version ?? 0;
   const version = record?.version ?? 0;
-  register.failures = 0;
   // A partly accepted value remains on its voters until a newer value replaces it.
-  if (version > before) register.leaveOut.clear();
-  register.doubt = false;
-  register.wantRead = false;
-  register.forceWriteBack = false;
+  if (version > before) countAllVoters(register);
   if (version < before) {
     const text = `The voters returned an outdated cluster state (${register.name}), which is ` +
       "ignored. Check whether a node was restored from a backup or snapshot";
     note(state, "error", "voters-rolled-back", text, { version, known: before });
     return;
   }
-  if (register.known === null || version > before) state.heartbeatRequested = true;
+  if (register.known === null || version > before) requestHeartbeat(state);
   const at = register.known !== null && version === before ? register.known.at : state.now;
   setKnown(state, register, { record, ballot, at });
   // A peer that announced a higher version is wrong, or is ahead of this read. Its next
@@ -54,4 +56,22 @@ export function setKnown(state: ClusterState, register: Register, known: Known):
 export function indexVolume(state: ClusterState, volume: string, register: Register): void {
   const registers = state.registersOfVolume.get(volume) ?? new Set();
   state.registersOfVolume.set(volume, registers.add(register));
+}
+
+/** Stores a version that a peer reports as chosen. Returns whether it calls for a new read. */
+export function recordReportedVersion(
+  { pair: { reported } }: ClusterState,
+  register: Register,
+  version: number,
+): boolean {
+  const { name } = register;
+  const known = register.known?.record?.version ?? 0;
+  if (version > known && version > (reported.get(name) ?? 0)) reported.set(name, version);
+  if (version <= register.heardVersion) return false;
+  register.heardVersion = version;
+  return version > known;
+}
+
+export function forgetReportedVersions({ pair }: ClusterState): void {
+  pair.reported.clear();
 }

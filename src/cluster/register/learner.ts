@@ -9,8 +9,14 @@
  */
 import { sameBallot } from "../../protocol/ballot.ts";
 import type { Accepted, Ballot } from "../../protocol/messages.ts";
-import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  isClusterRecord,
+  knownCluster,
+  requestHeartbeat,
+} from "../state/cluster_state.ts";
 import type { Register, Tally } from "../state/register_state.ts";
+import { dropAttempt, resetRetries } from "./attempts.ts";
 import { setKnown } from "./known.ts";
 import { majorityOf, voteOf } from "./quorum.ts";
 
@@ -72,10 +78,8 @@ function learn(state: ClusterState, register: Register, tally: Tally): void {
   if (votes < majorityOf(cluster.voters.length)) return;
   // An attempt in the PREPARE phase builds on an older record, and can be dropped without side
   // effects.
-  register.attempt = null;
+  dropAttempt(register);
   setKnown(state, register, { record: value, ballot: tally.ballot, at: state.now });
-  register.failures = 0;
-  register.leaveOut.clear();
-  register.notBefore = state.now;
-  state.heartbeatRequested = true;
+  resetRetries(register, state.now);
+  requestHeartbeat(state);
 }

@@ -19,6 +19,7 @@ import type { ClusterRecord } from "../../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { isContested } from "./claims.ts";
 import { hasListened } from "./listening.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
@@ -67,7 +68,7 @@ export function isBehind(state: ClusterState): boolean {
  * mark then does not allow this node to serve it.
  */
 export function peerServes(state: ClusterState, group: Group): boolean {
-  if (state.config.cluster.quorum !== "survivor") return false;
+  if (!decidesApart(state.config)) return false;
   // With slow votes, a node that has just started hears its peer long before it has read the record.
   const record = knownCluster(state) ?? acceptedCluster(state.acceptor);
   const peer = record && otherVoter(state, record);
@@ -85,12 +86,12 @@ function staysDeaf({ now, timing }: ClusterState, peer: Peer): boolean {
 
 /** Whether the local vote alone currently forms a quorum. */
 export function decidesAlone(state: ClusterState): boolean {
-  const { config: { cluster: { quorum, bootAlone } }, acceptor, pair, timing } = state;
-  if (quorum === "majority") return false;
+  const { config: { cluster: { bootAlone } }, acceptor, pair, timing } = state;
+  if (needsMajority(state.config)) return false;
   const record = acceptedCluster(acceptor);
   const peer = record && isListed(state) ? otherVoter(state, record) : null;
   if (record === null || peer === null) return false;
-  if (quorum === "fencing") return record.solo === state.self.node && hasListened(state);
+  if (fencesForQuorum(state.config)) return record.solo === state.self.node && hasListened(state);
   if (isAlive(peer) && !lostItsState(state, record, peer) && !staysDeaf(state, peer)) return false;
   // After the local agent was paused, wait for the peer as long as after a start.
   if (state.now < acceptor.restartedUntil) return false;
@@ -108,13 +109,13 @@ export function decidesAlone(state: ClusterState): boolean {
  */
 export function leasesAlone(state: ClusterState, group: Group): boolean {
   if (decidesAlone(state)) return true;
-  if (state.config.cluster.quorum !== "survivor" || !state.pair.joint) return false;
+  if (!decidesApart(state.config) || !state.pair.joint) return false;
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
   if (peer === null) return false;
   if (peer.liveness === "late" || peer.liveness === "dead") return !isBehind(state);
   if (!isAlive(peer) || peerServes(state, group)) return false;
-  const grant = group.votes.get(peer.node) ?? -Infinity;
+  const grant = group.lease.votes.get(peer.node) ?? -Infinity;
   return grant < peer.aliveSince &&
     state.now - peer.aliveSince < RETURN_PATIENCE * state.timing.deadtime && !isBehind(state);
 }

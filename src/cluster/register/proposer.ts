@@ -17,15 +17,24 @@ import type {
   RegisterName,
 } from "../../protocol/messages.ts";
 import { type ClusterState, emit, note, sendTo } from "../state/cluster_state.ts";
-import {
-  type Attempt,
-  type Change,
-  createAttempt,
-  type Electorate,
-  type Found,
-  type Outcome,
-  type Register,
+import type {
+  Attempt,
+  Change,
+  Electorate,
+  Found,
+  Outcome,
+  Register,
 } from "../state/register_state.ts";
+import {
+  beginAttempt,
+  countAllVoters,
+  dropAttempt,
+  leaveOutHolders,
+  raiseBallot,
+  recordFailure,
+  requestRead,
+  scheduleAttempt,
+} from "./attempts.ts";
 import { emptyVersion } from "./era.ts";
 import { indexVolume, settle } from "./known.ts";
 import { hearAccepted } from "./learner.ts";
@@ -52,7 +61,7 @@ export function needsRead(register: Register): boolean {
 
 /** Whether a quorum has shown the register's value since that time. Asks for a read if none has. */
 export function readSince(register: Register, since: number): boolean {
-  if (register.confirmedAt < since) register.wantRead = true;
+  if (register.confirmedAt < since) requestRead(register);
   return !needsRead(register);
 }
 
@@ -88,13 +97,7 @@ function start(
   electorate: Electorate,
   change: Change | null,
 ): void {
-  if (register.attempt !== null) throw new Error(`${register.name}: an operation is in progress`);
-  const promised = state.acceptor.promised.get(register.name)?.n ?? 0;
-  register.maxN = Math.max(register.maxN, promised) + 1;
-  const ballot = { n: register.maxN, ...state.self };
-  const attempt = createAttempt(ballot, electorate, change, state.now);
-  register.attempt = attempt;
-  transmit(state, register, attempt);
+  transmit(state, register, beginAttempt(state, register, electorate, change));
 }
 
 /** Sends the message of the present phase to every voter that has not answered it. */
@@ -162,9 +165,9 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
   const found = attemptOf(state, message.register, message.ballot);
   if (!found) return;
   const { register, attempt } = found;
-  if (message.promised) register.maxN = Math.max(register.maxN, message.promised.n);
+  if (message.promised) raiseBallot(register, message.promised.n);
   if (message.votersVersion > attempt.electorate.votersVersion) {
-    state.registers.get("cluster")!.wantRead = true;
+    requestRead(state.registers.get("cluster")!);
   }
   const wanted = attempt.phase === "accept" ? "ACCEPT" : "PREPARE";
   if (message.phase !== wanted || attempt.phase === "mint") return;
@@ -223,7 +226,7 @@ function evaluatePromises(state: ClusterState, register: Register, attempt: Atte
     case "known":
       return finish(state, register, attempt, found.found);
     case "restart":
-      register.attempt = null;
+      dropAttempt(register);
       return start(state, register, found.voters, attempt.change);
     case "older":
       noteOlder(state, register, attempt, found.version);
@@ -301,20 +304,12 @@ function fail(
   attempt: Attempt,
   why: NonNullable<Outcome["failure"]>,
 ): void {
-  register.attempt = null;
-  register.failures += 1;
-  const { change, own, proposal, phase } = attempt;
-  const accepting = phase === "accept";
-  if (accepting && !isImpossible(attempt)) register.doubt = true;
+  const { change } = attempt;
   const granted = why === "granted" || why === "restarted";
-  if (granted && accepting && !own) {
-    for (const [node, found] of attempt.promises) {
-      if (found && found.proposal.value.version === proposal!.value.version) {
-        register.leaveOut.add(node);
-      }
-    }
-  } else if (why !== "ballot") register.leaveOut.clear();
-  register.notBefore = state.now + backOff(state, register, attempt, granted);
+  recordFailure(register, attempt.phase === "accept" && !isImpossible(attempt));
+  if (granted && attempt.phase === "accept" && !attempt.own) leaveOutHolders(register, attempt);
+  else if (why !== "ballot") countAllVoters(register);
+  scheduleAttempt(register, state.now + backOff(state, register, attempt, granted));
   note(state, "debug", "register-retry", `An operation on ${register.name} did not succeed`, {
     purpose: change?.purpose ?? "read",
     why,
@@ -339,7 +334,7 @@ export function resumeProposal(state: ClusterState, register: Register): void {
 export function abandonGathering(register: Register): void {
   const { attempt } = register;
   if (attempt?.phase !== "prepare" || !attempt.change?.mayAccept) return;
-  if (!attempt.change.mayAccept()) register.attempt = null;
+  if (!attempt.change.mayAccept()) dropAttempt(register);
 }
 
 /** Fails the running attempt as timed out, because its answers may be stale. */
@@ -354,7 +349,7 @@ export function abandonAttempt(state: ClusterState, register: Register): void {
 export function abandonJoint(state: ClusterState, register: Register): void {
   if (register.attempt === null || register.attempt.electorate.needed < 2) return;
   abandonAttempt(state, register);
-  register.notBefore = state.now;
+  scheduleAttempt(register, state.now);
 }
 
 /**
@@ -380,4 +375,9 @@ export function tickRegister(state: ClusterState, register: Register): void {
   if (attempt.phase !== "mint" && state.now - attempt.sentAt >= keepalive) {
     transmit(state, register, attempt);
   }
+}
+
+/** Removes and returns the oldest outcome that has not been handled. */
+export function takeOutcome(state: ClusterState): Outcome | undefined {
+  return state.outcomes.shift();
 }

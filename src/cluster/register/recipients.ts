@@ -1,6 +1,7 @@
 /** Selects the recipients of an operation's messages, and their order. */
 import type { ClusterRecord, Proposal } from "../../protocol/messages.ts";
 import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
+import { fencesForQuorum } from "../state/quorum_policy.ts";
 import type { Attempt } from "../state/register_state.ts";
 import { formerVoters } from "./voter_swap.ts";
 
@@ -49,7 +50,7 @@ function isSoleCopy(
   { change, electorate }: Attempt,
   value: Proposal["value"],
 ): value is ClusterRecord {
-  return state.config.cluster.quorum === "fencing" && electorate.ownVoteOnly === true &&
+  return fencesForQuorum(state.config) && electorate.ownVoteOnly === true &&
     change === null && isClusterRecord(value) && value.solo === state.self.node;
 }
 

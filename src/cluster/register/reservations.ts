@@ -7,15 +7,15 @@
  * reservations in their heartbeats, and a node gains no lease for a group while it knows of a
  * conflict. Two majorities share a voter, which informs at least the later of two owners.
  */
-import { mayBeSole } from "../ownership/record_volumes.ts";
+import { isInstance } from "../../config/constraints/instances.ts";
 import type { ConfigHints, Layout, Reservation } from "../../protocol/config_hints.ts";
 import { layoutOf } from "../../protocol/layout.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
-import type { KeptReservation } from "../state/acceptor_state.ts";
+import { mayBeSole } from "../ownership/record_volumes.ts";
+import type { Acceptor, KeptReservation } from "../state/acceptor_state.ts";
 import { type ClusterState, groupRegister, rememberFiles } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
-import { isInstance } from "../../config/constraints/instances.ts";
 
 /** A node's configuration, as far as reservations are concerned. */
 export interface NodeFile {
@@ -206,4 +206,9 @@ export function statedReservations(
     ...(differs && { layout: layoutOf(config) }),
     ...(reservations.length > 0 && { reservations }),
   };
+}
+
+/** Loads the reservations of the previous agent process, whose times are not stored. */
+export function restoreReservations(acceptor: Acceptor, stored: readonly Reservation[]): void {
+  acceptor.reservations = stored.map((reservation) => ({ ...reservation, until: 0 }));
 }

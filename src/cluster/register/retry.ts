@@ -3,6 +3,7 @@ import type { Refused } from "../../protocol/messages.ts";
 import { nextBetween } from "../../protocol/random.ts";
 import { type ClusterState, groupOfRegister, knownCluster } from "../state/cluster_state.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
+import { fencesForQuorum } from "../state/quorum_policy.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";
 
 /** Precedence ends after so many failures in a row, in case two nodes both believe that they have it. */
@@ -72,7 +73,7 @@ export function backOff(
 
 /** Whether this node cannot fence its peer before its reads of the groups' registers have succeeded. */
 function isBecomingJoint({ config, pair }: ClusterState): boolean {
-  return config.cluster.quorum === "fencing" && !pair.joint && pair.togetherSince !== null;
+  return fencesForQuorum(config) && !pair.joint && pair.togetherSince !== null;
 }
 
 /**
@@ -85,7 +86,7 @@ function hasPrecedence(state: ClusterState, register: Register, { rival }: Attem
   if (!group || !peer || !answers(peer, state.timing)) return false;
   if (register.failures > PRECEDENCE_FAILURES) return false;
   if (register.known === null) return readRank(state, register) === 0;
-  return group.decision.action === "take" && group.waiting?.on !== rival;
+  return group.placement.decision.action === "take" && group.placement.waiting?.on !== rival;
 }
 
 /** This node's place when several nodes read a register. The likely owners of its group go first. */

@@ -11,6 +11,7 @@ import type { GroupRecord, Heartbeat, Proposal, RegisterName } from "../../proto
 import { type ClusterState, isClusterRecord, note } from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";
+import { decidesApart } from "../state/quorum_policy.ts";
 import type { Found } from "../state/register_state.ts";
 import { takerOf, weighClaims } from "./claims.ts";
 
@@ -22,7 +23,7 @@ export function awaitsClaims(
   register: RegisterName,
   counted: readonly Found[],
 ): boolean {
-  return state.config.cluster.quorum === "survivor" &&
+  return decidesApart(state.config) &&
     byClaims(state, register, counted) === "undecided";
 }
 
@@ -53,7 +54,7 @@ export function reunite(
   register: RegisterName,
   counted: readonly Found[],
 ): Proposal | null {
-  if (state.config.cluster.quorum !== "survivor" || counted.length < 2) return null;
+  if (!decidesApart(state.config) || counted.length < 2) return null;
   const sides = counted.filter((found) => found !== null);
   if (sides.length === 0) return null;
   const claimed = byClaims(state, register, counted);
@@ -136,7 +137,7 @@ function compareSides(state: ClusterState, one: Side, other: Side): number {
  * diverged.
  */
 export function noteParted(state: ClusterState, peer: Peer, { asks }: Heartbeat): void {
-  if (state.config.cluster.quorum !== "survivor") return;
+  if (!decidesApart(state.config)) return;
   for (const group of state.groups.values()) {
     const { name } = group.config;
     const epoch = asks[name];

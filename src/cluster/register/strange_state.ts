@@ -9,6 +9,7 @@
 import type { ReplicaHealth } from "../../protocol/messages.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
+import { needsMajority } from "../state/quorum_policy.ts";
 import { ownVotersVersion } from "./own_voter.ts";
 
 /** The nodes that have a cluster state (`remember`) and the nodes that have none (`blank`). */
@@ -30,8 +31,8 @@ export interface StrangeState {
  * automatically.
  */
 export function strangeState(state: ClusterState): StrangeState | null {
-  const { timing, allHeardAt, now, config: { cluster, nodes } } = state;
-  if (cluster.quorum !== "majority" || knownCluster(state) !== null) return null;
+  const { timing, allHeardAt, now, config: { nodes } } = state;
+  if (!needsMajority(state.config) || knownCluster(state) !== null) return null;
   if (allHeardAt === null || now - allHeardAt < 2 * timing.deadtime) return null;
   const versions = nodes.map(({ name }) => ({ name, version: statedVersion(state, name) }));
   if (versions.some(({ version }) => version === null)) return null;
@@ -114,12 +115,12 @@ export function awaitedAtFirst(state: ClusterState): string | null {
  * voters that could admit it are unreachable. Returns null otherwise.
  */
 export function awaitedToAdmit(state: ClusterState): string | null {
-  const { cluster, nodes } = state.config;
+  const { nodes } = state.config;
   const stating = (version: number | null) =>
     nodes.map(({ name }) => name).filter((name) => statedVersion(state, name) === version);
   const [blank, away] = [stating(0), stating(null)];
   const remember = nodes.length - blank.length - away.length;
-  if (cluster.quorum !== "majority" || [remember, blank.length, away.length].includes(0)) {
+  if (!needsMajority(state.config) || [remember, blank.length, away.length].includes(0)) {
     return null;
   }
   const has = blank.length === 1 ? "has" : "have";

@@ -3,6 +3,7 @@
  * replacement of voters, and eras.
  */
 import type { ClusterState } from "../state/cluster_state.ts";
+import { needsMajority } from "../state/quorum_policy.ts";
 import type { Attempt, Found, Register } from "../state/register_state.ts";
 import { hasEnoughAnswers } from "./blank_voters.ts";
 import { isAcceptedBy, isOfOthers, voteOf } from "./quorum.ts";
@@ -50,7 +51,7 @@ function show(
  * `takes`, which that voter would refuse for a whole window, granting no lease in the meantime.
  */
 function asCopy(state: ClusterState, { forceWriteBack, known }: Register, found: Found): Found {
-  const isChosen = state.config.cluster.quorum === "majority" &&
+  const isChosen = needsMajority(state.config) &&
     found?.proposal.value.version === known?.record?.version;
   if (!forceWriteBack || !found?.proposal.takes || !isChosen) return found;
   return { ballot: found.ballot, proposal: { value: found.proposal.value } };

@@ -4,6 +4,7 @@
  */
 import type { NodeIncarnation, RegisterName, Takes } from "../../protocol/messages.ts";
 import { type ClusterState, emit } from "../state/cluster_state.ts";
+import { needsMajority } from "../state/quorum_policy.ts";
 import { reserve } from "./reservations.ts";
 
 /** The maximum length of a hold, in milliseconds. It applies only if it exceeds `deadtime`. */
@@ -81,7 +82,7 @@ export function windowFor(state: ClusterState, asked = 0): number {
 
 /** Milliseconds after which every lease has ended that rests on an earlier list of voters. */
 export function newcomerWindow({ timing: { deadtime }, config }: ClusterState): number {
-  return config.cluster.quorum === "majority" ? Math.max(deadtime, HOLD) : deadtime;
+  return needsMajority(config) ? Math.max(deadtime, HOLD) : deadtime;
 }
 
 /**
@@ -89,9 +90,9 @@ export function newcomerWindow({ timing: { deadtime }, config }: ClusterState): 
  * predecessor gave.
  */
 export function refuseAsNewcomer(state: ClusterState): void {
-  const { acceptor, now, timing: { deadtime } } = state;
+  const { deadtime } = state.timing;
   const length = newcomerWindow(state);
-  acceptor.restartedUntil = Math.max(acceptor.restartedUntil, now + length);
+  refuseTakesFor(state, length);
   if (length > deadtime) keepHold(state);
 }
 
@@ -114,4 +115,15 @@ export function forgetHold(state: ClusterState): void {
   if (hold.file !== "durable" || state.now < hold.until) return;
   hold.file = "absent";
   emit(state, { type: "keepHold", length: 0 });
+}
+
+/** Refuses all takes for `length` milliseconds, because the voter may not know of every lease. */
+export function refuseTakesFor({ acceptor, now }: ClusterState, length: number): void {
+  acceptor.restartedUntil = Math.max(acceptor.restartedUntil, now + length);
+}
+
+/** Closes the windows of one group, or of all groups. */
+export function closeWindows({ acceptor }: ClusterState, group?: string): void {
+  if (group === undefined) acceptor.windows.clear();
+  else acceptor.windows.delete(group);
 }

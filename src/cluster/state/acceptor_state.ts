@@ -43,3 +43,8 @@ export function setAccepted(
     volumeRegisters.set(volume, (volumeRegisters.get(volume) ?? new Set()).add(register));
   }
 }
+
+/** Discards the accepted values of all registers except the cluster's. */
+export function forgetGroupValues({ accepted }: Acceptor): void {
+  for (const name of [...accepted.keys()]) if (name !== "cluster") accepted.delete(name);
+}

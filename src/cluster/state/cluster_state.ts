@@ -1,6 +1,8 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 import { constraintsOf, relatedGroups } from "../../config/constraints/constraints.ts";
+import type { Config } from "../../config/types.ts";
+import type { Rule } from "../../journal/rules.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
 import type { ClusterEffect } from "../../protocol/events.ts";
 import type {
@@ -22,16 +24,14 @@ import type {
 import type { Random } from "../../protocol/random.ts";
 import type { StatedShutdown } from "../../protocol/shutdown_plan.ts";
 import { protocolOf } from "../../protocol/versions.ts";
-import type { Config } from "../../config/types.ts";
 import type { Acceptor } from "./acceptor_state.ts";
 import type { PendingCommand } from "./command_state.ts";
-import { createGroup, type Group, volumesOf } from "./group_state.ts";
+import { Group, volumesOf } from "./group_state.ts";
+import type { NetworkState } from "./network_state.ts";
 import type { Fencing, Pair } from "./pair_state.ts";
 import type { Membership } from "./peer_state.ts";
 import type { PowerState } from "./power_state.ts";
 import { createRegister, type Outcome, type Register } from "./register_state.ts";
-import type { Rule } from "../../journal/rules.ts";
-import type { NetworkState } from "./network_state.ts";
 
 /** What the core needs to know at the start of an agent. */
 export interface ClusterInit {
@@ -181,6 +181,35 @@ export function emit(state: ClusterState, effect: ClusterEffect): void {
   state.effects.push(effect);
 }
 
+/** Removes and returns the effects of this step. */
+export function takeEffects(state: ClusterState): ClusterEffect[] {
+  const { effects } = state;
+  state.effects = [];
+  return effects;
+}
+
+/** Removes and returns the oldest message that this node has sent to itself. */
+export function takeLocalMessage(state: ClusterState): Message | undefined {
+  return state.inbox.shift();
+}
+
+/** Sends the next heartbeat early, because the peers should learn of a change. */
+export function requestHeartbeat(state: ClusterState): void {
+  state.heartbeatRequested = true;
+}
+
+/** Records that a heartbeat has been sent. */
+export function recordHeartbeat(state: ClusterState): void {
+  state.lastHeartbeat = state.now;
+  state.heartbeatRequested = false;
+}
+
+/** Changes the phase of the agent, and tells the peers. */
+export function enterPhase(state: ClusterState, phase: AgentPhase): void {
+  state.phase = phase;
+  requestHeartbeat(state);
+}
+
 /** Has the agent store what the next run must know about configuration files. */
 export function rememberFiles(state: ClusterState): void {
   const reservations = state.acceptor.reservations.map(({ until: _until, ...reservation }) =>
@@ -264,7 +293,7 @@ export function configureGroups(
     if (group !== undefined) Object.assign(group, { config, volumes, ties });
     else {
       if (!registers.has(register)) registers.set(register, createRegister(register));
-      groups.set(config.name, createGroup(config, volumes, register, ties));
+      groups.set(config.name, new Group(config, volumes, register, ties));
     }
   }
   for (const [name, related] of relatedGroups(all.groups)) groups.get(name)!.related = related;

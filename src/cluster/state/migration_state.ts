@@ -2,6 +2,14 @@
 import type { Decision } from "../../protocol/decision.ts";
 import type { StatedDeparture } from "../../protocol/migration.ts";
 
+/** The migrations of one group. The modules in `groups/migration` write this state. */
+export class MigrationState {
+  departure: Departure | null = null;
+  arrival: Arrival | null = null;
+  /** The number of migrations that this agent has begun, which makes their IDs unique. */
+  departures = 0;
+}
+
 /** A migration from this node. */
 export interface Departure extends StatedDeparture {
   /** The release that the migration precedes. */

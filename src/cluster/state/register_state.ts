@@ -183,3 +183,8 @@ export interface Known {
   /** When this version was learned. */
   readonly at: number;
 }
+
+/** Returns a register to its initial state. Ballot numbers keep increasing. */
+export function resetRegister(register: Register): void {
+  Object.assign(register, createRegister(register.name), { maxN: register.maxN });
+}

@@ -5,9 +5,11 @@
  * this configuration on disk then applies all of it. If any part requires a restart, the agent
  * applies none of it until the restart. The voters follow according to `voter_change.ts`.
  */
-import { reservationAgainst } from "../groups/lease/conflicts.ts";
-import { changeMembers } from "../liveness.ts";
+import type { Config, NodeConfig } from "../../config/types.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
+import { reservationAgainst } from "../groups/lease/conflicts.ts";
+import { changeMembers, forgetReplicas } from "../liveness.ts";
+import { ownEra } from "../register/era.ts";
 import {
   type ClusterState,
   configureGroups,
@@ -15,11 +17,10 @@ import {
   knownCluster,
   knownGroup,
   note,
+  requestHeartbeat,
 } from "../state/cluster_state.ts";
-import { ownEra } from "../register/era.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
-import type { Config, NodeConfig } from "../../config/types.ts";
 import { isPinned } from "../state/group_state.ts";
+import { isAlive, type Peer } from "../state/peer_state.ts";
 
 /** Returns the nodes that the pushed configuration has removed, but that are still voters. */
 export function leavingNodes({ config, pushed }: ClusterState): readonly NodeConfig[] {
@@ -71,14 +72,9 @@ function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]
   state.pushed = config;
   state.config = { ...config, nodes: [...config.nodes, ...leaving] };
   changeMembers(state, state.config.nodes);
-  for (const { name } of leaving) {
-    // A renamed node reports the same replica IDs as under its old name. Forget the old report, or
-    // they would look like copied disks.
-    const peer = state.membership.peers.get(name);
-    if (peer?.heartbeat) peer.heartbeat = { ...peer.heartbeat, replicas: {} };
-  }
+  for (const { name } of leaving) forgetReplicas(state, name);
   configureGroups(state, config);
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
   emit(state, { type: "config", config: state.config });
 }
 
@@ -196,4 +192,10 @@ export function pushWaitsFor(state: ClusterState, record: ClusterRecord): string
   if (absent.length > 0) return `${absent.join(", ")} to come online and join the voters`;
   const extra = record.voters.filter(({ node }) => !wanted.includes(node)).map(({ node }) => node);
   return extra.length > 0 ? `${extra.join(", ")} to leave the voters` : null;
+}
+
+/** Stores the content of the configuration file, or null if it is the running configuration. */
+export function handleFile(state: ClusterState, file: ClusterState["file"]): void {
+  state.file = file;
+  requestHeartbeat(state);
 }

@@ -14,6 +14,7 @@
  * @module
  */
 import { devicesOf } from "../../config/types.ts";
+import type { ClusterEvent } from "../../protocol/events.ts";
 import {
   awaitingFence,
   epochsOf,
@@ -21,15 +22,21 @@ import {
   ownerToFence,
 } from "../groups/lease/required_fence.ts";
 import { endRun } from "../liveness.ts";
-import type { ClusterEvent } from "../../protocol/events.ts";
 import { isLent } from "../register/electorate.ts";
 import { isPast } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { otherVoter } from "../register/pair_quorum.ts";
 import { abandonJoint } from "../register/proposer.ts";
-import { type ClusterState, emit, knownCluster, note } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownCluster,
+  note,
+  requestHeartbeat,
+} from "../state/cluster_state.ts";
 import type { PendingFence } from "../state/pair_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { fenceTime } from "./fence_time.ts";
 import { becomeSolo, endSolo } from "./solo.ts";
 
@@ -48,8 +55,8 @@ const ANSWER_GRACE = 60_000;
 export function driveFencing(state: ClusterState): void {
   // Nothing is decided in a superseded era, and this node's ballots would obstruct the node that
   // admits it.
-  if (state.config.cluster.quorum === "survivor" || isPast(state)) return;
-  if (state.config.cluster.quorum === "majority") return fenceForGroups(state);
+  if (decidesApart(state.config) || isPast(state)) return;
+  if (needsMajority(state.config)) return fenceForGroups(state);
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
   if (record === null || peer === null) return;
@@ -83,7 +90,7 @@ export function expectsFence(state: ClusterState): boolean {
   if (state.fencing.pending !== null) return true;
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
-  return state.config.cluster.quorum === "fencing" && peer !== null &&
+  return fencesForQuorum(state.config) && peer !== null &&
     state.fencing.failures === 0 && fenceTime(state, peer) < Infinity;
 }
 
@@ -139,7 +146,7 @@ export function handleFenced(
   }
   forgetFailures(state);
   // A push may have removed the node meanwhile, and then it has no vote to lend.
-  if (state.config.cluster.quorum === "majority" || peer === undefined) {
+  if (needsMajority(state.config) || peer === undefined) {
     markFenced(state, pending.epochs);
     return note(state, "warning", "fence-confirmed", `${node} was fenced`, known, { node });
   }
@@ -170,5 +177,11 @@ export function lend(
   forgetFailures(state);
   state.fencing.pending = null;
   state.fencing.lent = true;
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
+}
+
+/** A fence that was requested in an earlier era lends no vote in the new one. */
+export function forgetLentVote({ fencing }: ClusterState): void {
+  fencing.pending = null;
+  fencing.lent = false;
 }

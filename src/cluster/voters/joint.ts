@@ -1,9 +1,11 @@
 /** Tracks whether a node has read every register with its peer. See `register/pair_quorum.ts`. */
+import { requestRead, requestWriteBack } from "../register/attempts.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { decidesAlone, isBehind, otherVoter } from "../register/pair_quorum.ts";
 import { abandonJoint } from "../register/proposer.ts";
 import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts";
 import { isAlive, type Peer } from "../state/peer_state.ts";
+import { decidesApart, needsMajority } from "../state/quorum_policy.ts";
 import type { Register } from "../state/register_state.ts";
 
 /**
@@ -11,17 +13,16 @@ import type { Register } from "../state/register_state.ts";
  * merge the records after a partition.
  */
 export function drivePair(state: ClusterState): void {
-  const { config: { cluster: { quorum } }, pair, acceptor, self } = state;
+  const { pair, acceptor, self } = state;
   const record = knownCluster(state);
-  if (quorum === "majority" || record === null) return;
+  if (needsMajority(state.config) || record === null) return;
   const alone = decidesAlone(state);
   if (alone && !pair.decidesAlone) {
     for (const register of state.registers.values()) {
       abandonJoint(state, register);
       // The peer may never have received what this voter accepted. Write it back under a new
       // ballot, so that it is certainly chosen.
-      register.forceWriteBack = true;
-      register.wantRead = true;
+      requestWriteBack(register);
     }
   }
   pair.decidesAlone = alone;
@@ -37,17 +38,17 @@ export function drivePair(state: ClusterState): void {
   }
   // A node that gives the peer's vote back has missed nothing, so it stays joint.
   if (accepted.solo !== undefined || (record.solo ?? self.node) !== self.node) {
-    pair.joint = false;
-    pair.togetherSince = null;
-    return;
+    return endJoint(state);
   }
   const together = !alone && isAlive(peer) && peer.heartbeat !== null;
-  if (quorum === "survivor" && together) readJointly(state.registers.values(), peer.aliveSince);
+  if (decidesApart(state.config) && together) {
+    readJointly(state.registers.values(), peer.aliveSince);
+  }
   if (pair.joint || record.solo !== undefined) return;
   const cluster = state.registers.get("cluster")!;
   if (pair.togetherSince === null) {
     if (cluster.jointAt > -Infinity) pair.togetherSince = state.now;
-    else if (together) cluster.wantRead = true;
+    else if (together) requestRead(cluster);
     return;
   }
   const since = pair.togetherSince;
@@ -60,8 +61,8 @@ export function drivePair(state: ClusterState): void {
 
 /** Logs a warning, once, when this node has missed a decision of its peer. */
 function noteBehind(state: ClusterState): void {
-  const { pair, config: { cluster: { quorum } } } = state;
-  const behind = quorum === "survivor" && pair.joint && isBehind(state);
+  const { pair } = state;
+  const behind = decidesApart(state.config) && pair.joint && isBehind(state);
   if (behind === pair.behind) return;
   pair.behind = behind;
   if (!behind) return;
@@ -80,7 +81,7 @@ function noteBehind(state: ClusterState): void {
  */
 function readJointly(registers: Iterable<Register>, time: number): void {
   for (const register of registers) {
-    if (register.jointAt < time) register.wantRead = true;
+    if (register.jointAt < time) requestRead(register);
   }
 }
 
@@ -88,4 +89,10 @@ function becomeJoint(state: ClusterState, peer: Peer, reason: string): void {
   state.pair.joint = true;
   const text = `${state.self.node} ${reason} and can now continue if ${peer.node} fails`;
   note(state, "info", "joint", text, { quorum: state.config.cluster.quorum }, { node: peer.node });
+}
+
+/** The node must read every register with its peer again before it can continue alone. */
+export function endJoint({ pair }: ClusterState): void {
+  pair.joint = false;
+  pair.togetherSince = null;
 }

@@ -10,9 +10,10 @@
  * @module
  */
 import type { ClusterRecord, Heartbeat, SeenVotes } from "../../protocol/messages.ts";
+import { requestRead } from "../register/attempts.ts";
 import { ownEra } from "../register/era.ts";
 import type { Acceptor } from "../state/acceptor_state.ts";
-import { type ClusterState, emit, note } from "../state/cluster_state.ts";
+import { type ClusterState, emit, note, requestHeartbeat } from "../state/cluster_state.ts";
 import type { Peer } from "../state/peer_state.ts";
 
 /**
@@ -64,7 +65,7 @@ export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat)
     const known = { voterId, votes: votes.begun, seen: before.votes };
     note(state, "error", "voter-restored", text, known, { node: peer.node });
   }
-  if (isBehind !== peer.forgetful) state.heartbeatRequested = true;
+  if (isBehind !== peer.forgetful) requestHeartbeat(state);
   peer.forgetful = isBehind;
   const isKnown = before?.voterId === voterId && before.run === run && before.votes === votes.now &&
     (before.era ?? 0) === era;
@@ -115,6 +116,6 @@ export function askNowAndThen(state: ClusterState): void {
   for (const { phase, register: name } of state.groups.values()) {
     const register = state.registers.get(name)!;
     const isOld = state.now - register.confirmedAt >= ASKED_EVERY;
-    if (phase === "running" && isOld) register.wantRead = true;
+    if (phase === "running" && isOld) requestRead(register);
   }
 }

@@ -16,6 +16,7 @@ import {
 } from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { decidesApart, needsMajority } from "../state/quorum_policy.ts";
 import type { Change, Electorate, Register } from "../state/register_state.ts";
 
 /** A change of `solo` in the cluster's record. */
@@ -61,7 +62,7 @@ export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer):
   if (!shareRegisters(state, record, peer)) return;
   for (const group of state.groups.values()) {
     // Wait for the peer's grants, or the lease would be lost as soon as both votes are required.
-    const grant = group.votes.get(peer.node) ?? -Infinity;
+    const grant = group.lease.votes.get(peer.node) ?? -Infinity;
     if (isServing(group) && now - grant > timing.lease / 2) return;
   }
   const text =
@@ -97,13 +98,13 @@ function isShared({ name, known, jointAt }: Register, peer: Peer): boolean {
  * fencing. In `survivor` mode, this node waits until the peer has taken the released groups.
  */
 export function handOver(state: ClusterState): boolean {
-  const { config: { cluster: { quorum } }, self, shutdown, timing, now } = state;
-  if (quorum === "majority" || shutdown === null || isPast(state)) return true;
+  const { self, shutdown, timing, now } = state;
+  if (needsMajority(state.config) || shutdown === null || isPast(state)) return true;
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
   if (record === null || peer === null || record.solo === peer.node) return true;
   if (!isAlive(peer) || peer.heartbeat?.phase === "stopping") return true;
-  if (quorum === "survivor") {
+  if (decidesApart(state.config)) {
     // While this node is reachable, the peer needs its vote to take a group.
     const released = [...state.groups.values()].some((group) =>
       knownGroup(state, group)?.owner === null

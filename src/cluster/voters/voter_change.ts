@@ -14,6 +14,7 @@ import { majorityOf, voteOf } from "../register/quorum.ts";
 import { formerOf } from "../register/voter_swap.ts";
 import { newcomerWindow } from "../register/windows.ts";
 import { type ClusterState, note } from "../state/cluster_state.ts";
+import { fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import type { Change } from "../state/register_state.ts";
 
 /** One change of the list. A voter that lost its state is in both, with its old and its new id. */
@@ -39,7 +40,7 @@ export function changeOfVoters(
   if (step.comes === undefined && state.now - knownAt < newcomerWindow(state)) return null;
   if (!readGroupsSince(state, knownAt)) return null;
   // The only voter of an era remains solo until its peer has caught up, as it would after a fence.
-  const staysSolo = state.config.cluster.quorum === "fencing" && record.voters.length === 1;
+  const staysSolo = fencesForQuorum(state.config) && record.voters.length === 1;
   const value = { ...recordAfter(record, step), ...(staysSolo && { solo: state.self.node }) };
   const draft = () => {
     noteStep(state, record, step);
@@ -51,7 +52,7 @@ export function changeOfVoters(
 /** The nodes that are to vote. Only a push changes their names, and none does in a complete pair. */
 function targetNodes({ pushed }: ClusterState, record: ClusterRecord): readonly string[] {
   const listed = record.voters.map(({ node }) => node);
-  const isPair = pushed.cluster.quorum !== "majority" && listed.length === 2;
+  const isPair = !needsMajority(pushed) && listed.length === 2;
   if (isPair || record.solo !== undefined) return listed;
   return record.config === pushed.hash
     ? pushed.nodes.map(({ name }) => name)

@@ -10,6 +10,7 @@
  */
 import { createHash } from "node:crypto";
 import type { ClusterRecord } from "../../protocol/messages.ts";
+import { raiseBallot, requestRead, requestWriteBack } from "../register/attempts.ts";
 import { hasCaughtUp, isFilled } from "../register/blank_voters.ts";
 import {
   canReach,
@@ -29,6 +30,7 @@ import { isFree, needsRead, startChange, startRead } from "../register/proposer.
 import { hasQuorum, voteOf } from "../register/quorum.ts";
 import { type ClusterState, knownCluster, note, sendTo } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
+import { needsMajority } from "../state/quorum_policy.ts";
 import type { Change, Register } from "../state/register_state.ts";
 import { raiseProtocol } from "./protocol_upgrade.ts";
 import { rememberFilled } from "./seen_votes.ts";
@@ -40,8 +42,7 @@ const REPAIR_LEAP = 1000;
 /** Starts a read of the register if one is needed and enough voters are reachable. */
 export function driveRead(state: ClusterState, register: Register): void {
   if (isBlankVoter(state, register)) {
-    register.forceWriteBack = true;
-    register.wantRead = true;
+    requestWriteBack(register);
   }
   if (!needsRead(register) || !isFree(state, register)) return;
   const electorate = electorateFor(state, register.name);
@@ -60,7 +61,7 @@ export function driveRead(state: ClusterState, register: Register): void {
 function repeatOwnList(state: ClusterState): void {
   const record = acceptedCluster(state.acceptor);
   if (record === null || record.votersVersion === 1 || record.former !== undefined) return;
-  if (state.config.cluster.quorum !== "majority") return;
+  if (!needsMajority(state.config)) return;
   const { ballot, proposal } = state.acceptor.accepted.get("cluster")!;
   const { voters, votersVersion, era } = record;
   const under = era === undefined ? { votersVersion } : { votersVersion, era };
@@ -136,7 +137,7 @@ function readAhead(state: ClusterState, register: Register): void {
   const isAhead = register.known !== null && !countsForLease(state, ownVotersVersion(state));
   voters.aheadSince = isAhead ? voters.aheadSince ?? now : null;
   if (voters.aheadSince === null || now - voters.aheadSince < timing.deadtime / 4) return;
-  register.wantRead = true;
+  requestRead(register);
 }
 
 function makeFirstRecord(state: ClusterState, register: Register): void {
@@ -180,7 +181,6 @@ function repairLaggard(state: ClusterState, register: Register, { version }: Clu
   voters.repairedAt = now;
   // That node's own voter may have promised much higher ballots, for reads that all others refused
   // because of their outdated voter list.
-  register.maxN += REPAIR_LEAP;
-  register.forceWriteBack = true;
-  register.wantRead = true;
+  raiseBallot(register, register.maxN + REPAIR_LEAP);
+  requestWriteBack(register);
 }

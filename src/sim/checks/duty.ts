@@ -130,7 +130,7 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (cluster.standby.includes(machine.name) || machine.sensors.readings.unfit) return false;
   if (costOfChecks(machine, group) === Infinity) return false;
   // A group that failed on a node without any injected fault is still required to run.
-  if (own.failed !== null && world.harmed.has(machine.name)) return false;
+  if (own.failures.ban !== null && world.harmed.has(machine.name)) return false;
   // In maintenance nothing is started, but what runs must go on.
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;
   if (cluster.maintenance && (own.volumeSubset !== null || own.deferredFailure !== null)) {

@@ -16,7 +16,7 @@ import type { Judged } from "./survivors.ts";
 export function ownerOf(world: Observed, group: string): Machine | null {
   for (const machine of world.machines) {
     const state = machine.agent?.state.groups.get(group);
-    const serves = state?.phase === "running" && state.frozenSince === null &&
+    const serves = state?.phase === "running" && state.lease.frozenSince === null &&
       state.volumeSubset === null;
     if (serves && machine.runs(group)) {
       return machine;
@@ -112,7 +112,7 @@ function complaintAboutPair(world: Judged, cluster: ClusterRecord | undefined): 
 function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
   const { name, resources, togetherWith, neverWith } = group;
   for (const { agent, name: node } of world.machines) {
-    if (agent?.state.groups.get(name)?.failed) return `${name} failed on ${node}`;
+    if (agent?.state.groups.get(name)?.failures.ban) return `${name} failed on ${node}`;
   }
   const owner = ownerOf(world, name);
   if (owner === null) return `no node runs ${name}`;

@@ -87,7 +87,8 @@ class GroupWatch {
   get place(): string {
     return this.#world.machines.flatMap(({ agent, name }) => {
       const group = agent?.state.groups.get(this.#group.name);
-      const isActive = group !== undefined && group.phase !== "idle" && group.frozenSince === null;
+      const isActive = group !== undefined && group.phase !== "idle" &&
+        group.lease.frozenSince === null;
       return isActive ? [`${name} in epoch ${group.epoch}`] : [];
     }).join(" and ");
   }

@@ -43,7 +43,7 @@ export class OrderWatch implements OrderObserver {
 
   /** Checks that a group does not begin a clean stop while a dependent group is still stopping. */
   stops({ machine, groups, state }: GroupAgent, group: string): void {
-    if (state.groups.get(group)!.failed !== null) return;
+    if (state.groups.get(group)!.failures.ban !== null) return;
     for (const { name, after } of state.config.groups) {
       if (!after?.includes(group) || groups.get(name)?.life !== "stopping") continue;
       throw new Violation("order", `${machine.name} stops ${group} before ${name} has stopped`);

@@ -99,7 +99,7 @@ export class PairWatch {
     }
     const { replicas } = machine.agent!.state;
     for (const [group, { volumes, stopped }] of records) {
-      if (stopped || target.agent!.state.groups.get(group)?.failed !== null) continue;
+      if (stopped || target.agent!.state.groups.get(group)?.failures.ban !== null) continue;
       const lost = Object.keys(volumes).find((name) => replicas.get(name)?.disk === "Diskless");
       if (lost === undefined) continue;
       throw new Violation(

@@ -178,7 +178,8 @@ export class GroupShell {
    */
   get #mayServe(): boolean {
     const state = this.#agent.state.groups.get(this.#config.name);
-    return state?.phase === "running" && state.frozenSince === null && state.volumeSubset === null;
+    return state?.phase === "running" && state.lease.frozenSince === null &&
+      state.volumeSubset === null;
   }
 
   /** State of the resources, in order. */

@@ -1,13 +1,13 @@
 /** Determines why a group left a node, from what the cluster core knows while the group is down. */
+import { ownerLostSince } from "../../cluster/groups/lease/owner_loss.ts";
 import { gatherFacts } from "../../cluster/groups/placement/facts.ts";
-import { ownerLostSince } from "../../cluster/groups/lease/lease.ts";
 import { factsOf, riskOf } from "../../cluster/ownership/candidates.ts";
-import type { NodeIncarnation } from "../../protocol/messages.ts";
-import { failureText } from "../../protocol/wording.ts";
+import { whyLessConnected } from "../../cluster/ownership/lost_network.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
+import type { NodeIncarnation } from "../../protocol/messages.ts";
+import { failureText } from "../../protocol/wording.ts";
 import type { MoveKind } from "./types.ts";
-import { whyLessConnected } from "../../cluster/ownership/lost_network.ts";
 
 /** The agent that last served a group, and the epoch in which it did. */
 export interface Tenure extends NodeIncarnation {
@@ -83,7 +83,9 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
 
 /** Whether the group is being taken from its owner, who has not released it. */
 function isSeized(state: ClusterState, group: Group, from: Tenure): boolean {
-  if (from.node === state.self.node && (group.frozenSince !== null || group.isStoppingByForce)) {
+  if (
+    from.node === state.self.node && (group.lease.frozenSince !== null || group.isStoppingByForce)
+  ) {
     return true;
   }
   // A voter may accept the take before its own timer has declared the lease expired.

@@ -4,12 +4,12 @@
  *
  * @module
  */
+import { ownerLostSince } from "../../cluster/groups/lease/owner_loss.ts";
 import { isComingUp } from "../../cluster/groups/placement/facts.ts";
-import { ownerLostSince } from "../../cluster/groups/lease/lease.ts";
 import { says } from "../../cluster/groups/placement/group_location.ts";
-import type { Note } from "../../protocol/messages.ts";
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
 import type { Group } from "../../cluster/state/group_state.ts";
+import type { Note } from "../../protocol/messages.ts";
 import { formatDowntime } from "../../base/format.ts";
 import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
 import type { FailoverRecord, Move, MoveKind, MoveTotal } from "./types.ts";
@@ -108,7 +108,7 @@ export function moveNote({ group, epoch, kind, from, to, downMs, text }: Move): 
 /** Returns the agent on which all resources of a group are running, as far as this node knows. */
 function servedBy(state: ClusterState, group: Group): Tenure | null {
   if (group.phase === "running") {
-    const serves = group.frozenSince === null && group.volumeSubset === null &&
+    const serves = group.lease.frozenSince === null && group.volumeSubset === null &&
       !group.isStoppedWithVolumes;
     return serves ? { ...state.self, epoch: group.epoch } : null;
   }
@@ -129,7 +129,7 @@ function followOutage(state: ClusterState, group: Group, trace: Trace, blind: bo
     (peer.liveness !== "alive" || peer.incarnation > trace.from.incarnation);
   trace.downSince ??= vanished ? trace.heardAt : state.now;
   // A node that only this one cannot hear keeps serving while the other voters renew its lease.
-  for (const { grant, at } of vanished ? group.seenGrants.values() : []) {
+  for (const { grant, at } of vanished ? group.lease.seenGrants.values() : []) {
     const isRenewal = grant.node === trace.from.node && grant.epoch === trace.from.epoch &&
       at > (peer!.lastHeard ?? 0) + state.timing.deadtime;
     if (isRenewal) trace.downSince = Math.max(trace.downSince, at);

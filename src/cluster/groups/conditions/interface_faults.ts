@@ -10,10 +10,10 @@ import {
   PING_MISSES,
   type StatedNetwork,
 } from "../../../protocol/client_network.ts";
-import { type ClusterState, note } from "../../state/cluster_state.ts";
+import { type ClusterState, note, requestHeartbeat } from "../../state/cluster_state.ts";
+import { createOutage } from "../../state/network_state.ts";
 import { isAlive, type Peer } from "../../state/peer_state.ts";
 import { reachOf } from "./node_stability.ts";
-import { createOutage } from "../../state/network_state.ts";
 
 /** The ports of a switch that has rebooted may begin to forward this many milliseconds apart. */
 export function recoveryTime({ timing }: ClusterState): number {
@@ -54,7 +54,7 @@ export function driveInterfaces(state: ClusterState): void {
     const fault = judge(state, each);
     if (fault !== undefined) found.push({ name, links, groups, fault });
     if (fault === before) continue;
-    state.heartbeatRequested = true;
+    requestHeartbeat(state);
     if (fault === undefined) {
       if (!isLogged) continue;
       const text = `Interface ${name} of ${node} no longer shows a fault`;

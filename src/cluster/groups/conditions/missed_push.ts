@@ -9,10 +9,16 @@
  * offline does not need to remember anything.
  */
 import { createHash } from "node:crypto";
-import { providesVolume } from "../../config/constraints/shared.ts";
+import { providesVolume } from "../../../config/constraints/shared.ts";
 import type { Config, GroupConfig } from "../../../config/types.ts";
 import type { ConfigHints, PushedGroups } from "../../../protocol/config_hints.ts";
-import { type ClusterState, knownCluster, note, rememberFiles } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  note,
+  rememberFiles,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 
 /** So many files a node remembers having run. */
@@ -56,7 +62,7 @@ export function driveMissedPush(state: ClusterState): void {
     note(state, "error", "old-file", text, { pushed: missed!.hash.slice(0, 12) }, { group });
   }
   state.oldFile = changed;
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
 }
 
 /** Whether the group's other candidates, when last heard, had all gone back to this node's file. */

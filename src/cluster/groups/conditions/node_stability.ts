@@ -3,10 +3,10 @@
  * the owner. A group moves only because of a lasting condition, never because of a single
  * observation.
  */
+import { type Rating, ratingOf } from "../../../config/constraints/check_results.ts";
 import { type ClusterState, knownCluster } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 import { isAlive, type Peer } from "../../state/peer_state.ts";
-import { type Rating, ratingOf } from "../../config/constraints/check_results.ts";
 
 /** How many of the group's ping targets a node reaches; null: it has not measured all of them yet. */
 export function reachOf(

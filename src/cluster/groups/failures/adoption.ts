@@ -4,12 +4,12 @@
  * epoch, another node may have written to the volumes, so a mounted file system would be stale.
  */
 import { sameIncarnation } from "../../../protocol/ballot.ts";
+import { activeNodeText } from "../../../protocol/wording.ts";
 import { HOLD } from "../../register/windows.ts";
 import { type ClusterState, emit, knownGroup } from "../../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../../state/group_state.ts";
-import { markFailed } from "./failures.ts";
 import { highestEpoch } from "../record/record_changes.ts";
-import { activeNodeText } from "../../../protocol/wording.ts";
+import { banAtStart } from "./failures.ts";
 
 /** Sweeps what cannot be adopted. Each record that a take is built on is seen here first. */
 export function reviewLeft(state: ClusterState, group: Group): void {
@@ -19,7 +19,7 @@ export function reviewLeft(state: ClusterState, group: Group): void {
 
 function againstAdoption(state: ClusterState, group: Group): string | null {
   if (state.shutdown) return "the agent is shutting down";
-  if (group.failed !== null) return group.failed.reason;
+  if (group.failures.ban !== null) return group.failures.ban.reason;
   if (state.registers.get(group.register)!.known === null) return null;
   const record = knownGroup(state, group);
   if (record === null) return "the group is not in the cluster state";
@@ -59,14 +59,12 @@ export function handleCrashLoop(state: ClusterState, name: string, deaths: numbe
   banAtStart(state, group, `the agent crashed ${deaths} times in a row`, bar);
 }
 
-/** Bans the group from this node for `length` milliseconds, before its record has been read. */
-export function banAtStart(
-  state: ClusterState,
-  group: Group,
-  reason: string,
-  length: number,
-): void {
-  markFailed(state, group, reason, length);
-  // The record is not known yet, and the cleanups that it counts are from before.
-  group.failed = { ...group.failed!, cleanups: Infinity };
+/** Records the epoch in which the previous agent process started resources that still run. */
+export function recordLeftovers(group: Group, epoch: number | null): void {
+  group.leftoverEpoch = epoch;
+}
+
+/** Hands any adoptable resources over to the start that is about to be emitted. */
+export function adoptLeftovers(group: Group): void {
+  if (isAdoptable(group)) group.leftoverEpoch = null;
 }

@@ -4,9 +4,14 @@
  * therefore retried less and less often, and a temporary fault needs no administrator.
  */
 import type { PastFailure } from "../../../protocol/events.ts";
-import { type ClusterState, knownGroup, note } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
 import { failureText, UNCLEAN_STOP } from "../../../protocol/wording.ts";
+import {
+  type ClusterState,
+  knownGroup,
+  note,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
 
 /** The longest bar, in multiples of `failure_timeout`. */
 const MOST = 16;
@@ -19,21 +24,22 @@ export function markFailed(
   length?: number,
 ): void {
   const { name, failureTimeout } = group.config;
-  group.failures += 1;
-  const bar = length ?? Math.min(failureTimeout * 2 ** (group.failures - 1), failureTimeout * MOST);
+  group.failures.count += 1;
+  const bar = length ??
+    Math.min(failureTimeout * 2 ** (group.failures.count - 1), failureTimeout * MOST);
   const until = state.now + bar;
   const cleanups = knownGroup(state, group)?.cleanups ?? 0;
-  const first = group.failed?.cause ?? group.failed?.reason;
+  const first = group.failures.ban?.cause ?? group.failures.ban?.reason;
   const cause = reason === UNCLEAN_STOP && first !== reason && first;
-  group.failed = { reason, ...(cause && { cause }), cleanups, at: state.now, until };
-  state.heartbeatRequested = true;
+  group.failures.ban = { reason, ...(cause && { cause }), cleanups, at: state.now, until };
+  requestHeartbeat(state);
   const when = until === Infinity
     ? `until you run "bascule cleanup ${name}"`
     : `for ${Math.ceil(bar / 1000)} s`;
   const text =
-    `Group ${name} failed on ${state.self.node}: ${failureText(group.failed)}. The group ` +
+    `Group ${name} failed on ${state.self.node}: ${failureText(group.failures.ban)}. The group ` +
     `is banned from ${state.self.node} ${when}`;
-  const known = { epoch: group.epoch, reason, failures: group.failures };
+  const known = { epoch: group.epoch, reason, failures: group.failures.count };
   note(state, "error", "failed", text, known, { group: name });
 }
 
@@ -41,10 +47,10 @@ export function markFailed(
 export function failedBefore(state: ClusterState, past: PastFailure): void {
   const group = state.groups.get(past.group);
   if (group === undefined) return;
-  group.failures = past.failures - 1;
+  group.failures.count = past.failures - 1;
   markFailed(state, group, past.reason);
   // The record may not be known yet.
-  group.failed = { ...group.failed!, cleanups: past.cleanups };
+  group.failures.ban = { ...group.failures.ban!, cleanups: past.cleanups };
 }
 
 /**
@@ -53,9 +59,14 @@ export function failedBefore(state: ClusterState, past: PastFailure): void {
  */
 export function failureMended(state: ClusterState, name: string): void {
   const group = state.groups.get(name);
-  if (group === undefined || group.failed === null || group.failed.until === Infinity) return;
-  const rest = state.timing.deadtime * (2 ** group.failures - 2);
-  group.failed = { ...group.failed, until: Math.min(group.failed.until, state.now + rest) };
+  if (group === undefined || group.failures.ban === null || group.failures.ban.until === Infinity) {
+    return;
+  }
+  const rest = state.timing.deadtime * (2 ** group.failures.count - 2);
+  group.failures.ban = {
+    ...group.failures.ban,
+    until: Math.min(group.failures.ban.until, state.now + rest),
+  };
 }
 
 /** Ends a bar whose time is over or that an operator cleaned up, and lets the count age out. */
@@ -63,29 +74,51 @@ export function clearFailure(state: ClusterState, group: Group): void {
   const { name, failureTimeout } = group.config;
   const record = knownGroup(state, group);
   const cleanups = record?.cleanups ?? 0;
-  if (cleanups > group.cleanups) {
-    group.cleanups = cleanups;
-    group.cleanedIn = record!.version;
-  } else if (record !== null && cleanups < group.cleanups) {
+  if (cleanups > group.failures.cleanups) {
+    group.failures.cleanups = cleanups;
+    group.failures.cleanedIn = record!.version;
+  } else if (record !== null && cleanups < group.failures.cleanups) {
     // A new era or a reunion has set the count back, and the next cleanup must still exceed it.
-    group.cleanups = cleanups;
-    group.failed &&= { ...group.failed, cleanups };
+    group.failures.cleanups = cleanups;
+    group.failures.ban &&= { ...group.failures.ban, cleanups };
   }
-  const { failed } = group;
+  const { ban: failed } = group.failures;
   if (failed === null) {
-    const calm = state.now - group.failuresSince;
-    if (group.failures > 0 && calm >= failureTimeout) group.failures = 0;
+    const calm = state.now - group.failures.countedSince;
+    if (group.failures.count > 0 && calm >= failureTimeout) group.failures.count = 0;
     return;
   }
   if (cleanups > failed.cleanups) {
-    group.failed = null;
-    group.failures = 0;
+    forgetGroupFailures(group);
   } else if (state.now >= failed.until) {
-    group.failed = null;
-    group.failuresSince = state.now;
+    group.failures.ban = null;
+    group.failures.countedSince = state.now;
     const text = `Group ${name} may run on ${state.self.node} again: the ban expired after ` +
       `${Math.round((state.now - failed.at) / 1000)} s. The failure was: ${failed.reason}`;
-    note(state, "info", "failure-aged", text, { failures: group.failures }, { group: name });
+    note(state, "info", "failure-aged", text, { failures: group.failures.count }, { group: name });
   } else return;
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
+}
+
+/** Bans the group from this node for `length` milliseconds, before its record has been read. */
+export function banAtStart(
+  state: ClusterState,
+  group: Group,
+  reason: string,
+  length: number,
+): void {
+  markFailed(state, group, reason, length);
+  // The record is not known yet, and the cleanups that it counts are from before.
+  group.failures.ban = { ...group.failures.ban!, cleanups: Infinity };
+}
+
+/** Ends the ban immediately, but keeps the failure count. */
+export function liftBan(group: Group): void {
+  group.failures.ban = null;
+}
+
+/** Ends the ban and resets the failure count, as a cleanup does. */
+export function forgetGroupFailures(group: Group): void {
+  liftBan(group);
+  group.failures.count = 0;
 }

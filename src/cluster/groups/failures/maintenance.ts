@@ -3,7 +3,13 @@
  * started, stopped or moved, but monitoring continues. The safety rules still apply: a lost lease
  * freezes the group, and a newer epoch stops it.
  */
-import { type ClusterState, emit, knownCluster, note } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownCluster,
+  note,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 import { deferStarts } from "./search.ts";
 
@@ -12,7 +18,7 @@ export function followMaintenance(state: ClusterState): void {
   const record = knownCluster(state);
   if (record === null || record.maintenance === state.maintenance) return;
   state.maintenance = record.maintenance;
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
   const text = record.maintenance
     ? "Maintenance mode is on: the cluster does not start, stop, move or fail over any group"
     : "Maintenance mode is off: the cluster manages its groups again";
@@ -28,9 +34,17 @@ export function followMaintenance(state: ClusterState): void {
 
 /** Keeps a failure of the group for the end of maintenance. */
 export function deferFailure(state: ClusterState, group: Group, reason: string): void {
-  group.deferredFailure ??= reason;
+  group.tenure!.deferredFailure ??= reason;
   const { name } = group.config;
   const text = `Group ${name} failed on ${state.self.node}: ${reason}. No action is taken until ` +
     "maintenance mode ends";
   note(state, "error", "failed-held", text, { epoch: group.epoch, reason }, { group: name });
+}
+
+/** Removes and returns the deferred failure, if there is one and maintenance mode has ended. */
+export function takeDeferredFailure(state: ClusterState, { tenure }: Group): string | null {
+  if (state.maintenance || tenure === null) return null;
+  const reason = tenure.deferredFailure;
+  tenure.deferredFailure = null;
+  return reason;
 }

@@ -9,11 +9,18 @@
  * "finished". Older agents never list a group, so they delay a start only until they have read the
  * record.
  */
+import { stopTimeOf } from "../../../config/constraints/resource_times.ts";
 import type { GroupHints } from "../../../protocol/group_hints.ts";
-import { type ClusterState, emit, knownCluster, knownGroup, note } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownCluster,
+  knownGroup,
+  note,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import type { Group, Search } from "../../state/group_state.ts";
 import { isAlive, type Peer } from "../../state/peer_state.ts";
-import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 
 /** How long a reachable node may take to read the record, in deadtimes. It may be unable to receive. */
 const READ_PATIENCE = 3;
@@ -27,7 +34,7 @@ export function deferStarts(state: ClusterState, group: Group): boolean {
     groupVersion: knownGroup(state, group)?.version ?? 0,
     isDone: false,
   };
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
   emit(state, { type: "deferStarts", group: group.config.name, on: true });
   return true;
 }
@@ -37,7 +44,7 @@ export function driveSearch(state: ClusterState, group: Group): void {
   const { name } = group.config;
   // The first record that an agent reads counts old cleanups, and the agent searches at its start.
   const isCleanup = group.followedRecord !== null &&
-    (knownGroup(state, group)?.cleanups ?? 0) > group.cleanups;
+    (knownGroup(state, group)?.cleanups ?? 0) > group.failures.cleanups;
   if (isCleanup && !state.maintenance && deferStarts(state, group)) {
     emit(state, { type: "search", group: name });
   }
@@ -52,7 +59,11 @@ export function driveSearch(state: ClusterState, group: Group): void {
     note(state, "warning", "search-overdue", text, { nodes: awaited }, { group: name });
   }
   group.search = null;
-  emit(state, { type: "deferStarts", group: name, on: group.departure?.step === "sending" });
+  emit(state, {
+    type: "deferStarts",
+    group: name,
+    on: group.migration.departure?.step === "sending",
+  });
 }
 
 /** This node's own search has ended, whether or not it could stop everything that it found. */
@@ -60,7 +71,7 @@ export function handleSearched(state: ClusterState, name: string): void {
   const search = state.groups.get(name)?.search;
   if (!search) return;
   search.isDone = true;
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
 }
 
 /** The key `searching` of the next heartbeat. */

@@ -8,7 +8,9 @@ import { acceptedCluster, acceptedGroup } from "../../register/own_voter.ts";
 import { HOLD } from "../../register/windows.ts";
 import type { ClusterState } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
-import { banAtStart, handleCrashLoop } from "./adoption.ts";
+import { fencesForQuorum } from "../../state/quorum_policy.ts";
+import { handleCrashLoop } from "./adoption.ts";
+import { banAtStart } from "./failures.ts";
 
 /** Crashes before a withdrawal. The ban of `adoption.ts` comes first, because it costs no vote. */
 const CRASHES = 6;
@@ -36,7 +38,7 @@ export function countRun(state: ClusterState, last: RunHistory | null): RunHisto
       if (!blocked.includes(group)) handleCrashLoop(state, group.config.name, crashes);
     }
   }
-  const turns = cluster.quorum === "fencing" ? 4 * cluster.fenceDelay : 0;
+  const turns = fencesForQuorum(state.config) ? 4 * cluster.fenceDelay : 0;
   const withdrawnUntil = crashes >= CRASHES && blocked.length > 0
     ? startedAt + HOLD + 3 * timing.deadtime + turns
     : last?.withdrawnUntil ?? 0;

@@ -7,6 +7,7 @@ import { digestOf, layoutOf } from "../../../protocol/layout.ts";
 import { conflictingReservation, fileOf, sharedResource } from "../../register/reservations.ts";
 import type { ClusterState } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
+import { decidesApart } from "../../state/quorum_policy.ts";
 
 /** The conflict that keeps a node from running a group, as the end of a sentence; null: none. */
 export function conflictAt(state: ClusterState, node: string, group: string): string | null {
@@ -26,8 +27,8 @@ export function conflictAt(state: ClusterState, node: string, group: string): st
  * other node then gains none. Only survivors can both hold one, and the later name gives way.
  */
 export function isHeldBack(state: ClusterState, group: Group): boolean {
-  const isLeased = group.leaseUntil > state.now;
-  if (isLeased && state.config.cluster.quorum !== "survivor") return false;
+  const isLeased = group.lease.until > state.now;
+  if (isLeased && !decidesApart(state.config)) return false;
   const reservation = conflictingReservation(
     state,
     fileOf(state, state.self.node),
@@ -42,7 +43,7 @@ export function isHeldBack(state: ClusterState, group: Group): boolean {
  * started waits longer than one that has not.
  */
 export function mustGiveWay(state: ClusterState, group: Group): boolean {
-  if (group.frozenSince === null || state.maintenance) return false;
+  if (group.lease.frozenSince === null || state.maintenance) return false;
   const reservation = conflictingReservation(
     state,
     fileOf(state, state.self.node),
@@ -51,7 +52,7 @@ export function mustGiveWay(state: ClusterState, group: Group): boolean {
   if (reservation === null) return false;
   const deadtimes = (group.phase === "taken" ? 0 : 3) +
     (reservation.node < state.self.node ? 0 : 1);
-  return state.now - group.frozenSince >= deadtimes * state.timing.deadtime;
+  return state.now - group.lease.frozenSince >= deadtimes * state.timing.deadtime;
 }
 
 /**

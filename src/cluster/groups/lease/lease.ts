@@ -12,22 +12,23 @@
  */
 import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { WITHDRAWN } from "../../../protocol/events.ts";
-import type { GroupRecord, Heartbeat, Voter } from "../../../protocol/messages.ts";
+import type { Heartbeat, Voter } from "../../../protocol/messages.ts";
 import { grant } from "../../register/acceptor.ts";
-import { newerSince } from "../../register/learner.ts";
 import { countsForLease, ownVotersVersion } from "../../register/own_voter.ts";
 import { leasesAlone, peerServes } from "../../register/pair_quorum.ts";
 import { majorityOf, voteOf } from "../../register/quorum.ts";
+import { HOLD, windowFor } from "../../register/windows.ts";
 import {
   type ClusterState,
   emit,
   knownCluster,
   note,
+  requestHeartbeat,
   sendingTime,
 } from "../../state/cluster_state.ts";
 import { type Group, isServing } from "../../state/group_state.ts";
 import type { Peer } from "../../state/peer_state.ts";
-import { HOLD, windowFor } from "../../register/windows.ts";
+import { decidesApart, fencesForQuorum, needsMajority } from "../../state/quorum_policy.ts";
 import { isHeldBack } from "./conflicts.ts";
 import { isSuperseded } from "./superseded.ts";
 
@@ -35,7 +36,8 @@ import { isSuperseded } from "./superseded.ts";
 export function leaseAsks(state: ClusterState): Record<string, number> {
   const asks: Record<string, number> = {};
   for (const group of state.groups.values()) {
-    const wants = isServing(group) && state.now >= group.yieldUntil && !isHopeless(state, group);
+    const wants = isServing(group) && state.now >= group.lease.yieldUntil &&
+      !isHopeless(state, group);
     if (wants) asks[group.config.name] = group.epoch;
   }
   return asks;
@@ -45,8 +47,8 @@ export function leaseAsks(state: ClusterState): Record<string, number> {
  * Whether an owner has had no lease for deadtime and has no quorum. The minority that still grants
  * its heartbeats would refuse every take, and another node may need those votes for its majority.
  */
-function isHopeless(state: ClusterState, { frozenSince }: Group): boolean {
-  return state.config.cluster.quorum === "majority" && state.quorumSince === null &&
+function isHopeless(state: ClusterState, { lease: { frozenSince } }: Group): boolean {
+  return needsMajority(state.config) && state.quorumSince === null &&
     frozenSince !== null && state.now - frozenSince >= state.timing.deadtime;
 }
 
@@ -73,9 +75,9 @@ export function handleGrants(state: ClusterState, peer: Peer, heartbeat: Heartbe
     const group = state.groups.get(name);
     if (!group) continue;
     const { epoch, seq } = given;
-    const seen = group.seenGrants.get(peer.node)?.grant;
+    const seen = group.lease.seenGrants.get(peer.node)?.grant;
     if (!seen || !sameIncarnation(seen, given) || seen.epoch !== epoch || seen.seq < seq) {
-      group.seenGrants.set(peer.node, { grant: given, at: state.now });
+      group.lease.seenGrants.set(peer.node, { grant: given, at: state.now });
     }
     if (!sameIncarnation(given, state.self) || epoch !== group.epoch || !isServing(group)) continue;
     const sent = sendingTime(state, seq);
@@ -97,27 +99,27 @@ export function addVote(
   window?: number,
 ): void {
   if (countsForLease(state, votersVersion)) {
-    group.votes.set(voter, Math.max(group.votes.get(voter) ?? -Infinity, sent));
+    group.lease.votes.set(voter, Math.max(group.lease.votes.get(voter) ?? -Infinity, sent));
     if (window === undefined) return;
     const until = sent + window * state.timing.lease / state.timing.deadtime;
-    group.keeps.set(voter, Math.max(group.keeps.get(voter) ?? 0, until));
-  } else group.earlyVotes.set(voter, { sent, votersVersion });
+    group.lease.keeps.set(voter, Math.max(group.lease.keeps.get(voter) ?? 0, until));
+  } else group.lease.earlyVotes.set(voter, { sent, votersVersion });
 }
 
 /** The voters of some early votes may be known by now. */
 function countEarlyVotes(state: ClusterState, group: Group): void {
-  for (const [voter, { sent, votersVersion }] of group.earlyVotes) {
+  for (const [voter, { sent, votersVersion }] of group.lease.earlyVotes) {
     if (!countsForLease(state, votersVersion)) continue;
-    group.earlyVotes.delete(voter);
+    group.lease.earlyVotes.delete(voter);
     addVote(state, group, voter, sent, votersVersion);
   }
 }
 
 /** No grant so far counts any more. */
 export function clearVotes(group: Group): void {
-  group.votes.clear();
-  group.keeps.clear();
-  group.earlyVotes.clear();
+  group.lease.votes.clear();
+  group.lease.keeps.clear();
+  group.lease.earlyVotes.clear();
 }
 
 /** The newest time that a majority of voters has reached; null: no majority has. */
@@ -149,16 +151,16 @@ export function isSole(state: ClusterState, group: Group): boolean {
 
 /** In `survivor` mode a sole member may have a rival that is one, too. */
 function isDoubled(state: ClusterState, group: Group): boolean {
-  if (state.config.cluster.quorum !== "survivor") return false;
+  if (!decidesApart(state.config)) return false;
   // Under the mark no read can end while the peer is away: it gets the time to be heard, as after a start.
   const mayEnd = !group.servesAsSoleReplica || state.now < state.acceptor.restartedUntil;
-  return group.awaitingRead && mayEnd || peerServes(state, group);
+  return group.lease.awaitingRead && mayEnd || peerServes(state, group);
 }
 
 /** Whether another node may serve, so that not even a volume under its `sole` mark goes on. */
 function isWithdrawn(state: ClusterState, group: Group, until: number): boolean {
   // What is being stopped by force stays as it was.
-  if (!isServing(group)) return group.withdrawn;
+  if (!isServing(group)) return group.lease.withdrawn;
   if (until > state.now) return false;
   return isSuperseded(state, group) || isHeldBack(state, group) ||
     peerServes(state, group);
@@ -169,26 +171,25 @@ function heldUntil(state: ClusterState, group: Group): number {
   if (!isServing(group) || isSuperseded(state, group) || isHeldBack(state, group)) return 0;
   if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
   const voters = knownCluster(state)?.voters;
-  const fencesPeer = state.fencing.pending !== null && state.config.cluster.quorum === "fencing";
-  if (!voters || group.awaitingRead || group.servesAsSoleReplica || fencesPeer) return 0;
+  const fencesPeer = state.fencing.pending !== null && fencesForQuorum(state.config);
+  if (!voters || group.lease.awaitingRead || group.servesAsSoleReplica || fencesPeer) return 0;
   const base = leasesAlone(state, group)
-    ? group.votes.get(state.self.node) ?? null
-    : majorityTime(voters, (node) => group.votes.get(node));
+    ? group.lease.votes.get(state.self.node) ?? null
+    : majorityTime(voters, (node) => group.lease.votes.get(node));
   return base === null ? 0 : Math.max(base + state.timing.lease, keptByVotes(state, group));
 }
 
 /** Until when a majority has stated that nobody takes the group from this node; 0: none has. */
 function keptByVotes(state: ClusterState, group: Group): number {
-  return majorityTime(knownCluster(state)?.voters ?? [], (node) => group.keeps.get(node)) ?? 0;
+  return majorityTime(knownCluster(state)?.voters ?? [], (node) => group.lease.keeps.get(node)) ??
+    0;
 }
 
 /** How much of a lease outlives this run. A survivor's own word does not: its peer may have said the same. */
 function keptOf(state: ClusterState, group: Group, until: number): number {
   if (until === 0) return 0;
   const needsNobody = until === Infinity || leasesAlone(state, group);
-  return needsNobody && state.config.cluster.quorum !== "survivor"
-    ? until
-    : keptByVotes(state, group);
+  return needsNobody && !decidesApart(state.config) ? until : keptByVotes(state, group);
 }
 
 /** Whether the lease holds now. */
@@ -198,32 +199,35 @@ export function holdsLease(state: ClusterState, group: Group): boolean {
 
 /** Computes the lease and says what changed: its end, its loss, its return. */
 export function updateLease(state: ClusterState, group: Group): void {
-  if (group.earlyVotes.size > 0) countEarlyVotes(state, group);
+  if (group.lease.earlyVotes.size > 0) countEarlyVotes(state, group);
   const until = heldUntil(state, group);
   const kept = keptOf(state, group, until);
   const withdrawn = isWithdrawn(state, group, until);
-  if (until !== group.leaseUntil || kept !== group.keptUntil || withdrawn !== group.withdrawn) {
-    group.withdrawn = withdrawn;
+  if (
+    until !== group.lease.until || kept !== group.lease.keptUntil ||
+    withdrawn !== group.lease.withdrawn
+  ) {
+    group.lease.withdrawn = withdrawn;
     sayLease(state, group, until, kept);
   }
   if (!isServing(group)) {
-    group.frozenSince = null;
+    group.lease.frozenSince = null;
     return;
   }
   const { name } = group.config;
   if (until > state.now) {
-    if (group.frozenSince === null) return;
-    const known = { epoch: group.epoch, frozenForMs: state.now - group.frozenSince };
-    group.frozenSince = null;
-    state.heartbeatRequested = true;
+    if (group.lease.frozenSince === null) return;
+    const known = { epoch: group.epoch, frozenForMs: state.now - group.lease.frozenSince };
+    group.lease.frozenSince = null;
+    requestHeartbeat(state);
     if (group.phase === "taken") return;
     const text =
       `Group ${name} has resumed on ${state.self.node}: the lease was renewed and no failover ` +
       "took place";
     note(state, "info", "lease-back", text, known, { group: name });
     emit(state, { type: "resume", group: name });
-  } else if (group.frozenSince === null) {
-    group.frozenSince = state.now;
+  } else if (group.lease.frozenSince === null) {
+    group.lease.frozenSince = state.now;
     if (group.phase === "taken") return;
     const why = isSuperseded(state, group)
       ? "another node has taken over"
@@ -238,9 +242,9 @@ export function updateLease(state: ClusterState, group: Group): void {
 }
 
 function sayLease(state: ClusterState, group: Group, until: number, kept: number): void {
-  group.leaseUntil = until;
-  group.keptUntil = kept;
-  const { config: { name }, epoch, withdrawn } = group;
+  group.lease.until = until;
+  group.lease.keptUntil = kept;
+  const { config: { name }, epoch, lease: { withdrawn } } = group;
   const forVolumes = withdrawn ? WITHDRAWN : until;
   emit(state, { type: "lease", group: name, epoch, until, kept, forVolumes });
 }
@@ -249,7 +253,7 @@ function sayLease(state: ClusterState, group: Group, until: number, kept: number
 function voteAges(state: ClusterState, group: Group): Record<string, number> {
   const ages: Record<string, number> = {};
   for (const { node } of knownCluster(state)?.voters ?? []) {
-    const vote = group.votes.get(node);
+    const vote = group.lease.votes.get(node);
     ages[`grantAgeMs:${node}`] = vote === undefined ? -1 : state.now - vote;
   }
   return ages;
@@ -257,71 +261,14 @@ function voteAges(state: ClusterState, group: Group): Record<string, number> {
 
 /** Another node has the group: while it is being stopped here, no `sole` mark lets a write through. */
 export function withdrawLease(state: ClusterState, group: Group): void {
-  if (group.withdrawn || !isServing(group)) return;
-  group.withdrawn = true;
+  if (group.lease.withdrawn || !isServing(group)) return;
+  group.lease.withdrawn = true;
   sayLease(state, group, 0, 0);
 }
 
 /** The lease ends with this life of the group. */
 export function dropLease(state: ClusterState, group: Group): void {
   clearVotes(group);
-  group.frozenSince = null;
-  if (group.leaseUntil !== 0) sayLease(state, group, 0, 0);
-}
-
-/**
- * Since when the recorded owner can hold no lease, as far as this node sees; null: it still may. The
- * voters judge for themselves; this only says when it is worth asking them.
- */
-export function ownerLostSince(
-  state: ClusterState,
-  group: Group,
-  record: GroupRecord,
-): number | null {
-  const { owner } = record;
-  const { now, startedAt } = state;
-  if (owner === null) return state.registers.get(group.register)?.known?.at ?? now;
-  if (owner.node === state.self.node) return startedAt;
-  const lost = ownerLostAt(state, group, record);
-  return lost <= now ? lost : null;
-}
-
-/** When another node that owns the group will have lost its lease, if nothing new is heard. */
-export function ownerLostAt(state: ClusterState, group: Group, record: GroupRecord): number {
-  const owner = record.owner!;
-  const { deadtime } = state.timing;
-  const learned = state.registers.get(group.register)?.known?.at ?? state.now;
-  const known = Math.max(state.startedAt, learned);
-  const peer = state.membership.peers.get(owner.node);
-  if (peer === undefined || peer.lastHeard === null) return state.startedAt + deadtime;
-  if (peer.incarnation > owner.incarnation) {
-    // Remembered when first seen: later runs of a crash loop must not move it on.
-    if (!sameIncarnation(group.endedRun?.run, owner)) {
-      group.endedRun = { run: owner, at: peer.formerHeard ?? state.startedAt };
-    }
-    return group.endedRun!.at + deadtime;
-  }
-  if (peer.liveness === "dead") return peer.lastHeard + deadtime;
-  // It is heard. It may still be unable to hear: then no majority grants.
-  const voters = knownCluster(state)?.voters ?? [];
-  const own = state.acceptor.granted.get(group.config.name);
-  const asks = peer.heartbeat?.asks[group.config.name] === record.epoch;
-  const grantedHere = own && sameIncarnation(own.grant, owner) ? own.at : undefined;
-  const granted = majorityTime(voters, (node) => {
-    if (node === state.self.node) return grantedHere;
-    if (node === owner.node) {
-      // Its vote for itself travels in no frame; whoever asks gives it.
-      return asks && peer.lastHeard !== null ? peer.lastHeard : undefined;
-    }
-    const seen = group.seenGrants.get(node);
-    return seen && sameIncarnation(seen.grant, owner) && seen.grant.epoch === record.epoch
-      ? seen.at
-      : undefined;
-  });
-  const lost = Math.max(known, granted ?? 0) + 1.25 * deadtime;
-  // An owner that is releasing the group no longer asks, but its last grants have not expired yet.
-  const grantEnds = asks || grantedHere === undefined ? 0 : grantedHere + deadtime;
-  // A newer record was accepted here, so grants ended: what it says will be known in a moment.
-  const register = state.registers.get(group.register)!;
-  return Math.max(lost, grantEnds, newerSince(state, register) + state.timing.keepalive);
+  group.lease.frozenSince = null;
+  if (group.lease.until !== 0) sayLease(state, group, 0, 0);
 }

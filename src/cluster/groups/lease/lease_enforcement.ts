@@ -5,7 +5,12 @@
  * process left are stopped. Until then, the node reports `unleased` in its heartbeats.
  */
 import type { GroupHints } from "../../../protocol/group_hints.ts";
-import { type ClusterState, emit, knownCluster } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownCluster,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import { isAdoptable } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 
@@ -29,7 +34,7 @@ export function driveEnforcement(state: ClusterState): void {
   const isRecent = now - enforcement.requestedAt < REQUEST_LIFETIME * timing.deadtime;
   if (maintenance && version === enforcement.version && isRecent) return;
   state.enforcement = null;
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
   emit(state, { type: "enforceLeases", on: false });
 }
 
@@ -47,7 +52,7 @@ function requestsEnd({ commands }: ClusterState): boolean {
 /** No resource on this node can outlive its lease any longer. */
 export function handleEnforced(state: ClusterState): void {
   state.enforcement &&= { ...state.enforcement, isDone: true };
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
 }
 
 /** Whether resources on this node may keep running without a lease. */

@@ -27,7 +27,7 @@ export function afterFence(state: ClusterState, group: Group, decision: Decision
   if (decision.action !== "take" || !group.config.requiresFence) return decision;
   const { owner = null, epoch = 0 } = knownGroup(state, group) ?? {};
   const { node } = state.self;
-  if (owner === null || owner.node === node || group.fencedIn === epoch) return decision;
+  if (owner === null || owner.node === node || group.lease.fencedIn === epoch) return decision;
   const text = `The group requires fencing, so ${node} takes over only when the lease of ` +
     `${owner.node} has expired and ${owner.node} is confirmed to be powered off`;
   return {
@@ -35,13 +35,15 @@ export function afterFence(state: ClusterState, group: Group, decision: Decision
     to: node,
     why: { rule: "awaits-fence", text, known: { owner: owner.node, epoch } },
     // The turn of a candidate that is not the first must not begin again.
-    ...(group.waiting !== null && { waitsFor: group.waiting.on }),
+    ...(group.placement.waiting !== null && { waitsFor: group.placement.waiting.on }),
   };
 }
 
 /** The groups that this node would take if their owner were fenced. */
 export function awaitingFence({ groups }: ClusterState): Group[] {
-  return [...groups.values()].filter(({ decision }) => decision.why.rule === "awaits-fence");
+  return [...groups.values()].filter(({ placement: { decision } }) =>
+    decision.why.rule === "awaits-fence"
+  );
 }
 
 /**
@@ -68,7 +70,7 @@ export function ownerToFence(state: ClusterState, group: Group): Peer | null {
     if (node === self.node) return now >= (own?.at ?? state.startedAt) + timing.deadtime + delay;
     const voter = membership.peers.get(node);
     if (voter === undefined || voter === peer || !answers(voter, timing)) return false;
-    const seen = group.seenGrants.get(node);
+    const seen = group.lease.seenGrants.get(node);
     const grantEnds = seen === undefined ? 0 : seen.at + (seen.grant.window ?? timing.deadtime);
     return voter.heartbeat?.voterId === voterId &&
       voter.answeredAt >= Math.max(grantEnds, voter.aliveSince + timing.deadtime) + delay;
@@ -87,6 +89,11 @@ export function epochsOf(state: ClusterState, node: string): Epochs {
 /** Records that the owner of these epochs has been confirmed to be off. */
 export function markFenced({ groups }: ClusterState, epochs: Epochs): void {
   for (const [name, group] of groups) {
-    if (Object.hasOwn(epochs, name)) group.fencedIn = epochs[name]!;
+    if (Object.hasOwn(epochs, name)) group.lease.fencedIn = epochs[name]!;
   }
+}
+
+/** Discards a confirmation, because epochs of different eras cannot be compared. */
+export function forgetFence(group: Group): void {
+  group.lease.fencedIn = 0;
 }

@@ -3,6 +3,7 @@ import type { Heartbeat } from "../../../protocol/messages.ts";
 import { isPast } from "../../register/era.ts";
 import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
 import { type Group, isServing } from "../../state/group_state.ts";
+import { decidesApart } from "../../state/quorum_policy.ts";
 
 /**
  * Takes what a peer of the own era serves or grants. A later epoch by a newer record ends the own
@@ -11,17 +12,22 @@ import { type Group, isServing } from "../../state/group_state.ts";
  * that of its former era.
  */
 export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: Heartbeat): void {
-  if (state.config.cluster.quorum === "survivor") return;
+  if (decidesApart(state.config)) return;
   for (const group of state.groups.values()) {
     const { name } = group.config;
     const epoch = Math.max(asks[name] ?? 0, grants[name]?.epoch ?? 0);
     if (!isServing(group) || epoch <= group.epoch) continue;
     const own = knownGroup(state, group)?.version ?? 0;
-    if ((known[group.register]?.version ?? 0) > own) group.supersededIn = group.epoch;
+    if ((known[group.register]?.version ?? 0) > own) group.lease.supersededIn = group.epoch;
   }
 }
 
 /** Whether a forced promotion has ended this life of the group, whatever marks and votes say. */
 export function isSuperseded(state: ClusterState, group: Group): boolean {
-  return group.supersededIn === group.epoch || isPast(state);
+  return group.lease.supersededIn === group.epoch || isPast(state);
+}
+
+/** Records whether a later epoch or era has ended the current epoch. */
+export function setSuperseded(group: Group, hasEnded: boolean): void {
+  group.lease.supersededIn = hasEnded ? group.epoch : 0;
 }

@@ -18,7 +18,7 @@ import { isAlive } from "../../state/peer_state.ts";
 export function statedMigrations(state: ClusterState): MigrationHints {
   const departures: [string, StatedDeparture][] = [];
   const arrivals: [string, StatedArrival][] = [];
-  for (const [name, { departure, arrival }] of state.groups) {
+  for (const [name, { migration: { departure, arrival } }] of state.groups) {
     if (departure !== null) {
       const { decision: _decision, since: _since, version: _version, ...stated } = departure;
       departures.push([name, stated]);
@@ -47,7 +47,7 @@ export function departureOf(state: ClusterState, group: Group): StatedDeparture 
   const record = knownGroup(state, group);
   if (!record?.owner) return undefined;
   const departure = record.owner.node === state.self.node
-    ? group.departure
+    ? group.migration.departure
     : hintsOf(state, record.owner.node).departures?.[group.config.name];
   return departure?.epoch === record.epoch ? departure : undefined;
 }

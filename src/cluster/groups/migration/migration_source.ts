@@ -7,20 +7,27 @@
  * A node sends one guest at a time. Guests that share the bandwidth would all be throttled, and might
  * all exceed their time limit. Each migration also occupies one of libvirt's few worker threads.
  */
+import { formatSeconds } from "../../../base/format.ts";
 import type { Rule } from "../../../journal/rules.ts";
-import { serving } from "../../ownership/decide.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import type { GroupRecord } from "../../../protocol/messages.ts";
 import { type MigrationEvent, migrationOf } from "../../../protocol/migration.ts";
-import { type ClusterState, emit, knownGroup, note } from "../../state/cluster_state.ts";
+import { serving } from "../../ownership/decide.ts";
+import {
+  type ClusterState,
+  emit,
+  knownGroup,
+  note,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../../state/group_state.ts";
 import { type Departure, isActive, isUnderWay } from "../../state/migration_state.ts";
 import type { Change } from "../../state/register_state.ts";
-import { beginStop } from "../stopping/ending.ts";
+import { setDecision } from "../placement/current_decision.ts";
 import { gatherStanding, REASON_MOST } from "../placement/facts.ts";
-import { describeDeparture, hintsOf, requestsFor } from "./migration_hints.ts";
 import { plainChange } from "../record/record_changes.ts";
-import { formatSeconds } from "../../base/format.ts";
+import { beginStop } from "../stopping/ending.ts";
+import { describeDeparture, hintsOf, requestsFor } from "./migration_hints.ts";
 
 /** Moves that are not worth a reboot of the guest. Any other move stops it if the migration fails. */
 const OPTIONAL: readonly Rule[] = ["moved", "standby", "failback"];
@@ -33,7 +40,7 @@ const TAKE_PATIENCE = 3;
 
 /** Returns the decision to act on. A release to another node begins a migration and waits for it. */
 export function withMigration(state: ClusterState, group: Group, decision: Decision): Decision {
-  const { departure, phase } = group;
+  const { phase, migration: { departure } } = group;
   if (departure === null && migrationOf(group.config) === undefined) return decision;
   if (departure?.step === "sent") {
     const waits = state.now - departure.since < TAKE_PATIENCE * state.timing.deadtime;
@@ -44,11 +51,15 @@ export function withMigration(state: ClusterState, group: Group, decision: Decis
   if (isUnderWay(departure) && !(isLive && decision.to === departure!.to)) {
     cancel(state, group, `the move was cancelled, or ${departure!.to} can no longer run the group`);
   }
-  if (group.departure?.step === "queued") offerInTurn(state, group, group.departure);
-  if (isUnderWay(group.departure)) return describeDeparture(group.departure!);
+  if (group.migration.departure?.step === "queued") {
+    offerInTurn(state, group, group.migration.departure);
+  }
+  if (isUnderWay(group.migration.departure)) return describeDeparture(group.migration.departure!);
   if (!isLive) return decision;
   if (failureStands(state, group, decision)) {
-    return OPTIONAL.includes(decision.why.rule) ? describeDeparture(group.departure!) : decision;
+    return OPTIONAL.includes(decision.why.rule)
+      ? describeDeparture(group.migration.departure!)
+      : decision;
   }
   if (decision.to === undefined || phase === "taken" && !isAdoptable(group)) return decision;
   if (phase !== "running" || state.restart !== null) return serving(gatherStanding(state, group));
@@ -64,7 +75,7 @@ function isCold(state: ClusterState, group: Group, to: string | undefined): bool
  * a command is waiting for other guests, because that command would never end.
  */
 function failureStands(state: ClusterState, group: Group, { to, why }: Decision): boolean {
-  const failed = group.departure;
+  const failed = group.migration.departure;
   if (failed === null) return false;
   const requests = requestsFor(state, group);
   if (requests.some(({ id }) => !failed.answers?.includes(id))) return false;
@@ -75,14 +86,14 @@ function failureStands(state: ClusterState, group: Group, { to, why }: Decision)
 
 function enqueue(state: ClusterState, group: Group, decision: Decision, to: string): Departure {
   const { epoch, config: { name } } = group;
-  const id = `${state.self.incarnation}/${epoch}/${++group.departures}`;
+  const id = `${state.self.incarnation}/${epoch}/${++group.migration.departures}`;
   note(state, "info", decision.why.rule, decision.why.text, decision.why.known, { group: name });
   offerInTurn(state, group, advance(state, group, { id, epoch, to, decision, step: "queued" }));
-  return group.departure!;
+  return group.migration.departure!;
 }
 
 function offerInTurn(state: ClusterState, group: Group, queued: Departure): void {
-  if (state.groups.values().some(({ departure }) => isActive(departure))) return;
+  if (state.groups.values().some(({ migration: { departure } }) => isActive(departure))) return;
   const [{ to }, { name }] = [queued, group.config];
   note(state, "info", "migrating", `Migrating ${name} from ${state.self.node} to ${to}`, { to }, {
     group: name,
@@ -96,20 +107,20 @@ function advance(
   next: Omit<Departure, "since" | "version">,
 ): Departure {
   const version = knownGroup(state, group)?.version ?? 0;
-  const wasSending = group.departure?.step === "sending";
-  group.departure = { ...next, since: state.now, version };
-  state.heartbeatRequested = true;
+  const wasSending = group.migration.departure?.step === "sending";
+  group.migration.departure = { ...next, since: state.now, version };
+  requestHeartbeat(state);
   // To the runner, a guest that has left looks like one that has crashed.
   const on = next.step === "sending";
   if (on || wasSending && group.search === null) {
     emit(state, { type: "deferStarts", group: group.config.name, on });
   }
-  return group.departure;
+  return group.migration.departure;
 }
 
 /** Follows the target's answers and the time limits. */
 export function driveDeparture(state: ClusterState, group: Group): void {
-  const { departure, config: { name } } = group;
+  const { config: { name }, migration: { departure } } = group;
   if (departure === null) return;
   const { id, to, step } = departure;
   const stated = hintsOf(state, to).arrivals?.[name];
@@ -118,15 +129,16 @@ export function driveDeparture(state: ClusterState, group: Group): void {
   const limit = migrationOf(group.config)?.timeout ?? Infinity;
   const isRunning = group.phase === "running" && group.epoch === departure.epoch;
   if (step === "sent") {
-    if (answer === undefined || group.epoch !== departure.epoch) group.departure = null;
+    if (answer === undefined || group.epoch !== departure.epoch) group.migration.departure = null;
   } else if (!isRunning) {
     cancel(state, group, "the group is stopping");
     if (step === "sending") fail(state, group, "the group is stopping");
-    group.departure = null;
+    group.migration.departure = null;
   } else if (step === "failed") {
     // The reason for a move can disappear for a moment, for example with the quorum.
-    const isOver = group.decision.why.rule === "serving" && elapsed >= state.timing.deadtime;
-    if (isOver && requestsFor(state, group).length === 0) group.departure = null;
+    const isOver = group.placement.decision.why.rule === "serving" &&
+      elapsed >= state.timing.deadtime;
+    if (isOver && requestsFor(state, group).length === 0) group.migration.departure = null;
   } else if (step === "queued") {
     if (elapsed < limit || OPTIONAL.includes(departure.decision.why.rule)) return;
     fail(state, group, `it waited ${formatSeconds(limit)} (migrate_timeout) for other migrations`);
@@ -147,15 +159,15 @@ export function driveDeparture(state: ClusterState, group: Group): void {
 
 /** The target keeps its copy until the shell has answered, because it may be the only one by then. */
 function cancel(state: ClusterState, group: Group, reason: string): void {
-  const departure = group.departure!;
+  const departure = group.migration.departure!;
   if (departure.reason !== undefined) return;
   if (departure.step !== "sending") return fail(state, group, reason);
-  group.departure = { ...departure, reason };
+  group.migration.departure = { ...departure, reason };
   emit(state, { type: "migration", action: "cancel", group: group.config.name, id: departure.id });
 }
 
 function fail(state: ClusterState, group: Group, reason: string): void {
-  const departure = group.departure!;
+  const departure = group.migration.departure!;
   const [{ to }, { name }] = [departure, group.config];
   const text = `The live migration of ${name} from ${state.self.node} to ${to} failed: ${reason}`;
   note(state, "warning", "migration-failed", text, { to }, { group: name });
@@ -169,14 +181,14 @@ function fail(state: ClusterState, group: Group, reason: string): void {
 
 /** The shell has finished sending the guest. */
 export function handleSent(state: ClusterState, group: Group, { id, error }: MigrationEvent): void {
-  const { departure, config: { name } } = group;
+  const { config: { name }, migration: { departure } } = group;
   if (departure?.id !== id || departure.step !== "sending" || group.phase !== "running") return;
   if (error !== undefined) return fail(state, group, departure.reason ?? error);
   const { to } = departure;
   const tookMs = Math.round(state.now - departure.since);
   const text = `The memory of ${name} was copied to ${to} in ${formatSeconds(tookMs, 1)}`;
   note(state, "info", "migrated", text, { to, tookMs }, { group: name });
-  group.decision = departure.decision;
+  setDecision(group, departure.decision);
   // The guest is paused, so the stop does not wait for the groups that are ordered after it.
   beginStop(state, group, `the guest has migrated to ${to}`);
   advance(state, group, { ...departure, step: "sent" });
@@ -188,7 +200,7 @@ export function abandonedMove(
   group: Group,
   record: GroupRecord,
 ): Change | null {
-  const { departure } = group;
+  const { departure } = group.migration;
   if (departure?.step !== "failed" || departure.version !== record.version) return null;
   if (record.wanted !== departure.to || isCold(state, group, departure.to)) {
     return null;

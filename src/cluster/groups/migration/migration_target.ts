@@ -5,7 +5,13 @@
  */
 import { type MigrationEvent, migrationOf } from "../../../protocol/migration.ts";
 import { ownEra } from "../../register/era.ts";
-import { type ClusterState, emit, knownGroup, note } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownGroup,
+  note,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 import { type Arrival, isUnderWay } from "../../state/migration_state.ts";
 import { REASON_MOST } from "../placement/facts.ts";
@@ -14,10 +20,10 @@ import { handleSent } from "./migration_source.ts";
 
 /** Accepts an offer, follows the source's reports, and discards a copy that cannot be resumed. */
 export function driveArrival(state: ClusterState, group: Group): void {
-  const { arrival, phase, config: { name } } = group;
+  const { phase, config: { name }, migration: { arrival } } = group;
   if (arrival === null) return acceptOffer(state, group);
   if (arrival.step === "discarding" || phase === "starting" || phase === "stopping") return;
-  if (phase === "running") return void (group.arrival = null);
+  if (phase === "running") return void (group.migration.arrival = null);
   const stated = hintsOf(state, arrival.from).departures?.[name];
   const departure = stated?.id === arrival.id ? stated : undefined;
   if (arrival.step === "prepared" && departure?.step === "sent") arrival.step = "complete";
@@ -27,19 +33,19 @@ export function driveArrival(state: ClusterState, group: Group): void {
   const level = arrival.step === "complete" ? "warning" : "info";
   note(state, level, "migration-discarded", text, { from: arrival.from }, { group: name });
   arrival.step = "discarding";
-  state.heartbeatRequested = true;
+  requestHeartbeat(state);
   emit(state, { type: "migration", action: "discard", group: name, id: arrival.id });
 }
 
 function acceptOffer(state: ClusterState, group: Group): void {
-  const { config, phase, leftoverEpoch: left } = group;
-  if (migrationOf(config) === undefined || phase !== "idle" || left !== null) return;
+  const { config, phase, leftoverEpoch } = group;
+  if (migrationOf(config) === undefined || phase !== "idle" || leftoverEpoch !== null) return;
   if (state.shutdown || state.restart || !config.candidates.includes(state.self.node)) return;
   const departure = departureOf(state, group);
   if (departure?.step !== "offered" || departure.to !== state.self.node) return;
   const { id, epoch } = departure;
   const from = knownGroup(state, group)!.owner!.node;
-  group.arrival = { id, from, era: ownEra(state), epoch, step: "preparing" };
+  group.migration.arrival = { id, from, era: ownEra(state), epoch, step: "preparing" };
   emit(state, { type: "migration", action: "prepare", group: config.name, id });
 }
 
@@ -65,7 +71,10 @@ function againstKeeping(
 }
 
 /** Whether a group that was taken may start now. If its guest has arrived, the start resumes it. */
-export function admitStart(state: ClusterState, { arrival, config }: Group): boolean {
+export function admitStart(
+  state: ClusterState,
+  { config, migration: { arrival } }: Group,
+): boolean {
   if (arrival?.step !== "complete") return arrival === null;
   arrival.step = "resuming";
   emit(state, { type: "migration", action: "accept", group: config.name, id: arrival.id });
@@ -77,10 +86,10 @@ export function handleMigration(state: ClusterState, event: MigrationEvent): voi
   const group = state.groups.get(event.group);
   if (group === undefined) return;
   if (event.action === "send") return handleSent(state, group, event);
-  const { arrival } = group;
+  const { arrival } = group.migration;
   if (arrival?.id !== event.id) return;
-  state.heartbeatRequested = true;
-  if (event.action === "discard") group.arrival = null;
+  requestHeartbeat(state);
+  if (event.action === "discard") group.migration.arrival = null;
   else if (arrival.step === "preparing") {
     arrival.step = "prepared";
     if (event.error !== undefined) arrival.refusal = event.error.slice(0, REASON_MOST);

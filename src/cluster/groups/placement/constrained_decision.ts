@@ -1,4 +1,5 @@
 /** Applies ordering and colocation constraints to the decision about a group. */
+import type { Decision } from "../../../protocol/decision.ts";
 import { factsOf, objection } from "../../ownership/candidates.ts";
 import {
   decide,
@@ -9,10 +10,10 @@ import {
 } from "../../ownership/decide.ts";
 import { release, wait } from "../../ownership/decision.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
-import type { Decision } from "../../../protocol/decision.ts";
 import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 import { gatherFacts, gatherStanding, withNodes } from "./facts.ts";
+import { groupsNamed } from "./group_location.ts";
 import {
   claimedNodes,
   claimsAround,
@@ -23,14 +24,13 @@ import {
   tieAgainst,
   withTies,
 } from "./places.ts";
-import { awaitEarlier } from "./start_order.ts";
-import { groupsNamed } from "./group_location.ts";
+import { awaitEarlier, endWaitForEarlier } from "./start_order.ts";
 
 /** Decides for this node. What runs already, left by an earlier run or under a mark, is taken whatever the ties. */
 export function decideWithTies(state: ClusterState, group: Group): Decision {
   const standing = gatherStanding(state, group);
   const settled = decideByStanding(standing);
-  if (settled !== null || standing.serving) group.turn = null;
+  if (settled !== null || standing.serving) endWaitForEarlier(group);
   if (settled !== null) return settled;
   const input = withNodes(state, group, standing);
   const isExempt = input.adopts || group.servesAsSoleReplica || input.record?.stopped || input.bare;
@@ -43,7 +43,7 @@ export function decideWithTies(state: ClusterState, group: Group): Decision {
 function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): Decision {
   const tied = withTies(state, group, input);
   const decision = decide(tied);
-  if (decision.to === undefined) group.turn = null;
+  if (decision.to === undefined) endWaitForEarlier(group);
   // Who takes it in spite of an objection does so for a resync only.
   if (decision.to === undefined || objection(tied, factsOf(tied, decision.to)!) !== null) {
     return decision;

@@ -1,19 +1,31 @@
 /** Gathers the input of the ownership decision from records, membership and replica reports. */
+import { ratingOf } from "../../../config/constraints/check_results.ts";
+import type {
+  GroupFailure,
+  GroupRecord,
+  Heartbeat,
+  ReplicaHealth,
+  ReplicaReport,
+} from "../../../protocol/messages.ts";
 import type { NodeFacts, OwnershipInput, Standing } from "../../ownership/input.ts";
-import type { GroupFailure, GroupRecord, Heartbeat, ReplicaHealth, ReplicaReport } from "../../../protocol/messages.ts";
 import { decidesAlone } from "../../register/pair_quorum.ts";
 import { hasQuorum } from "../../register/quorum.ts";
 import { slowestVote } from "../../register/retry.ts";
-import { type ClusterState, groupOfRegister, knownCluster, knownGroup } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  groupOfRegister,
+  knownCluster,
+  knownGroup,
+} from "../../state/cluster_state.ts";
 import { type Group, isAdoptable, isServing } from "../../state/group_state.ts";
 import { answers, isAlive, type Peer } from "../../state/peer_state.ts";
-import { heldFor, peerRating, reachOf } from "../conditions/node_stability.ts";
-import { conflictAt } from "../lease/conflicts.ts";
-import { isSole, ownerLostSince } from "../lease/lease.ts";
-import { powerRisk } from "../conditions/power_risk.ts";
-import { usesElsewhere } from "../record/volume_uses.ts";
-import { ratingOf } from "../../config/constraints/check_results.ts";
 import { networkFacts } from "../conditions/network_facts.ts";
+import { heldFor, peerRating, reachOf } from "../conditions/node_stability.ts";
+import { powerRisk } from "../conditions/power_risk.ts";
+import { conflictAt } from "../lease/conflicts.ts";
+import { isSole } from "../lease/lease.ts";
+import { ownerLostSince } from "../lease/owner_loss.ts";
+import { usesElsewhere } from "../record/volume_uses.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */
 export function isComingUp(
@@ -110,7 +122,7 @@ export function statedFailures(state: ClusterState): Record<string, GroupFailure
 export function statedUnready(state: ClusterState): Pick<Heartbeat, "unready"> {
   const stated = Object.entries(state.unready).flatMap(([name, reason]) => {
     const group = state.groups.get(name);
-    return group?.phase === "idle" && group.failed === null
+    return group?.phase === "idle" && group.failures.ban === null
       ? [[name, shortened(state, reason)]]
       : [];
   });
@@ -124,7 +136,7 @@ function shortened({ groups }: ClusterState, reason: string): string {
 
 /** What keeps the group off this node; null: nothing. */
 export function statedFailure(state: ClusterState, group: Group): GroupFailure | null {
-  const { failed, failures } = group;
+  const { ban: failed, count: failures } = group.failures;
   if (failed === null) return null;
   const { reason, cause } = failed;
   const stated = { reason, ...(cause && { cause }), count: failures };
@@ -186,7 +198,7 @@ export function gatherStanding(state: ClusterState, group: Group): Standing {
     bare: group.isStoppedWithVolumes,
     sole: isSole(state, group),
     freeFor: freeSince === null ? null : now - freeSince,
-    waitedFor: group.waiting === null ? 0 : now - group.waiting.since,
+    waitedFor: group.placement.waiting === null ? 0 : now - group.placement.waiting.since,
     booting: isBooting(state),
     initdeadPassed: now - state.startedAt >= timing.initdead,
     // A take is two votes of a majority, one after the other.
@@ -216,7 +228,7 @@ function quorumFor(state: ClusterState): number {
 /** What a peer said before it knew of a cleanup is over: else whoever hears of that first takes the group. */
 function failureOf({ heartbeat }: Peer, group: Group): GroupFailure | null {
   const knows = heartbeat?.known[group.register]?.version ?? 0;
-  return knows < group.cleanedIn ? null : heartbeat?.failed[group.config.name] ?? null;
+  return knows < group.failures.cleanedIn ? null : heartbeat?.failed[group.config.name] ?? null;
 }
 
 function nodeFacts(

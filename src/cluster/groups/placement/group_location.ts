@@ -1,12 +1,12 @@
 /** Reports where a group runs and where it could run, for use by other groups and by commands. */
+import type { GroupHints } from "../../../protocol/group_hints.ts";
 import { rankReceivers } from "../../ownership/candidates.ts";
 import { firstTake } from "../../ownership/first_take.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
-import type { GroupHints } from "../../../protocol/group_hints.ts";
 import { refusalLasts } from "../../register/windows.ts";
 import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
 import { type Group, isAdoptable, isLeaving, isStarting } from "../../state/group_state.ts";
-import { ownerLostSince } from "../lease/lease.ts";
+import { ownerLostSince } from "../lease/owner_loss.ts";
 
 const HINTS = {
   starting: isStarting,
@@ -57,7 +57,7 @@ export function isHeardByOthers(state: ClusterState, group: Group, node: string)
   if (peer === undefined) return false;
   // Frames of a run that has never heard this node are counted, but their contents are dropped.
   const received = peer.heartbeat === null ? 0 : peer.highest;
-  return [...group.seenGrants.values()].some(({ grant, at }) =>
+  return [...group.lease.seenGrants.values()].some(({ grant, at }) =>
     grant.node === node && state.now - at < state.timing.deadtime &&
     (grant.incarnation - peer.incarnation || grant.seq - received) > 0
   );

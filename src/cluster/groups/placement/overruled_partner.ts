@@ -5,7 +5,7 @@
  * of higher priority, that partner would stay down. It therefore starts regardless, provided that the
  * other group can follow. The owner learns of the start from the other voters and releases its group.
  */
-import { place, type PlacementRequest } from "../../config/constraints/placement.ts";
+import { place, type PlacementRequest } from "../../../config/constraints/placement.ts";
 import type { ClusterState } from "../../state/cluster_state.ts";
 import { answers } from "../../state/peer_state.ts";
 import { gatherFacts, gatherStanding } from "./facts.ts";

@@ -2,15 +2,22 @@
  * Colocation constraints (`together_with`, `never_with`). Passes the known state to
  * `config/constraints/placement.ts` and provides the result for decisions.
  */
+import {
+  place,
+  type PlacementRequest,
+  type Places,
+} from "../../../config/constraints/placement.ts";
+import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { factsOf, lostNetworks, nodeObjection } from "../../ownership/candidates.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
-import { place, type Places, type PlacementRequest } from "../../config/constraints/placement.ts";
-import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
-import { overruledAmong, unplaced } from "./overruled_partner.ts";
 import { ableNodes, groupsNamed, holderOf, says } from "./group_location.ts";
+import { overruledAmong, unplaced } from "./overruled_partner.ts";
+
+/** The latest results of `place` for each group, with their inputs. They only save time. */
+const PLANS = new WeakMap<object, Record<string, { key: string; places: Places }>>();
 
 /** Whether the place of a group depends on others now. Volumes alone are in nobody's way. */
 export function isPlaced(state: ClusterState, group: Group): boolean {
@@ -35,8 +42,10 @@ export function placesAround(
   })).sort((a, b) => Number(b.isFixed) - Number(a.isFixed));
   const key = JSON.stringify(claims);
   const slot = supposed === undefined ? "actual" : "supposed";
-  if (group.plans[slot]?.key !== key) group.plans[slot] = { key, places: place(claims) };
-  return group.plans[slot].places;
+  const plans = PLANS.get(group) ?? {};
+  PLANS.set(group, plans);
+  if (plans[slot]?.key !== key) plans[slot] = { key, places: place(claims) };
+  return plans[slot].places;
 }
 
 /** `isFixed`: the constraints cannot move the group. `isOverruled`: see `overruled_partner.ts`. */
@@ -134,9 +143,9 @@ export function withTies(state: ClusterState, group: Group, input: OwnershipInpu
 /** Whether anything of a group that this one is never with is on this node. It rests on nothing that others say. */
 export function hasRivalHere(state: ClusterState, { ties }: Group): boolean {
   return groupsNamed(state, ties.rivals).some((
-    { phase, volumeSubset: part, leftoverEpoch: left },
+    { phase, volumeSubset, leftoverEpoch },
   ) =>
-    left !== null ||
-    part === null && (phase === "starting" || phase === "running" || phase === "stopping")
+    leftoverEpoch !== null ||
+    volumeSubset === null && (phase === "starting" || phase === "running" || phase === "stopping")
   );
 }

@@ -2,19 +2,23 @@
  * Ordering constraints (`after`) at a start. A group waits for earlier groups that are starting,
  * but not for groups that cannot start.
  */
-import { startTimeOf, stopTimeOf } from "../../config/constraints/resource_times.ts";
+import { isForeignInstance } from "../../../config/constraints/instances.ts";
+import { startTimeOf, stopTimeOf } from "../../../config/constraints/resource_times.ts";
+import {
+  attachedVolumes,
+  isPrimaryGroup,
+  primaryGroupName,
+} from "../../../config/constraints/shared.ts";
+import type { Decision } from "../../../protocol/decision.ts";
 import { wait } from "../../ownership/decision.ts";
 import { resyncsFirst } from "../../ownership/resync_first.ts";
-import type { Decision } from "../../../protocol/decision.ts";
 import { type ClusterState, knownGroup, note } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
-import { gatherFacts, runsAt } from "./facts.ts";
 import { failureMended } from "../failures/failures.ts";
-import { isUnread, occupiedBy, withTies } from "./places.ts";
+import { gatherFacts, runsAt } from "./facts.ts";
 import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./group_location.ts";
-import { isForeignInstance } from "../../config/constraints/instances.ts";
-import { attachedVolumes, isPrimaryGroup, primaryGroupName } from "../../config/constraints/shared.ts";
+import { isUnread, occupiedBy, withTies } from "./places.ts";
 
 /** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
 export function isUp(state: ClusterState, group: Group): boolean {
@@ -74,13 +78,13 @@ export function awaitEarlier(state: ClusterState, group: Group, node: string): D
     return wait("awaits-primary", text, { volume: unserved });
   }
   // A migrated guest has already started, and would stay paused during the wait.
-  if (group.arrival?.step === "complete") return null;
+  if (group.migration.arrival?.step === "complete") return null;
   const earlier = earlierOn(state, group, node);
   const missing = earlier.filter((each) =>
     !knownGroup(state, each)?.stopped && (!isUp(state, each) || isOldNews(state, each, group))
   );
   if (missing.length === 0) return null;
-  const turn = group.turn ??= { since: now, hopeAt: now };
+  const turn = group.placement.turn ??= { since: now, hopeAt: now };
   if (missing.some((each) => canCome(state, each))) turn.hopeAt = now;
   // Between two owners it may look for a moment as if no node could.
   if (now - turn.hopeAt >= deadtime) return null;
@@ -102,7 +106,7 @@ function isOldNews(state: ClusterState, earlier: Group, later: Group): boolean {
 export function noteStartWithout(state: ClusterState, group: Group): void {
   const names = earlierOn(state, group).filter((each) => !isUp(state, each))
     .map(({ config }) => config.name).join(", ");
-  if (names === "" || group.arrival !== null) return;
+  if (names === "" || group.migration.arrival !== null) return;
   const { name } = group.config;
   const text =
     `Group ${name} is starting on ${state.self.node} without ${names}, which should start ` +
@@ -112,8 +116,13 @@ export function noteStartWithout(state: ClusterState, group: Group): void {
 
 /** A group may have failed for the lack of an earlier one: it gets another try when that is back. */
 export function retryWithEarlier(state: ClusterState, group: Group): void {
-  const lacked = group.lacksEarlierGroup;
-  group.lacksEarlierGroup = group.failed !== null &&
+  const lacked = group.placement.lacksEarlierGroup;
+  group.placement.lacksEarlierGroup = group.failures.ban !== null &&
     earlierOn(state, group).some((each) => !isUp(state, each));
-  if (lacked && !group.lacksEarlierGroup) failureMended(state, group.config.name);
+  if (lacked && !group.placement.lacksEarlierGroup) failureMended(state, group.config.name);
+}
+
+/** Resets the time limit of the wait for earlier groups. */
+export function endWaitForEarlier(group: Group): void {
+  group.placement.turn = null;
 }

@@ -1,6 +1,5 @@
 /** The changes to a group's record: take, release, and removing or adding an in-sync replica. */
 import { createHash } from "node:crypto";
-import { isLatestUse } from "../../ownership/record_volumes.ts";
 import type {
   GroupRecord,
   Mint,
@@ -8,10 +7,12 @@ import type {
   Takes,
   VolumeRecord,
 } from "../../../protocol/messages.ts";
+import { isLatestUse } from "../../ownership/record_volumes.ts";
 import { emptyVersion } from "../../register/era.ts";
 import { decidesAlone } from "../../register/pair_quorum.ts";
 import { type ClusterState, knownCluster } from "../../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../../state/group_state.ts";
+import { decidesApart } from "../../state/quorum_policy.ts";
 import type { Change, Draft } from "../../state/register_state.ts";
 import { usesElsewhere } from "./volume_uses.ts";
 
@@ -33,16 +34,11 @@ function mintGeneration(
   // The first version of a later era is not the first of all: that generation is in use.
   const version = base?.version ?? emptyVersion(state);
   const parts = [lineage, group.register, version, replicaId, volume];
-  const apart = decidesApart(state)
+  const apart = decidesApart(state.config)
     ? [base?.epoch ?? 0, base?.volumes[volume]?.generation ?? ""]
     : [];
   return createHash("sha256")
     .update(JSON.stringify([...parts, ...apart])).digest("hex").slice(0, 16);
-}
-
-/** Whether each of two nodes may change the record without the other. */
-function decidesApart({ config: { cluster } }: ClusterState): boolean {
-  return cluster.quorum === "survivor";
 }
 
 /**
@@ -51,7 +47,7 @@ function decidesApart({ config: { cluster } }: ClusterState): boolean {
  */
 function nextEpoch(state: ClusterState, after: number): number {
   const { config: { nodes }, self } = state;
-  if (!decidesApart(state)) return after + 1;
+  if (!decidesApart(state.config)) return after + 1;
   const place = nodes.findIndex(({ name }) => name === self.node);
   const rest = (after + 1) % nodes.length;
   return after + 1 + (place - rest + nodes.length) % nodes.length;
@@ -143,7 +139,9 @@ export function takeChange(
       if (keeps && kept !== undefined && described.has(name)) {
         volumes[name] = kept;
         // The peer may serve it at this moment, and begin to write to the replica here.
-        if (decidesApart(state)) mints.push({ volume: name, generation: kept.generation, epoch });
+        if (decidesApart(state.config)) {
+          mints.push({ volume: name, generation: kept.generation, epoch });
+        }
         continue;
       }
       if (!own) throw new Error(`a take of ${group.config.name} without a replica of ${name}`);
@@ -180,7 +178,10 @@ export function plainChange(
 }
 
 /** RELEASE, after the group was stopped, drained and flushed, and its volumes are Secondary. */
-export function releaseChange({ decision: { why } }: Group, record: GroupRecord): Change {
+export function releaseChange(
+  { placement: { decision: { why } } }: Group,
+  record: GroupRecord,
+): Change {
   const { bare: _ofItsEpoch, ...base } = record;
   const { wanted, ...rest } = base;
   const last = base.owner?.node;
@@ -229,7 +230,7 @@ export function shrinkChange(
  * from all of them, so that a reunion keeps or overwrites the volumes of a group together.
  */
 function partedWith(state: ClusterState, base: GroupRecord, volume: string): string[] {
-  if (!decidesApart(state) || !decidesAlone(state)) return [];
+  if (!decidesApart(state.config) || !decidesAlone(state)) return [];
   return Object.entries(base.volumes).filter(([name, { upToDate }]) => {
     const own = state.replicas.get(name);
     return name !== volume && upToDate.length > 1 && own?.role === "Primary" &&

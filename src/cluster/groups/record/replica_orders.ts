@@ -7,11 +7,12 @@
  *
  * @module
  */
-import { serves, twinOf } from "../../ownership/copies.ts";
 import type { ClusterEffect } from "../../../protocol/events.ts";
+import { serves, twinOf } from "../../ownership/copies.ts";
 import { acceptedGroup } from "../../register/own_voter.ts";
 import { type ClusterState, emit, knownGroup, note } from "../../state/cluster_state.ts";
 import { type Group, isServing } from "../../state/group_state.ts";
+import { decidesApart } from "../../state/quorum_policy.ts";
 
 /** Gives the orders that apply now, at most once per keepalive. */
 export function orderReplicas(state: ClusterState, group: Group): void {
@@ -79,7 +80,7 @@ function disownCopies(state: ClusterState, group: Group): ClusterEffect[] {
  * protects all of them.
  */
 function giveWay(state: ClusterState, group: Group): ClusterEffect[] {
-  if (state.config.cluster.quorum !== "survivor" || isServing(group)) return [];
+  if (!decidesApart(state.config) || isServing(group)) return [];
   const record = knownGroup(state, group);
   const reports = group.volumes.map(({ name }) => state.replicas.get(name));
   const isUnwritten = reports.every((report) =>

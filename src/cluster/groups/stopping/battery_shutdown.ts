@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { assess, isOnBattery, remember, type UpsMemory } from "../../power/supply.ts";
 import type { UpsReport } from "../../../protocol/power.ts";
 import type { BatteryEnding } from "../../../protocol/shutdown_plan.ts";
-import { type ClusterState, note } from "../../state/cluster_state.ts";
-import { createPower } from "../../state/power_state.ts";
+import { assess, isOnBattery, remember, type UpsMemory } from "../../power/supply.ts";
+import { type ClusterState, note, requestHeartbeat } from "../../state/cluster_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
+import { createPower } from "../../state/power_state.ts";
 import { dependsOn, powerOf, upsesOf } from "../conditions/power_risk.ts";
 import { beginShutdown, mayBeginShutdown } from "./shutdown_plan.ts";
 
@@ -50,7 +50,7 @@ export function drivePower(state: ClusterState): void {
   if (supply !== power.supply) {
     if (supply === "mains" || power.supply === "mains") power.changedAt = now;
     power.supply = supply;
-    state.heartbeatRequested = true;
+    requestHeartbeat(state);
     if (supply === "mains") {
       note(state, "info", "on-mains", `${node} has mains power again`, {}, { node });
     } else if (supply === "battery") {

@@ -1,28 +1,27 @@
 /** Stops a group on this node, either cleanly with a release or by force. */
-import type { GroupRecord } from "../../../protocol/messages.ts";
-import { type ClusterState, emit, note } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
-import { conflictAt } from "../lease/conflicts.ts";
-import { markFailed } from "../failures/failures.ts";
-import { dropLease, withdrawLease } from "../lease/lease.ts";
 import type { Rule } from "../../../journal/rules.ts";
-import { sweepLeft } from "../failures/adoption.ts";
+import type { GroupRecord } from "../../../protocol/messages.ts";
 import { activeNodeText, UNCLEAN_STOP } from "../../../protocol/wording.ts";
+import { type ClusterState, emit, note, requestHeartbeat } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import { transition } from "../../state/lifecycle.ts";
+import { sweepLeft } from "../failures/adoption.ts";
+import { markFailed } from "../failures/failures.ts";
+import { conflictAt } from "../lease/conflicts.ts";
+import { dropLease, withdrawLease } from "../lease/lease.ts";
 
 /** Stops the group in order; the release follows when it stopped clean. */
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
   const { name } = group.config;
-  group.pendingStopReason = null;
+
   sweepLeft(state, group, reason);
   // What an earlier run left has to be gone before the release: a stop waits for that.
   if (group.phase === "taken" && group.leftoverEpoch === null) {
-    group.phase = "releasing";
+    transition(group, { type: "release" });
     return dropLease(state, group);
   }
-  group.gathered = false;
-  group.phase = "stopping";
-  group.isStoppingByForce = false;
-  state.heartbeatRequested = true;
+  transition(group, { type: "stop" });
+  requestHeartbeat(state);
   note(state, "info", "stop", `Stopping group ${name} on ${state.self.node}: ${reason}`, {
     epoch: group.epoch,
   }, {
@@ -61,28 +60,19 @@ export function endByForce(state: ClusterState, group: Group): void {
   const { node } = state.self;
   const started = group.phase !== "taken" && group.phase !== "releasing";
   // Stopping takes its time; the addresses are another node's already.
-  if (started && group.frozenSince === null) emit(state, { type: "suspend", group: name });
-  group.isStoppingByForce = true;
-  group.pendingStopReason = null;
+  if (started && group.lease.frozenSince === null) emit(state, { type: "suspend", group: name });
   dropLease(state, group);
-  group.memberRequests.length = 0;
   if (!started) {
     return endTenure(state, group, "deposed-idle", `Group ${name} was not running on ${node}`);
   }
-  group.phase = "stopping";
+  transition(group, { type: "forceStop" });
   emit(state, { type: "stop", group: name, epoch: group.epoch, forced: true });
 }
 
 /** Nothing of the group runs here any more. */
 export function endTenure(state: ClusterState, group: Group, rule: Rule, text: string): void {
-  group.phase = "idle";
-  group.servesAsSoleReplica = false;
-  group.volumeSubset = null;
-  group.isStoppedWithVolumes = false;
-  group.isStoppingByForce = false;
-  group.deferredFailure = null;
-  group.memberRequests.length = 0;
-  state.heartbeatRequested = true;
+  transition(group, { type: "end" });
+  requestHeartbeat(state);
   dropLease(state, group);
   note(state, "info", rule, text, { epoch: group.epoch }, { group: group.config.name });
 }
@@ -98,7 +88,7 @@ export function handleStopped(state: ClusterState, group: Group, clean: boolean)
   if (!clean) {
     // Not released: the others take it when the lease has run out, as from a dead owner. Without a
     // lease a volume cannot be drained; that says nothing against this node.
-    if (group.frozenSince === null) markFailed(state, group, UNCLEAN_STOP, Infinity);
+    if (group.lease.frozenSince === null) markFailed(state, group, UNCLEAN_STOP, Infinity);
     return endTenure(
       state,
       group,
@@ -111,6 +101,6 @@ export function handleStopped(state: ClusterState, group: Group, clean: boolean)
   if (group.servesAsSoleReplica) {
     return endTenure(state, group, "ended", `Group ${name} has stopped on ${node}`);
   }
-  group.phase = "releasing";
+  transition(group, { type: "release" });
   dropLease(state, group);
 }

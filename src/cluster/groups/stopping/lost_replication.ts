@@ -6,11 +6,12 @@
 import { rankReceivers } from "../../ownership/candidates.ts";
 import { whyLessConnected } from "../../ownership/lost_network.ts";
 import { type ClusterState, note } from "../../state/cluster_state.ts";
-import { type Group, isLeaving, isServing, type MemberRequest } from "../../state/group_state.ts";
-import { endByForce } from "./ending.ts";
-import { gatherFacts } from "../placement/facts.ts";
+import { type Group, isLeaving, isServing } from "../../state/group_state.ts";
+import type { MemberRequest } from "../../state/lifecycle.ts";
 import { recoveryTime } from "../conditions/interface_faults.ts";
 import { mayBeCutOff } from "../conditions/network_facts.ts";
+import { gatherFacts } from "../placement/facts.ts";
+import { endByForce } from "./ending.ts";
 
 /** Whether a SHRINK must wait, because the group may be about to move to the replica's node. */
 export function delaysShrink(state: ClusterState, group: Group, request: MemberRequest): boolean {
@@ -21,7 +22,9 @@ export function delaysShrink(state: ClusterState, group: Group, request: MemberR
 
 /** Stops a group by force if it is leaving, and a clean stop would need such a SHRINK. */
 export function endWithoutReplication(state: ClusterState, group: Group): void {
-  if (!isServing(group) || !(isLeaving(group) || group.decision.action === "release")) return;
+  if (!isServing(group) || !(isLeaving(group) || group.placement.decision.action === "release")) {
+    return;
+  }
   for (const request of group.memberRequests) {
     const target = targetAtStake(state, group, request);
     if (!target?.advantage) continue;

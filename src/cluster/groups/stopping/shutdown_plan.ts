@@ -7,14 +7,19 @@
  *
  * @module
  */
-import { isInstance } from "../../config/constraints/instances.ts";
+import { isInstance } from "../../../config/constraints/instances.ts";
+import { isPrimaryGroup } from "../../../config/constraints/shared.ts";
 import type { Heartbeat } from "../../../protocol/messages.ts";
-import { type ShutdownPlan, TURN } from "../../../protocol/shutdown_plan.ts";
-import { type ClusterState, note } from "../../state/cluster_state.ts";
+import { type BatteryEnding, type ShutdownPlan, TURN } from "../../../protocol/shutdown_plan.ts";
+import {
+  type ClusterState,
+  enterPhase,
+  note,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import { type Group, isAdoptable } from "../../state/group_state.ts";
 import { isAlive, type Peer } from "../../state/peer_state.ts";
 import { totalStopTime } from "./stop_time.ts";
-import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 
 /** Deadtimes within which a reachable node follows a plan, unless it is of an earlier version. */
 const FOLLOWS_WITHIN = 2;
@@ -34,8 +39,7 @@ export function beginShutdown(state: ClusterState, plan: ShutdownPlan | null = n
     note(state, "info", "shutdown", text, {}, { node });
   }
   state.shutdown.plan ??= plan && { runs: plan.runs, action: plan.action, turn };
-  state.phase = "stopping";
-  state.heartbeatRequested = true;
+  enterPhase(state, "stopping");
 }
 
 /** Whether a shutdown may begin now. Resources stop in order only after they have been adopted. */
@@ -105,4 +109,11 @@ export function isShutDown(state: ClusterState, { config: { name }, related }: G
   );
   const patience = totalStopTime(later) + 2 * FOLLOWS_WITHIN * timing.deadtime;
   return now - shutdown.at >= patience || !later.some(isStopping);
+}
+
+/** Announces that this node has completed its part of the plan. */
+export function finishPlan(state: ClusterState, ending: BatteryEnding | null): void {
+  const shutdown = state.shutdown!;
+  shutdown.plan = { ...shutdown.plan!, done: true, ...(ending && { ending }) };
+  requestHeartbeat(state);
 }

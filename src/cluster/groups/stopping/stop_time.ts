@@ -1,5 +1,5 @@
 /** The time that a node needs to stop its groups. */
-import { stopTimeOf } from "../../config/constraints/resource_times.ts";
+import { stopTimeOf } from "../../../config/constraints/resource_times.ts";
 import type { Group } from "../../state/group_state.ts";
 
 /** The milliseconds that these groups may take to stop, one resource after another. */

@@ -1,0 +1,74 @@
+/** Estimates when the lease of a group's recorded owner has expired. */
+import { sameIncarnation } from "../../../protocol/ballot.ts";
+import type { GroupRecord, NodeIncarnation } from "../../../protocol/messages.ts";
+import { newerSince } from "../../register/learner.ts";
+import { type ClusterState, knownCluster, knownGroup } from "../../state/cluster_state.ts";
+import type { Group } from "../../state/group_state.ts";
+import type { Peer } from "../../state/peer_state.ts";
+import { majorityTime } from "./lease.ts";
+
+/** Stores when a restarted owner was last heard, so that a crash loop cannot postpone the failover. */
+export function rememberEndedOwner(state: ClusterState, group: Group): void {
+  const owner = knownGroup(state, group)?.owner;
+  const peer = owner && state.membership.peers.get(owner.node);
+  if (!peer || peer.lastHeard === null || peer.incarnation <= owner.incarnation) return;
+  group.lease.endedRun = { run: owner, at: endedAt(state, group, owner, peer) };
+}
+
+function endedAt(state: ClusterState, group: Group, owner: NodeIncarnation, peer: Peer): number {
+  if (sameIncarnation(group.lease.endedRun?.run, owner)) return group.lease.endedRun!.at;
+  return peer.formerHeard ?? state.startedAt;
+}
+
+/**
+ * Since when the recorded owner can hold no lease, as far as this node sees; null: it still may. The
+ * voters judge for themselves; this only says when it is worth asking them.
+ */
+export function ownerLostSince(
+  state: ClusterState,
+  group: Group,
+  record: GroupRecord,
+): number | null {
+  const { owner } = record;
+  const { now, startedAt } = state;
+  if (owner === null) return state.registers.get(group.register)?.known?.at ?? now;
+  if (owner.node === state.self.node) return startedAt;
+  const lost = ownerLostAt(state, group, record);
+  return lost <= now ? lost : null;
+}
+
+/** When another node that owns the group will have lost its lease, if nothing new is heard. */
+export function ownerLostAt(state: ClusterState, group: Group, record: GroupRecord): number {
+  const owner = record.owner!;
+  const { deadtime } = state.timing;
+  const learned = state.registers.get(group.register)?.known?.at ?? state.now;
+  const known = Math.max(state.startedAt, learned);
+  const peer = state.membership.peers.get(owner.node);
+  if (peer === undefined || peer.lastHeard === null) return state.startedAt + deadtime;
+  if (peer.incarnation > owner.incarnation) {
+    return endedAt(state, group, owner, peer) + deadtime;
+  }
+  if (peer.liveness === "dead") return peer.lastHeard + deadtime;
+  // It is heard. It may still be unable to hear: then no majority grants.
+  const voters = knownCluster(state)?.voters ?? [];
+  const own = state.acceptor.granted.get(group.config.name);
+  const asks = peer.heartbeat?.asks[group.config.name] === record.epoch;
+  const grantedHere = own && sameIncarnation(own.grant, owner) ? own.at : undefined;
+  const granted = majorityTime(voters, (node) => {
+    if (node === state.self.node) return grantedHere;
+    if (node === owner.node) {
+      // Its vote for itself travels in no frame; whoever asks gives it.
+      return asks && peer.lastHeard !== null ? peer.lastHeard : undefined;
+    }
+    const seen = group.lease.seenGrants.get(node);
+    return seen && sameIncarnation(seen.grant, owner) && seen.grant.epoch === record.epoch
+      ? seen.at
+      : undefined;
+  });
+  const lost = Math.max(known, granted ?? 0) + 1.25 * deadtime;
+  // An owner that is releasing the group no longer asks, but its last grants have not expired yet.
+  const grantEnds = asks || grantedHere === undefined ? 0 : grantedHere + deadtime;
+  // A newer record was accepted here, so grants ended: what it says will be known in a moment.
+  const register = state.registers.get(group.register)!;
+  return Math.max(lost, grantEnds, newerSince(state, register) + state.timing.keepalive);
+}

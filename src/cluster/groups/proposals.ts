@@ -1,0 +1,141 @@
+/** Proposes the next change of a group's record, and handles the outcome. */
+import { sameIncarnation } from "../../protocol/ballot.ts";
+import type { Decision } from "../../protocol/decision.ts";
+import { electorateFor } from "../register/electorate.ts";
+import {
+  abandonGathering,
+  isFree,
+  needsRead,
+  resumeProposal,
+  startChange,
+} from "../register/proposer.ts";
+import { filesDiffer } from "../register/reservations.ts";
+import { refusalEnds } from "../register/windows.ts";
+import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
+import { type Group, isServing } from "../state/group_state.ts";
+import { transition } from "../state/lifecycle.ts";
+import { decidesApart } from "../state/quorum_policy.ts";
+import {
+  type Change,
+  chosenPurpose,
+  type Outcome,
+  type Register,
+} from "../state/register_state.ts";
+import { canMoveOn, needsLaterEpoch } from "./after_reunion.ts";
+import { nextMemberChange } from "./in_sync_set.ts";
+import { addVote, holdsLease, isSole } from "./lease/lease.ts";
+import { setAwaitingRead, yieldLease } from "./lease/suspension.ts";
+import { abandonedMove } from "./migration/migration_source.ts";
+import { releaseChange, takeChange } from "./record/record_changes.ts";
+import { leave } from "./stop_order.ts";
+import { endByForce } from "./stopping/ending.ts";
+import { followRecord, isPromoted } from "./tenure.ts";
+import { warmUp } from "./warm_up.ts";
+
+/** Continues a waiting proposal, or begins a new one. `decision` is null while a read is due. */
+export function driveProposals(state: ClusterState, group: Group, decision: Decision | null): void {
+  const register = state.registers.get(group.register)!;
+  if (group.phase === "stopping") gatherForRelease(state, group, register);
+  if (group.phase === "releasing") resumeProposal(state, register);
+  // A reunion waits for claims, which change with heartbeats and with reports of the own replicas.
+  if (decidesApart(state.config)) resumeProposal(state, register);
+  if (decision === null || !isFree(state, register)) return;
+  const change = nextChange(state, group, decision);
+  const electorate = change && electorateFor(state, group.register);
+  if (!change || !electorate) return;
+  startChange(state, register, electorate, change);
+  if (change.purpose === "take") warmUp(state, group);
+}
+
+/**
+ * While the group stops, promises for its release are gathered once; the ACCEPT leaves when it has
+ * stopped. A stop that takes long, or needs a change of members, is not held up by that.
+ */
+function gatherForRelease(state: ClusterState, group: Group, register: Register): void {
+  const record = knownGroup(state, group);
+  if (group.isStoppingByForce || group.servesAsSoleReplica || record === null) return;
+  const { attempt } = register;
+  // The command that made it stop waits for the successor, not for the register.
+  const wanted = group.memberRequests.length > 0 ||
+    state.commands.some(({ wants }) => wants === group.register);
+  const late = attempt !== null && state.now - attempt.startedAt >= state.timing.keepalive;
+  if (wanted || late) return abandonGathering(register);
+  if (group.isReleasePrepared || needsRead(register) || !isFree(state, register)) return;
+  const electorate = electorateFor(state, group.register);
+  if (electorate === null) return;
+  transition(group, { type: "prepareRelease" });
+  const change = releaseChange(group, record);
+  const { epoch } = group;
+  const mayAccept = () => group.phase === "releasing" && group.epoch === epoch;
+  startChange(state, register, electorate, { ...change, mayAccept });
+}
+
+/** What to propose next in the group's register, if anything. */
+function nextChange(state: ClusterState, group: Group, decision: Decision): Change | null {
+  const record = knownGroup(state, group);
+  const { phase } = group;
+  const isSuperseded = phase !== "idle" && group.lease.supersededIn === group.epoch;
+  if (isSuperseded && record === null && decision.action === "take") {
+    // A life of a past era, which nobody else may end: the first one of this era begins after it.
+    endByForce(state, group);
+    return null;
+  }
+  if (phase === "releasing") {
+    return record === null ? null : releaseChange(group, record);
+  }
+  if (isServing(group) && !group.servesAsSoleReplica) {
+    if (record === null) return null;
+    if (!needsLaterEpoch(state, group)) {
+      return nextMemberChange(state, group, record) ?? abandonedMove(state, group, record);
+    }
+    if (state.shutdown || state.restart !== null) return null;
+    if (canMoveOn(group, record)) return takeChange(state, group, record);
+    if (holdsLease(state, group)) {
+      leave(state, group, "the other node has seen a later epoch of the group");
+    }
+    return null;
+  }
+  const retake = group.servesAsSoleReplica && (phase === "running" || phase === "starting");
+  if ((phase !== "idle" && !retake) || decision.action !== "take" || state.shutdown) return null;
+  if (state.restart !== null) return null;
+  // A person who promotes by force wants something else.
+  if (decision.leaves && isPromoted(state, group)) return null;
+  const change = takeChange(state, group, record, { leaves: decision.leaves });
+  // The own voter would refuse: asking the others now would only be noise.
+  if (change.takes && refusalEnds(state, group.config.name, change.takes) > 0) return null;
+  return change;
+}
+
+/** An operation in the group's register has ended. */
+export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome): void {
+  const { attempt: { phase, proposal, accepted, acceptSentAt }, failure } = outcome;
+  if (failure !== null) {
+    const isRefused = phase === "accept" && (failure === "granted" || failure === "restarted");
+    const from = isRefused && proposal?.takes;
+    if (
+      from && sameIncarnation(from, state.self) &&
+      (group.lease.frozenSince !== null || isSole(state, group))
+    ) {
+      // A take from this run is half made and cannot be completed while the own voter holds it off;
+      // without it no voter grants. Giving way ends the deadlock: the lease is lost anyway, or needs
+      // no votes, and then a person has forced that take.
+      yieldLease(state, group);
+      const text =
+        `${state.self.node} is allowing an interrupted failover of group ${group.config.name} ` +
+        "to complete";
+      note(state, "warning", "yield", text, { epoch: group.epoch }, { group: group.config.name });
+    }
+    return;
+  }
+  setAwaitingRead(group, false);
+  const record = knownGroup(state, group);
+  if (chosenPurpose(outcome) !== "take" || record === null) return;
+  // An ACCEPTED take is a grant, dated at the sending of the ACCEPT.
+  followRecord(state, group);
+  if (group.epoch !== record.epoch || !isServing(group)) return;
+  // Only a grant in a heartbeat comes with the reservations that stand against it.
+  if (filesDiffer(state)) return;
+  // After slow votes, the group would start under a lease that is nearly over.
+  if (state.now - acceptSentAt > state.timing.lease / 4) return;
+  for (const node of accepted) addVote(state, group, node, acceptSentAt, 0);
+}

@@ -1,0 +1,25 @@
+/** The failures of one group on this node. `groups/failures/failures.ts` writes this state. */
+
+/** Why a group may not run on this node now. */
+export interface OwnFailure {
+  readonly reason: string;
+  /** After an unclean stop: the failure that made the stop necessary. */
+  readonly cause?: string;
+  /** A cleanup with a higher number forgets it. */
+  readonly cleanups: number;
+  readonly at: number;
+  /** Infinity: only a cleanup ends it. */
+  readonly until: number;
+}
+
+export class FailureState {
+  ban: OwnFailure | null = null;
+  /** The number of failures. It is reset `failure_timeout` after `countedSince`. */
+  count = 0;
+  /** When the last ban expired. */
+  countedSince = 0;
+  /** The number of cleanups in the known record. */
+  cleanups = 0;
+  /** The version of the record in which this node first saw the latest cleanup. */
+  cleanedIn = 0;
+}
