@@ -4,4 +4,4 @@
  */
 export const SEED = Number(Deno.env.get("BASCULE_SEED") ?? 1);
 
-if (!Number.isSafeInteger(SEED)) throw new TypeError("BASCULE_SEED is no whole number");
+if (!Number.isSafeInteger(SEED)) throw new TypeError("BASCULE_SEED is not an integer");

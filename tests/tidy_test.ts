@@ -118,7 +118,7 @@ Deno.test("imports between top-level folders follow the defined layers", () => {
     if (allowed === undefined) return [`${from}: src/${here} is not in tools/layers.ts`];
     return there === "base" || allowed.includes(there) ? [] : [`${from} imports ${to}`];
   });
-  assertNone(problems, "an import against the arrows; move the code or pass the value in");
+  assertNone(problems, "an import violates the layers; move the code or pass the value in");
 });
 
 Deno.test("the architecture page lists the layers as they are defined", () => {
@@ -168,7 +168,7 @@ Deno.test("folders have no import cycle", () => {
   const folders = new Set(SOURCES.map((path) => dirname(path)).filter((path) => path !== "."));
   const circles = ["src", "tools", "tools/bench", ...folders]
     .filter((each) => floorsOf(roomsOf(each)).circles.length > 0);
-  assertNone(circles, 'a circle; "deno task graph FOLDER" shows it');
+  assertNone(circles, 'an import cycle; "deno task graph FOLDER" shows it');
 });
 
 Deno.test("no subfolder imports from a higher sublayer of its folder", () => {
@@ -181,7 +181,7 @@ Deno.test("no subfolder imports from a higher sublayer of its folder", () => {
       from.startsWith(`${part}/`) && to.startsWith(`${part}/`) && floorOf(to) > floorOf(from)
     ).map(({ from, to }) => `${from} imports ${to}`);
   });
-  assertNone(problems, "an import from a higher floor; move the code or pass the value in");
+  assertNone(problems, "an import from a higher sublayer; move the code or pass the value in");
 });
 
 Deno.test("a file that a comment names exists", () => {
@@ -316,7 +316,7 @@ Deno.test("no file contains a to-do marker or a reference that readers cannot fo
       ];
     })
   );
-  assertNone(problems, "to be mended");
+  assertNone(problems, "fix these lines");
 });
 
 Deno.test("every mutation still applies to the code, and has a unique name and number", () => {

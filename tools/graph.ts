@@ -55,9 +55,11 @@ function line({ name, lines, imports }: Room): string {
 if (import.meta.main) {
   const folder = (Deno.args[0] ?? "src").replace(/\/$/, "");
   const { floors, circles } = floorsOf(roomsOf(folder));
-  const text = floors.map((rooms, floor) => [`floor ${floor + 1}`, ...rooms.map(line)]);
+  const text = floors.map((rooms, floor) => [`level ${floor + 1}`, ...rooms.map(line)]);
   const words = text.toReversed().flat();
-  if (circles.length > 0) words.unshift("in a circle, or above one", ...circles.map(line));
+  if (circles.length > 0) {
+    words.unshift("in an import cycle, or depending on one", ...circles.map(line));
+  }
   // deno-lint-ignore no-console
   console.log([folder, ...words].join("\n"));
   if (circles.length > 0) Deno.exitCode = 1;

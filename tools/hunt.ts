@@ -135,6 +135,6 @@ if (import.meta.main) {
   printLine(`Simulating worlds from seed ${from} for ${minutes} min`);
   const { worlds, broken, rules } = await hunt(ground);
   for (const line of unreachedRules(rules)) printLine(line);
-  printLine(`${worlds} worlds from seed ${from} on, ${broken.length} broke a promise`);
+  printLine(`${worlds} worlds from seed ${from} on, ${broken.length} violated a guarantee`);
   Deno.exit(broken.length === 0 ? 0 : 1);
 }

@@ -161,7 +161,7 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
   const world = new World(options, config, SeededRandom.named(seed, "world"), trace);
   world.network = new Network(world, SeededRandom.named(seed, "network"));
   for (const { name, protocol } of config.volumes) {
-    const forgives = protocol === "A" ? "takeover" : options.power === "many" ? "power" : "nothing";
+    const forgives = protocol === "A" ? "failover" : options.power === "many" ? "power" : "nothing";
     world.histories.set(name, new History(forgives));
   }
   const apart = options.mode === "survivor";

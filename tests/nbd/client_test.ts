@@ -180,12 +180,12 @@ Deno.test("the client fails on a malformed BLOCK_STATUS reply", () => {
       11,
       extended("00000018", hex(good.extended.subarray(32)), "0000000000000000"),
     ],
-    "none of them": [11, extended("00000008", "00000007 00000000")],
-    "fewer than said": [
+    "no extended extent": [11, extended("00000008", "00000007 00000000")],
+    "fewer extents than counted": [
       11,
       extended("00000018", "00000007 00000002 0000000000000200 0000000000000001"),
     ],
-    "an extent of nothing": [
+    "an empty extended extent": [
       11,
       extended("00000018", "00000007 00000001 0000000000000000 0000000000000001"),
     ],
@@ -236,7 +236,7 @@ function join(options: NbdClientOptions, step = 1 << 16) {
       }
       if (events.sent.length === 0 && toClient.length === 0) return;
     }
-    throw new Error("client and server do not come to rest");
+    throw new Error("client and server never stop exchanging data");
   };
   server.session.start();
   pump();

@@ -183,9 +183,9 @@ class CheckingSink implements NbdSink {
   writeReady(slot: number): void {
     this.#alive();
     const lent = this.#lent.get(slot);
-    if (lent === undefined) throw new Error(`the payload of slot ${slot}, which nobody lent`);
+    if (lent === undefined) throw new Error(`slot ${slot} has no buffer`);
     if (lent.buffer[0] !== 0xa5 || lent.buffer[lent.length + 1] !== 0xa5) {
-      throw new Error("a payload out of its place");
+      throw new Error("a payload overran its buffer");
     }
     this.#lent.delete(slot);
     if (this.#later === 0) this.requests++;

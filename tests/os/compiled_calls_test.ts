@@ -19,7 +19,7 @@ for (const engine of HAS_IO_URING ? ["io_uring", "epoll"] : ["epoll"]) {
       }).output();
       const said = new TextDecoder().decode(stdout);
       assert.equal(code, 0, new TextDecoder().decode(stderr));
-      assert.match(said, /bailout/, "what is thrown away is told");
+      assert.match(said, /bailout/, "V8 did not trace any deoptimization");
       assert.doesNotMatch(said, /not a BigInt/);
     } finally {
       await Deno.remove(file);

@@ -26,7 +26,7 @@ const probe = connection();
 const HAS_BBR = setCongestionControl(probe, "bbr");
 libc.close(probe);
 
-const PACED = "a connection to a neighbour is not paced";
+const PACED = "doNotPace replaces BBR on a connection to a local peer";
 if (!HAS_BBR) Deno.test.ignore(`not run here (needs the module tcp_bbr): ${PACED}`, () => {});
 else {
   Deno.test(PACED, () => {

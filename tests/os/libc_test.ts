@@ -47,7 +47,7 @@ Deno.test("the clocks go forward and agree with each other", () => {
     assert.ok(now >= last);
     last = now;
   }
-  assert.ok(last > monotonic, "finer than a thousand readings");
+  assert.ok(last > monotonic, "the clock did not advance in 1000 readings");
   assert.match(bootId(), /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
 });
 

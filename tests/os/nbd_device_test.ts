@@ -49,7 +49,7 @@ testUnless(hasModule, "connectNbd fails with ENOENT if the kernel has no nbd mod
   // The request can block, so it must not be sent from the main thread.
   const calls = libc as { sendto: typeof libc.sendto };
   const { sendto } = calls;
-  calls.sendto = () => assert.fail("the main thread asks");
+  calls.sendto = () => assert.fail("the request was sent from the main thread");
   try {
     await assert.rejects(connectNbd(connect), { code: "ENOENT" });
   } finally {

@@ -14,7 +14,7 @@ Deno.test("an echo request has a valid checksum, and only its own reply yields i
     assert.equal(decodeEchoReply(4, request, TOKEN), undefined, "the request itself is no answer");
     assert.equal(decodeEchoReply(6, reply, TOKEN), undefined);
     reply[8]! ^= 1;
-    assert.equal(decodeEchoReply(4, reply, TOKEN), undefined, "another's answer");
+    assert.equal(decodeEchoReply(4, reply, TOKEN), undefined, "a reply with another token");
   }));
 });
 

@@ -69,7 +69,7 @@ Deno.test("the error for a TCP port in use includes the address", () => {
   assert.throws(() => listenTcp("192.0.2.1", 0), { code: "EADDRNOTAVAIL" });
 });
 
-const KEPT = "what a lost cable stopped is sent again every second";
+const KEPT = "a user timeout limits the retransmission interval to one second";
 const OPTION = { IPPROTO_TCP: 6, TCP_RTO_MAX_MS: 44 };
 
 /**

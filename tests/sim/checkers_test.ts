@@ -105,7 +105,7 @@ Deno.test("after a loss of power an older value may come back, unless it was flu
 
 Deno.test("under protocol A a flush covers what the same Primary answered", () => {
   const history = (flushedBy: string) => {
-    const one = new History("takeover");
+    const one = new History("failover");
     one.end(one.begin("write", 7, 1, false, 0, "a"), 1);
     one.promoted(10, "b");
     // Node a was paused, and does not know that b has taken over.
@@ -304,7 +304,7 @@ Deno.test("a world without faults stays healthy and serves its clients", () => {
   });
   assert.equal(outcome.violation, null);
   assert.ok(outcome.answered > 100, `${outcome.answered} answers`);
-  assert.equal(outcome.recovery, 0, "it was well before the end of trouble");
+  assert.equal(outcome.recovery, 0, "the cluster was already healthy at the repair");
 });
 
 Deno.test("a lent vote chooses only the values that the solo node's own voter has accepted", () => {

@@ -4,7 +4,7 @@ import { type KnownWorld, weights } from "./known_world.ts";
 
 export const MAJORITY_WORLDS: readonly KnownWorld[] = [
   {
-    found: "checker: what a voter had accepted before its state was lost was called not chosen",
+    found: "checker: a vote was not counted after its voter had lost its state",
     options: {
       seed: 7000793,
       duration: 600000,
@@ -44,7 +44,7 @@ export const MAJORITY_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "voters before a swap completed it late, over what those after it had decided since",
+    found: "the old voters completed a swap late, overwriting decisions of the new voters",
     options: { seed: 4, spare: true, duration: 130_000 },
     faults: [
       { at: 45_000, fault: "kill", node: "n2", down: 8000 },

@@ -12,7 +12,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
   ...MAJORITY_WORLDS,
   ...VOLUME_WORLDS,
   {
-    found: "an address whose stop hung was not taken away when the lease was lost",
+    found: "an address whose stop hung was not removed when the lease was lost",
     options: { seed: 1181 },
     faults: [
       { at: 40_000, fault: "ail", node: "n1", how: "hangs", share: 1, for: 60_000 },
@@ -27,7 +27,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found: "checker: records that differ in the order of their keys alone were called different",
+    found:
+      "checker: records that differed only in the order of their keys were treated as different",
     options: {
       seed: 1176,
       codecs: true,
@@ -36,11 +37,11 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "checker: a machine held up until the end of trouble was believed before it looked up",
+    found: "checker: a resumed machine counted as serving before its core had read the clock",
     options: { seed: 1154, weights: weights({ pauseMain: 1, isolate: 1 }), faultInterval: 2000 },
   },
   {
-    found: "checker: a replica promoted too late to serve was taken for the new Primary",
+    found: "checker: a replica promoted too late to serve was checked as the new Primary",
     options: {
       seed: 5601,
       failback: "now",
@@ -48,7 +49,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "nodes whose files prefer each other handed a group to and fro for ever",
+    found: "nodes whose configurations preferred each other moved a group back and forth endlessly",
     options: {
       seed: 136,
       duration: 300_000,
@@ -60,7 +61,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "a generation chosen while its replica ended as Primary was forgotten at the next mint",
+    found:
+      "a generation that was chosen while its Primary stopped was lost when the next one was created",
     options: {
       seed: 21376,
       duration: 300_000,
@@ -87,7 +89,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
   },
   {
     found:
-      "two volumes of one group, each newest on another node after a power loss: nobody may run it",
+      "no node ran a group whose two volumes were newest on different nodes after a power loss",
     options: {
       seed: 20618,
       duration: 300_000,
@@ -102,7 +104,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "checker: what an admitted voter and one of the others hold was not called chosen",
+    found: "checker: a value accepted by a readmitted voter and one other did not count as chosen",
     options: {
       seed: 50020,
       duration: 300_000,
@@ -114,7 +116,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "checker: two that changed a record alone were asked to have one state of the data",
+    found:
+      "checker: nodes that had changed a record independently were required to have the same data",
     options: {
       seed: 1116,
       mode: "survivor",
@@ -138,7 +141,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "what a replica could not read when it was verified stayed dirty for ever",
+    found: "blocks that a replica could not read during a verify stayed dirty permanently",
     options: { seed: 7485, blocks: 1100 },
     faults: [
       {
@@ -153,7 +156,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found: "checker: what a third voter and one of the two before hold was not called chosen",
+    found:
+      "checker: a value accepted by a new third voter and one old voter did not count as chosen",
     options: {
       seed: 25,
       promotes: 0.4,
@@ -190,7 +194,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "checker: what who is lent a vote held before it decided alone was not called chosen",
+    found:
+      "checker: the value that a node had accepted before it became solo did not count as chosen",
     options: {
       mode: "fencing",
       fenceTrouble: 0.2,
@@ -229,7 +234,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "who decided alone in a past era gave its vote back for ever, and nobody could admit it",
+    found:
+      "a node that was solo in an old era kept trying to end that state and was never admitted",
     options: {
       mode: "fencing",
       fenceTrouble: 0.2,
@@ -295,7 +301,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found: "who admitted a voter that alone knew of it asked under the old voters for ever",
+    found: "a node kept using the old voter list when only the new voter knew of its admission",
     options: {
       mode: "fencing",
       fenceTrouble: 0.2,
@@ -329,7 +335,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
   },
   {
     found:
-      "a promotion that a crash cut short once others had joined its era: nobody ran the group",
+      "no node ran a group after a crash interrupted its forced promotion and others joined the era",
     options: { seed: 7000145, duration: 150_000 },
     faults: [
       { at: 40_000, fault: "kill", node: "n2", down: null },
@@ -343,7 +349,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found: "the first take of an era, whose promotion had ended before its own, began at epoch 1",
+    found:
+      "the first take in a new era restarted at epoch 1 if the forced promotion had ended early",
     options: {
       mode: "fencing",
       fenceTrouble: 0.5,
@@ -382,8 +389,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found:
-      "a voter admitted by a node that decided alone, and down at that moment, never heard of it",
+    found: "a voter that was down when a solo node admitted it never learned of its admission",
     options: {
       mode: "fencing",
       fenceTrouble: 0.2,
@@ -422,8 +428,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found:
-      "simulator: a forced promotion kept the lineage, and what the other side held was overwritten",
+    found: "simulator: a forced promotion kept the lineage, so the peer's data was overwritten",
     options: { seed: 94000628, mode: "fencing", witnesses: 0, promotes: 1 },
     faults: [
       // n1 continues alone, in a generation that n2 has seen.
@@ -433,8 +438,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found:
-      "the owner of another group, frozen by the new era, held what all waited for, and did not end",
+    found: "a second group that a new era had frozen never stopped, which blocked the recovery",
     options: {
       seed: 94000628,
       mode: "fencing",
@@ -451,7 +455,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
   },
   {
     found:
-      "an owner whose disk had failed fenced its peer, and answered what that one's cache had lost",
+      "a diskless owner fenced its peer, and then served data that lacked the peer's cached writes",
     options: {
       seed: 71000109,
       mode: "fencing",
@@ -468,7 +472,8 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found: "an address that failed a monitor in maintenance did not come back with the lease",
+    found:
+      "an address that failed a health check in maintenance mode was not restored with the lease",
     options: { seed: 50000046 },
     faults: [
       { at: 40_000, fault: "command", node: "n1", command: { type: "maintenance", on: true } },
@@ -477,7 +482,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found: "checker: what protocol A had in flight at a takeover was called parted data",
+    found: "checker: protocol A writes in flight during a failover were treated as diverged data",
     options: { seed: 88127871, mode: "survivor", witnesses: 0, protocol: "A", hotBlocks: 16 },
     faults: [
       { at: 40_000, fault: "freeze", node: "n1", for: 20_000 },

@@ -4,7 +4,7 @@ import { type KnownWorld, weights } from "./known_world.ts";
 
 export const VOLUME_WORLDS: readonly KnownWorld[] = [
   {
-    found: "a survivor took a replica that the owner before was making a mixture of at that moment",
+    found: "a survivor promoted a replica that the previous owner was just making Inconsistent",
     options: {
       mode: "survivor",
       operator: 0.3,
@@ -42,7 +42,7 @@ export const VOLUME_WORLDS: readonly KnownWorld[] = [
   },
   {
     found:
-      "checker: a replica that was Primary for a moment, and was passed over, was expected to come back by itself",
+      "checker: a replica that had diverged as a short-lived Primary was expected to rejoin by itself",
     options: {
       mode: "survivor",
       seed: 31104,
@@ -79,8 +79,7 @@ export const VOLUME_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found:
-      "checker: a group that waits for data which have parted was expected to run without a person's word",
+    found: "checker: a group blocked by a split brain was expected to run without an administrator",
     options: {
       mode: "survivor",
       seed: 510103231,
@@ -100,7 +99,7 @@ export const VOLUME_WORLDS: readonly KnownWorld[] = [
   },
   {
     found:
-      "two disks came back together, and the Primary's was given up as the other answered first",
+      "two hung disks recovered together, and the Primary's was detached because it answered second",
     options: { seed: 117912175, duration: 200_000, deadtime: 8000, diskTimeout: 1, depth: 2 },
     faults: [
       { at: 144_674, fault: "command", node: "n2", command: { type: "move", group: "web" } },
@@ -109,7 +108,8 @@ export const VOLUME_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found: "checker: a pair that served twice was to know of a growth on both sides at once",
+    found:
+      "checker: both sides of a split brain were expected to learn of a resize at the same time",
     options: {
       seed: 31001467,
       duration: 600_000,

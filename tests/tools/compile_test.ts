@@ -88,7 +88,7 @@ testWith("cc")(
           const report = JSON.parse(new TextDecoder().decode(stdout));
           assert.deepEqual(report.args, args);
           assert.equal(report.stdin, "some input");
-          assert.equal(report.pid, child.pid, "no process stands between");
+          assert.equal(report.pid, child.pid, "there is no wrapper process");
           assert.equal(report.execPath, probe);
           assert.deepEqual(report.environment, environment);
           const lines = report.childEnvironment.trim().split("\n").sort();

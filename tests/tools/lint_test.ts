@@ -125,7 +125,7 @@ for (const written of FUNCTIONS) {
     const ofLines = (lines: number) => written.replace("…", "\n".repeat(lines - 1));
     for (const file of ["/x/src/agent/a.ts", "/x/tools/bench/a.ts", "/x/main.ts"]) {
       assert.deepEqual(complaints(ofLines(69), file), []);
-      const expected = "bascule/length: function of 70 lines; 69 are the most";
+      const expected = "bascule/length: function of 70 lines; the limit is 69";
       assert.deepEqual(complaints(ofLines(70), file), [expected]);
     }
     assert.deepEqual(complaints(ofLines(70), "/x/tests/tools/a_test.ts"), []);

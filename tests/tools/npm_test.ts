@@ -16,7 +16,7 @@ Deno.test("package.json has the program's version and no keys that affect Deno",
 
 // Breaks when the package lacks a file, or the program cannot start a copy of itself as `demo` and
 // `report` do.
-testWhere("which npm", "what npm packs runs in the folder of another project", async (dir) => {
+testWhere("which npm", "the npm package runs inside another project", async (dir) => {
   const root = "a prefix/node_modules/bascule";
   await sh(
     dir,

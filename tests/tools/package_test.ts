@@ -89,7 +89,7 @@ testWhere(
 
 testWhere(
   "which groff",
-  "the manual page has commands and options, and text stays text",
+  "bascule(8) lists the commands and options, and escapes roff syntax",
   async (dir) => {
     const odd = ".so \\fB'a' \"b\" `c` --d ~^ témoin";
     await Deno.writeTextFile(`${dir}/page`, `${manualPage("1", date)}.PP\n${roff(odd)}\n`);

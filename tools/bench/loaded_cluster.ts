@@ -150,7 +150,7 @@ export async function atSite(
   measure: (home: string, site: Site) => Promise<number>,
 ): Promise<number> {
   if (!installed("fio")) {
-    printError("fio is not installed, and there is no load without: apt install fio");
+    printError("fio is required to generate the load: apt install fio");
     return 1;
   }
   return await inNamespaces(async () => {

@@ -82,7 +82,7 @@ async function main(how: Settings): Promise<number> {
   const missing = ["fio", "nbdinfo"].filter((tool) => !installed(tool));
   if (missing.length > 0) {
     printError(
-      `${missing.join(", ")} not installed, and nothing can be measured without: ` +
+      `${missing.join(", ")} must be installed for this benchmark: ` +
         `apt install fio libnbd-bin`,
     );
     return 1;

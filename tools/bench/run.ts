@@ -28,6 +28,6 @@ export async function inNamespaces(measure: () => Promise<number>): Promise<numb
   const self = [Deno.execPath(), "run", "-A", "--quiet", Deno.mainModule, ...Deno.args];
   const inside = await enterPrivateNamespaces(self);
   if ("code" in inside) return inside.code;
-  printError(`nothing can be measured here, it takes network namespaces: ${inside.refused}`);
+  printError(`this benchmark requires network namespaces: ${inside.refused}`);
   return 1;
 }

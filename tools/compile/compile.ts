@@ -88,7 +88,9 @@ async function readDeno(): Promise<Uint8Array> {
   const path = Deno.execPath();
   const bytes = await Deno.readFile(path);
   if (new DataView(bytes.buffer).getUint32(0) !== 0x7f454c46) {
-    throw new Error(`${path} is no ELF executable; run this task with the deno from npm on Linux`);
+    throw new Error(
+      `${path} is not an ELF executable; run this task with the deno from npm on Linux`,
+    );
   }
   return bytes;
 }

@@ -42,7 +42,7 @@ export async function currentSurroundings(): Promise<Surroundings> {
 export function findDenort(at: Surroundings): string | undefined {
   if (at.denortBin !== undefined && at.denortBin !== "") {
     if (!isFile(at.denortBin)) {
-      throw new Error(`DENORT_BIN is ${at.denortBin}, which is no file; correct or unset it`);
+      throw new Error(`DENORT_BIN is ${at.denortBin}, which is not a file; correct or unset it`);
     }
     return at.denortBin;
   }

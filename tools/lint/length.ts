@@ -24,8 +24,8 @@ export const lengthRule: Deno.lint.Rule = {
       ctx.report({
         // Highlight only the first line, because the whole function would fill the screen.
         range: [start, start + text.indexOf("\n")],
-        message: `function of ${lines} lines; ${MOST_LINES} are the most`,
-        hint: "find the part that has a name of its own, and make it a function of that name",
+        message: `function of ${lines} lines; the limit is ${MOST_LINES}`,
+        hint: "extract a self-contained part into a named function",
       });
     };
     return {

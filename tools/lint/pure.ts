@@ -64,8 +64,8 @@ const FORBIDDEN: ReadonlyMap<string, string> = new Map([
   ["WebSocket", EFFECT],
   ["Worker", EFFECT],
   ["eval", "write the code out"],
-  ["FinalizationRegistry", "free it by an explicit call: when garbage is collected is chance"],
-  ["WeakRef", "hold a plain reference: when garbage is collected is chance"],
+  ["FinalizationRegistry", "free it by an explicit call: garbage collection is not deterministic"],
+  ["WeakRef", "hold a plain reference: garbage collection is not deterministic"],
 ]);
 
 /** Globals whose names are ordinary words too: forbidden unless the file declares the name. */

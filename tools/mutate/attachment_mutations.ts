@@ -74,14 +74,14 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "this.#volume",
   ],
   [
-    "serves-during-doubt",
+    "serves-with-attachments-missing",
     world(EVERYWHERE, cut("n3-n1/r", 3800)),
     ADMISSION,
     "!this.#presence.isComplete(this.#now)",
     "false",
   ],
   [
-    "new-primary-awaits-nobody",
+    "new-primary-awaits-no-attachment",
     world(EVERYWHERE, cut("n3-n2/r", 3800), move),
     "attachment/presence.ts",
     "?? -Infinity",

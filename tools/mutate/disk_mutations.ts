@@ -35,7 +35,7 @@ export const DISK_MUTATIONS: readonly Mutation[] = [
     before: "superblock.update({ changed: undefined }",
     after: "superblock.update({ changed: undefined, unclean: false }",
   }),
-  changed(606, "a-changed-disk-is-a-mixture", {
+  changed(606, "a-changed-disk-is-inconsistent", {
     file: "src/volume/history/outside_change.ts",
     before: "{ changed, unclean: true,",
     after: "{ changed, inconsistent: true, unclean: true,",

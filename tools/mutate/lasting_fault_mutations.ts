@@ -31,7 +31,7 @@ const ROWS: readonly Row[] = [
     "const ranked = rankCandidates(input);",
   ],
   [
-    "a-place-for-a-cut-off-node",
+    "placed-on-a-node-without-quorum",
     CUTS,
     "src/cluster/groups/placement/group_location.ts",
     "rankReceivers(input).filter",
@@ -39,7 +39,7 @@ const ROWS: readonly Row[] = [
   ],
   ["a-deaf-peer-is-not-fenced", CUTS, FENCE, "|| answers(peer, timing))", "|| isAlive(peer))"],
   [
-    "a-survivor-waits-for-the-deaf",
+    "survivor-waits-for-a-deaf-peer",
     CUTS,
     "src/cluster/register/pair_quorum.ts",
     "!staysDeaf(state, peer)",
@@ -56,7 +56,7 @@ const ROWS: readonly Row[] = [
   ],
   ["no-fence-for-a-command", POINTS, FENCE, "RECORDED.has(type)", "RECORDED.has(type) && false"],
   [
-    "solo-ends-the-joint",
+    "solo-node-loses-joint-status",
     POINTS,
     "src/cluster/voters/joint.ts",
     "(record.solo ?? self.node) !== self.node",
@@ -79,7 +79,7 @@ const ROWS: readonly Row[] = [
     "return true",
   ],
   [
-    "a-replica-behind-conflicts",
+    "outdated-replica-is-a-conflict",
     FILES,
     "src/cluster/ownership/gained_volume.ts",
     " || isBehind)",
@@ -93,14 +93,14 @@ const ROWS: readonly Row[] = [
     "",
   ],
   [
-    "reservations-are-not-told",
+    "peer-reservations-are-ignored",
     FILES,
     RESERVATIONS,
     "if (told !== undefined) return told;",
     "",
   ],
   [
-    "a-take-grants-among-other-files",
+    "take-grants-despite-different-files",
     HISTORIES,
     "src/cluster/groups/proposals.ts",
     "  if (filesDiffer(state)) return;\n",
@@ -121,7 +121,7 @@ const ROWS: readonly Row[] = [
     "ran.filter(() => false);\n  return",
   ],
   [
-    "a-hopeless-owner-asks",
+    "lease-requested-when-unobtainable",
     CUTS,
     "src/cluster/groups/lease/lease.ts",
     " && !isHopeless(state, group)",
@@ -143,7 +143,7 @@ export const LASTING_FAULT_MUTATIONS: readonly Mutation[] = [
   }),
   {
     number: 280,
-    name: "a-moved-volume-is-told",
+    name: "moved-volume-gets-the-old-record",
     seeds: 800,
     theme: "push",
     patches: [{

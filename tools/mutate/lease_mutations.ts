@@ -113,7 +113,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 53,
-    name: "grant-to-who-does-not-hear",
+    name: "grant-to-a-deaf-owner",
     seeds: 300,
     patches: [{
       file: ACCEPTOR,
@@ -138,7 +138,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 55,
-    name: "grant-ignores-run",
+    name: "grant-ignores-incarnation",
     seeds: 300,
     patches: [{
       file: ACCEPTOR,

@@ -98,7 +98,7 @@ function row(mutation: Mutation, { tried, seed, violation, crash }: Hunt): strin
     : harmless === undefined
     ? `SURVIVES ${seeds} worlds`
     : `harmless in ${seeds} worlds`;
-  const why = crash === null ? harmless ?? "" : `its code stumbles: ${crash}`;
+  const why = crash === null ? harmless ?? "" : `the mutated code crashes: ${crash}`;
   return [
     String(number).padStart(3),
     name.padEnd(30),

@@ -68,7 +68,7 @@ export function applyPatch(text: string, { file, before, after }: Patch): string
   if (parts.length !== 2) {
     throw new StalePatch(
       `${file} holds the following ${parts.length - 1} times, not once; ` +
-        `write the mutation anew for the code as it is now:\n${before}`,
+        `update the mutation to match the current code:\n${before}`,
     );
   }
   if (before === after) throw new StalePatch(`${file}: a patch changes nothing:\n${before}`);

@@ -10,7 +10,7 @@ function tiedBy(ties: string): DirectedWorld {
 export const ORDER_MUTATIONS: readonly Mutation[] = [
   {
     number: 231,
-    name: "after-waits-for-nothing",
+    name: "after-constraint-is-ignored",
     seeds: 40,
     world: tiedBy("app:after:web"),
     patches: [{
@@ -21,7 +21,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 232,
-    name: "a-rival-keeps-a-resync-away",
+    name: "never-with-blocks-a-resync",
     seeds: 40,
     world: tiedBy("batch:neverWith:web"),
     patches: [{
@@ -32,7 +32,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 233,
-    name: "a-stopped-group-starts-whole",
+    name: "stopped-group-starts-all-resources",
     seeds: 10,
     world: {
       options: { duration: 30_000, weights: { ...PLAIN.weights, stopGroup: 1 } },

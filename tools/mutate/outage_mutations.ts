@@ -18,7 +18,7 @@ const RIVALS: DirectedWorld = {
 export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {
     number: 127,
-    name: "who-failed-keeps-the-newest-data",
+    name: "no-resync-from-a-banned-node",
     seeds: 40,
     world: CALM,
     patches: [{
@@ -29,7 +29,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 128,
-    name: "a-link-that-connects-is-up",
+    name: "useless-reconnects-never-end",
     seeds: 100,
     world: CALM,
     patches: [{
@@ -51,7 +51,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 130,
-    name: "slow-voters-are-given-up",
+    name: "no-extra-time-for-slow-voters",
     seeds: 200,
     world: CALM,
     patches: [{
@@ -62,7 +62,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 131,
-    name: "a-slow-voter-does-not-say-so",
+    name: "vote-latency-is-not-reported",
     seeds: 1,
     test: "tests/cluster/effect_queue_test.ts",
     patches: [{
@@ -73,7 +73,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 132,
-    name: "rivals-get-no-time",
+    name: "no-backoff-for-competing-proposers",
     seeds: 400,
     world: RIVALS,
     patches: [{

@@ -61,7 +61,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 106,
-    name: "retake-keeps-the-set",
+    name: "retake-keeps-the-in-sync-set",
     seeds: 100,
     world: RETAKES,
     patches: [{
@@ -84,11 +84,10 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 108,
-    name: "doubt-is-forgotten",
+    name: "uncertain-outcome-is-forgotten",
     seeds: 50,
-    harmless:
-      "a change rests on a known version that its PREPARE finds (see change-without-base), " +
-      "so that a forgotten doubt costs a round and decides nothing",
+    harmless: "PREPARE verifies the base version of each change (see change-without-base), " +
+      "so forgetting an uncertain outcome only costs another round",
     world: CHURN,
     patches: [{
       file: "src/cluster/register/attempts.ts",
@@ -160,7 +159,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 116,
-    name: "nobody-resyncs-first",
+    name: "no-resync-before-start",
     seeds: 20,
     // One volume's disk fails on the active node, and the other volume's Secondary falls out of
     // sync.
@@ -240,7 +239,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 122,
-    name: "a-copied-disk-is-the-original",
+    name: "copied-disk-is-not-detected",
     seeds: 100,
     world: COPIED_DISK,
     patches: [{
@@ -288,7 +287,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 126,
-    name: "an-old-copy-of-a-disk-takes",
+    name: "restored-disk-may-take-over",
     seeds: 20,
     world: RESTORED_DISK,
     patches: [{

@@ -22,7 +22,7 @@ const BOTH = "isInstance(group) && isInstance(reservation.group)";
 const ROWS: readonly (readonly [string, Finder, file: string, before: string, after: string])[] = [
   ["a-failing-owner-stays", CHECK_WORLDS, DECIDE, "own.rating.failed !== undefined", "false"],
   ["a-failing-node-takes", CHECK_WORLDS, CANDIDATES, "if (failed !== undefined)", "if (false)"],
-  ["weights-move-nothing", CHECK_WORLDS, CANDIDATES, "facts?.rating.penalty ?? 0", "0"],
+  ["check-weights-are-ignored", CHECK_WORLDS, CANDIDATES, "facts?.rating.penalty ?? 0", "0"],
   ["an-unchecked-node-takes", CHECKS, CANDIDATES, "if (pending !== undefined)", "if (false)"],
   ["no-resync-from-a-failing-node", CHECKS, "ownership/resync_first.ts", ", failed: undefined", ""],
   [
@@ -56,7 +56,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     "true ? claim",
   ],
   [
-    "a-lost-carrier-moves-nothing",
+    "lost-carrier-is-ignored",
     CABLE_WORLDS,
     INTERFACES,
     'fault = "no-carrier"',

@@ -40,7 +40,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 36,
-    name: "voter-without-memory-votes",
+    name: "voter-without-state-votes",
     seeds: 300,
     patches: [{
       file: "src/cluster/register/quorum.ts",
@@ -73,7 +73,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 38,
-    name: "rotten-log-believed",
+    name: "corrupt-voter-log-accepted",
     seeds: 20,
     world: LOG_ROTS,
     patches: [{
@@ -127,7 +127,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 43,
-    name: "voters-change-without-those-before",
+    name: "voter-swap-without-old-majority",
     seeds: 200,
     // When one voter replaces another, the old and new majorities do not necessarily intersect.
     world: SWAPS,

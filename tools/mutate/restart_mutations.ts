@@ -54,7 +54,7 @@ const ASLEEP: DirectedWorld = {
 export const RESTART_MUTATIONS: readonly Mutation[] = [
   {
     number: 201,
-    name: "window-by-run",
+    name: "window-per-incarnation",
     ...STORIES,
     patches: [
       {
@@ -102,7 +102,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 205,
-    name: "hold-not-stated",
+    name: "hold-assumed-without-a-grant",
     ...held({ releasedWitnesses: true }),
     patches: [{
       file: LEASE,
@@ -112,7 +112,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 206,
-    name: "kept-by-released-voters",
+    name: "old-voters-assumed-to-keep-windows",
     ...STORIES,
     patches: [{
       file: LEASE,
@@ -122,7 +122,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 207,
-    name: "adopts-whatever-is-there",
+    name: "adopts-stale-leftovers",
     seeds: 20,
     world: ASLEEP,
     patches: [{
@@ -133,7 +133,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 208,
-    name: "adopts-by-node",
+    name: "adoption-ignores-the-epoch",
     ...STORIES,
     patches: [{ file: ADOPTION, before: " && epoch === group.leftoverEpoch", after: "" }],
   },
@@ -160,7 +160,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 211,
-    name: "release-with-things-left",
+    name: "release-despite-leftovers",
     ...STORIES,
     patches: [{
       file: "src/cluster/groups/stopping/ending.ts",
@@ -180,7 +180,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 213,
-    name: "voter-ends-in-its-hold",
+    name: "voter-exits-during-a-hold",
     ...STORIES,
     patches: [{
       file: SHUTDOWN,
@@ -196,7 +196,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 215,
-    name: "end-from-now",
+    name: "guard-extends-an-expired-lease",
     ...GUARDS,
     patches: [{
       file: "src/resource/guard/group_guard.ts",
@@ -226,19 +226,19 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 218,
-    name: "nobody-stays",
+    name: "needed-voter-exits",
     ...LAST_OUT,
     patches: [{ file: SHUTDOWN, before: "= isNeeded(state) ||", after: "= false ||" }],
   },
   {
     number: 219,
-    name: "voter-looks-at-once",
+    name: "voter-exits-without-waiting",
     ...LAST_OUT,
     patches: [{ file: SHUTDOWN, before: "return timing.keepalive;", after: "return 0;" }],
   },
   {
     number: 220,
-    name: "stays-for-a-sole-owner",
+    name: "shutdown-waits-for-a-sole-owner",
     ...LAST_OUT,
     patches: [{
       file: SHUTDOWN,
@@ -248,7 +248,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 221,
-    name: "who-stops-takes",
+    name: "stopping-node-takes-a-group",
     ...LAST_OUT,
     patches: [{
       file: "src/cluster/groups/proposals.ts",
@@ -272,7 +272,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 223,
-    name: "stays-only-for-a-lease",
+    name: "shutdown-waits-only-for-leases",
     ...LAST_OUT,
     patches: [{
       file: SHUTDOWN,

@@ -25,7 +25,7 @@ const WAITED_FOR =
 export const RESYNC_MUTATIONS: readonly Mutation[] = [
   {
     number: 20,
-    name: "bits-cleared-by-a-rule",
+    name: "equal-generations-clear-the-bitmap",
     seeds: 300,
     patches: [{
       file: MEETING,
@@ -62,7 +62,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 23,
-    name: "flush-here-only",
+    name: "flush-skips-the-secondary",
     seeds: 300,
     patches: [{
       file: FLUSHES,
@@ -89,7 +89,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 25,
-    name: "reconnect-ends-the-doubt",
+    name: "reconnect-forgets-a-pending-grow",
     seeds: 200,
     // Losing the replication session does not reveal whether the GROW was chosen.
     world: growInDoubt({ at: 44_400, fault: "kill", node: "n2", down: 300 }),
@@ -211,7 +211,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 31,
-    name: "set-by-node-name",
+    name: "in-sync-set-by-node-name",
     seeds: 300,
     patches: [{
       file: "src/cluster/ownership/replica_fitness.ts",
@@ -237,7 +237,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 32,
-    name: "diskless-without-leaving",
+    name: "diskless-replica-stays-in-sync",
     seeds: 300,
     patches: [{
       file: "src/volume/source/diskless.ts",

@@ -26,7 +26,7 @@ const PATCHES: Readonly<Record<string, Patch>> = {
     before: "if (!needsLaterEpoch(state, group))",
     after: "if (true)",
   },
-  "volumes-part-one-by-one": {
+  "volumes-diverge-one-by-one": {
     file: "src/cluster/groups/record/record_changes.ts",
     before: "if (!decidesApart(state.config) || !decidesAlone(state)) return [];",
     after: "if (true) return [];",

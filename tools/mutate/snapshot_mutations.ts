@@ -20,7 +20,7 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
   ],
   ["header-before-flush", STORE, "(next) => this.#host.port.flush(next), ", ""],
   [
-    "read-without-second-look",
+    "read-without-recheck",
     "snapshot/reader.ts",
     "      slot = table.find(chunk, snapshot.serial);\n",
     "",

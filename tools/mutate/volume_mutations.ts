@@ -198,7 +198,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 12,
-    name: "takeover-keeps-the-set",
+    name: "failover-keeps-the-in-sync-set",
     seeds: 100,
     world: TAKEOVER_SHOWS,
     patches: [{
@@ -241,7 +241,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
   },
   {
     number: 16,
-    name: "primary-by-memory",
+    name: "primary-resumes-without-sole-mark",
     seeds: 200,
     patches: [{
       file: "src/volume/report.ts",

@@ -51,7 +51,7 @@ export class History {
   readonly #acknowledged = new Map<number, Operation[]>();
   readonly #losses: number[] = [];
   readonly #promotions: { readonly at: number; readonly run: unknown }[] = [];
-  readonly #forgives: "nothing" | "power" | "takeover";
+  readonly #forgives: "nothing" | "power" | "failover";
   #value = 0;
   /** The largest size of the volume that any client has seen, in bytes. */
   size = 0;
@@ -62,7 +62,7 @@ export class History {
    * The argument says which events may lose unflushed writes: none, a power failure, or also every
    * failover.
    */
-  constructor(forgives: "nothing" | "power" | "takeover") {
+  constructor(forgives: "nothing" | "power" | "failover") {
     this.#forgives = forgives;
   }
 
@@ -179,7 +179,7 @@ export class History {
   /** A replica became Primary. */
   promoted(now: number, run: unknown): void {
     this.#promotions.push({ at: now, run });
-    if (this.#forgives === "takeover") this.#losses.push(now);
+    if (this.#forgives === "failover") this.#losses.push(now);
   }
 
   /** Throws a {@linkcode Violation} if no single disk could have produced this history. */
@@ -242,7 +242,7 @@ export class History {
    * then be lost.
    */
   #isStray({ began, run }: Operation): boolean {
-    if (this.#forgives !== "takeover") return false;
+    if (this.#forgives !== "failover") return false;
     const primary = this.#promotions.findLast(({ at }) => at <= began);
     return primary !== undefined && primary.run !== run;
   }
@@ -286,7 +286,7 @@ export class History {
         // If the flush began at the same instant as the write ended, their order is unknown.
         if (flush.began <= write.ended || flush.ended >= at) continue;
         // A flush on the new Primary does not cover a write that a deposed Primary acknowledged.
-        if (this.#forgives === "takeover" && flush.run !== write.run) continue;
+        if (this.#forgives === "failover" && flush.run !== write.run) continue;
         if (this.#segment(flush.ended) === segment) at = flush.ended;
       }
       if (at < Infinity) steps.push({ at, write });

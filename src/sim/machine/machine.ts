@@ -91,7 +91,6 @@ export class Machine {
   agent: Agent | null = null;
   /** The most recent agent process, even if it has ended. */
   lastRun: Agent | null = null;
-  restartAt = 0;
   /** The current fault rates of this machine's services. */
   readonly ailment: Ailment = { fails: 0, hangs: 0, lies: 0 };
   readonly main = new Thread();

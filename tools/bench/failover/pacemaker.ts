@@ -72,7 +72,9 @@ op monitor interval=10s
     );
     const deadline = performance.now() + 60_000;
     while (!(await this.#monitor("b")).includes("Online: [ node-a node-b")) {
-      if (performance.now() > deadline) throw new Error("pacemaker: its nodes do not meet");
+      if (performance.now() > deadline) {
+        throw new Error("pacemaker: the nodes did not form a cluster");
+      }
       await sleep(200);
     }
     await this.#ask("b", ["crm", "configure", "load", "update", "/var/log/site.crm"]);

@@ -63,7 +63,7 @@ export function tables({ versions, rows }: Results): string[] {
     "",
     "Partition of 10 s (both nodes reach the client), SIGSTOP of the active agent for 5 s; milliseconds",
     ...formatTable(
-      ["CLUSTER", "DEADTIME", "WHAT", "BOTH HAD IT", "DARK DURING", "DARK AFTER", "CHANGES OVER"],
+      ["CLUSTER", "DEADTIME", "WHAT", "BOTH HAD IT", "DOWN DURING", "DOWN AFTER", "SWITCHES"],
       rows.flatMap((row) =>
         (["partition", "pause"] as const).flatMap((what) =>
           row[what].map(({ both, dark, darkAfter, switches }) => [

@@ -119,7 +119,7 @@ async function histogram(cluster: LoadedCluster): Promise<string[]> {
   ]);
   rows.push(["longest", ...columns.map(({ longest }) => longest.toFixed(1))]);
   return [
-    "Silence between two frames, milliseconds: how often each node heard so much of the others",
+    "Intervals between received frames in milliseconds, counted for each receiver and sender",
     ...formatTable(["SILENCE", ...columns.map(({ name }) => name)], rows),
   ];
 }
