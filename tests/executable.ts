@@ -6,7 +6,7 @@
  * @module
  */
 import { compile } from "../tools/compile/compile.ts";
-import { currentSurroundings } from "../tools/compile/denort.ts";
+import { currentInstallation } from "../tools/compile/denort.ts";
 
 const ROOT = new URL("../", import.meta.url).pathname.replace(/\/$/, "");
 const SOURCES = ["src", "main.ts", "deno.json", "deno.lock", "tools/compile"];
@@ -42,7 +42,7 @@ async function buildIfOld(): Promise<string> {
       root: ROOT,
       entry: `${ROOT}/main.ts`,
       output: executable,
-      surroundings: await currentSurroundings(),
+      surroundings: await currentInstallation(),
       say: () => {},
     });
     // Use the sources' timestamp from before the build, so that an edit during the build causes

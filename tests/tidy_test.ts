@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
-import { floorsOf, roomsOf } from "../tools/graph.ts";
+import { importGraph, levelsOf } from "../tools/graph.ts";
 import { checkPatches } from "../tools/mutate/mutation.ts";
 import { layerOf, LAYERS, PURE_FOLDERS, PURE_PATHS, SUBLAYERS } from "../tools/layers.ts";
 import { LONG_FILES } from "./long_files.ts";
@@ -166,19 +166,19 @@ Deno.test("files have no import cycle, even through types", () => {
 
 Deno.test("folders have no import cycle", () => {
   const folders = new Set(SOURCES.map((path) => dirname(path)).filter((path) => path !== "."));
-  const circles = ["src", "tools", "tools/bench", ...folders]
-    .filter((each) => floorsOf(roomsOf(each)).circles.length > 0);
-  assertNone(circles, 'an import cycle; "deno task graph FOLDER" shows it');
+  const cyclic = ["src", "tools", "tools/bench", ...folders]
+    .filter((each) => levelsOf(importGraph(each)).cyclic.length > 0);
+  assertNone(cyclic, 'an import cycle; "deno task graph FOLDER" shows it');
 });
 
 Deno.test("no subfolder imports from a higher sublayer of its folder", () => {
-  const problems = Object.entries(SUBLAYERS).flatMap(([part, floors]) => {
-    const floorOf = (path: string) => {
-      const at = floors.indexOf(path.slice(part.length + 1).split("/")[0]!);
-      return at < 0 ? floors.length : at;
+  const problems = Object.entries(SUBLAYERS).flatMap(([part, levels]) => {
+    const levelOf = (path: string) => {
+      const at = levels.indexOf(path.slice(part.length + 1).split("/")[0]!);
+      return at < 0 ? levels.length : at;
     };
     return IMPORTS.filter(({ from, to }) =>
-      from.startsWith(`${part}/`) && to.startsWith(`${part}/`) && floorOf(to) > floorOf(from)
+      from.startsWith(`${part}/`) && to.startsWith(`${part}/`) && levelOf(to) > levelOf(from)
     ).map(({ from, to }) => `${from} imports ${to}`);
   });
   assertNone(problems, "an import from a higher sublayer; move the code or pass the value in");

@@ -6,61 +6,64 @@
 import { filesUnder, importsOf, textOf } from "./source_tree.ts";
 
 /** A folder or file, and what it imports. */
-export interface Room {
+export interface GraphEntry {
   readonly name: string;
   lines: number;
   readonly imports: Set<string>;
 }
 
 /** Returns the files and subfolders directly in `folder`, with their imports of each other. */
-export function roomsOf(folder: string): Map<string, Room> {
+export function importGraph(folder: string): Map<string, GraphEntry> {
   const nameOf = (path: string) => path.slice(folder.length + 1).split("/")[0]!;
-  const rooms = new Map<string, Room>();
+  const entries = new Map<string, GraphEntry>();
   for (const path of filesUnder(folder).filter((each) => /\.[jt]s$/.test(each))) {
     const name = nameOf(path);
-    const room = rooms.get(name) ?? { name, lines: 0, imports: new Set<string>() };
-    rooms.set(name, room);
-    room.lines += textOf(path).split("\n").length - 1;
+    const entry = entries.get(name) ?? { name, lines: 0, imports: new Set<string>() };
+    entries.set(name, entry);
+    entry.lines += textOf(path).split("\n").length - 1;
     for (const { to } of importsOf(path)) {
-      if (to.startsWith(`${folder}/`) && nameOf(to) !== name) room.imports.add(nameOf(to));
+      if (to.startsWith(`${folder}/`) && nameOf(to) !== name) entry.imports.add(nameOf(to));
     }
   }
-  return rooms;
+  return entries;
 }
 
 /**
  * Sorts the entries into levels, lowest first. Entries that are in an import cycle or depend on one
  * are returned separately.
  */
-export function floorsOf(
-  rooms: ReadonlyMap<string, Room>,
-): { readonly floors: readonly (readonly Room[])[]; readonly circles: readonly Room[] } {
-  const floors: Room[][] = [];
+export function levelsOf(
+  entries: ReadonlyMap<string, GraphEntry>,
+): {
+  readonly levels: readonly (readonly GraphEntry[])[];
+  readonly cyclic: readonly GraphEntry[];
+} {
+  const levels: GraphEntry[][] = [];
   const placed = new Set<string>();
-  let left = [...rooms.values()];
+  let left = [...entries.values()];
   for (;;) {
     const next = left.filter(({ imports }) => [...imports].every((name) => placed.has(name)));
-    if (next.length === 0) return { floors, circles: left };
-    floors.push(next);
+    if (next.length === 0) return { levels, cyclic: left };
+    levels.push(next);
     for (const { name } of next) placed.add(name);
-    left = left.filter((room) => !next.includes(room));
+    left = left.filter((entry) => !next.includes(entry));
   }
 }
 
-function line({ name, lines, imports }: Room): string {
+function line({ name, lines, imports }: GraphEntry): string {
   const below = [...imports].toSorted().join(" ");
   return `  ${name.padEnd(22)} ${String(lines).padStart(6)} lines${below && `  -> ${below}`}`;
 }
 
 if (import.meta.main) {
   const folder = (Deno.args[0] ?? "src").replace(/\/$/, "");
-  const { floors, circles } = floorsOf(roomsOf(folder));
-  const text = floors.map((rooms, floor) => [`level ${floor + 1}`, ...rooms.map(line)]);
+  const { levels, cyclic } = levelsOf(importGraph(folder));
+  const text = levels.map((entries, level) => [`level ${level + 1}`, ...entries.map(line)]);
   const words = text.toReversed().flat();
-  if (circles.length > 0) {
-    words.unshift("in an import cycle, or depending on one", ...circles.map(line));
+  if (cyclic.length > 0) {
+    words.unshift("in an import cycle, or depending on one", ...cyclic.map(line));
   }
   // deno-lint-ignore no-console
   console.log([folder, ...words].join("\n"));
-  if (circles.length > 0) Deno.exitCode = 1;
+  if (cyclic.length > 0) Deno.exitCode = 1;
 }

@@ -16,7 +16,7 @@ import { filesUnder, textOf } from "./source_tree.ts";
 
 const MINUTE = 60_000;
 /** The length of the fault phase in simulated milliseconds, which is the same as in the tests. */
-const TROUBLE = 10 * MINUTE;
+const FAULT_PHASE_MS = 10 * MINUTE;
 /** The number of worlds of one kind that run between two checks of the time limit. */
 const BATCH = 50;
 /** The production code that runs in the simulator. Other rules are written only by the daemon. */
@@ -33,7 +33,7 @@ export interface Hunt {
   readonly rules: ReadonlySet<string>;
 }
 
-export interface Ground {
+export interface HuntOptions {
   /** Milliseconds; at least one batch of each kind is simulated. */
   readonly time: number;
   /** The first seed. */
@@ -48,9 +48,9 @@ export interface Ground {
 }
 
 /** Simulates one batch of worlds after the other. */
-export async function hunt(ground: Ground): Promise<Hunt> {
-  const { time, from, folder, batch = BATCH, program = PROGRAM } = ground;
-  const { themes = [...THEMES, undefined] } = ground;
+export async function hunt(options: HuntOptions): Promise<Hunt> {
+  const { time, from, folder, batch = BATCH, program = PROGRAM } = options;
+  const { themes = [...THEMES, undefined] } = options;
   const end = performance.now() + time;
   const broken: string[] = [];
   const rules = new Set<string>();
@@ -62,7 +62,7 @@ export async function hunt(ground: Ground): Promise<Hunt> {
       seeds: batch,
       from: from + turn * batch,
       jobs,
-      duration: TROUBLE,
+      duration: FAULT_PHASE_MS,
       theme,
       program,
     };
@@ -131,9 +131,9 @@ if (import.meta.main) {
   }
   const from = crypto.getRandomValues(new Uint32Array(1))[0]!;
   const folder = `${ROOT}tests/sim/worlds`;
-  const ground = { time: minutes * MINUTE, from, folder, ...(themes.length > 0 && { themes }) };
+  const options = { time: minutes * MINUTE, from, folder, ...(themes.length > 0 && { themes }) };
   printLine(`Simulating worlds from seed ${from} for ${minutes} min`);
-  const { worlds, broken, rules } = await hunt(ground);
+  const { worlds, broken, rules } = await hunt(options);
   for (const line of unreachedRules(rules)) printLine(line);
   printLine(`${worlds} worlds from seed ${from} on, ${broken.length} violated a guarantee`);
   Deno.exit(broken.length === 0 ? 0 : 1);

@@ -11,7 +11,7 @@ import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
 import { type ServiceManager, takeServiceManager } from "../os/process/notify.ts";
-import { beEndedLast, lockProgramText } from "../os/process/resident.ts";
+import { lockProgramText, protectFromOomKiller } from "../os/process/resident.ts";
 import { reserveDescriptors, runInRealTime } from "../os/process/scheduling.ts";
 import { Journal } from "../status/journal.ts";
 import { BOOT_ALONE_RISK, SURVIVOR_RISK } from "../config/sections/cluster.ts";
@@ -29,7 +29,7 @@ import { afterBattery, awaitPowerAtBoot } from "./power/outage.ts";
 import { VoterStore } from "./state/voter_store.ts";
 import { reapInherited } from "../os/process/process_end.ts";
 import { Program } from "./restart/program.ts";
-import { admitSignals } from "../os/process/exec.ts";
+import { unblockSignals } from "../os/process/exec.ts";
 import { volumesServedOn } from "../config/constraints/shared.ts";
 import { watchPauses } from "../os/process/running_time.ts";
 import { CrashRecord } from "./state/crash_record.ts";
@@ -127,7 +127,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
 function handleSignals(stop: () => void, reread: () => void): Disposable {
   const handlers = [["SIGTERM", stop], ["SIGINT", stop], ["SIGHUP", reread]] as const;
   for (const [signal, handler] of handlers) Deno.addSignalListener(signal, handler);
-  admitSignals();
+  unblockSignals();
   return {
     [Symbol.dispose]() {
       for (const [signal, handler] of handlers) Deno.removeSignalListener(signal, handler);
@@ -239,7 +239,7 @@ function stayResident(config: Config, node: string, note: (entry: Note) => void)
   const isDisk = volumesServedOn(config, node).some(({ device }) => device !== undefined);
   const refused = isDisk || config.cluster.realtime ? lockProgramText() : null;
   if (!isDisk) return;
-  const isSpared = beEndedLast();
+  const isSpared = protectFromOomKiller();
   if (refused === null && isSpared) return;
   const what = refused === null
     ? "lower its oom_score_adj"

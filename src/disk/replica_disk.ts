@@ -1,6 +1,6 @@
 /** Opens, locks and reads the disk and the metadata of a replica. */
 import { errorMessage } from "../base/errors.ts";
-import { diskSize, forgetCached } from "../os/disk/files.ts";
+import { diskSize, dropPageCache } from "../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../volume/disk/layout.ts";
 import { locateRegion } from "../volume/disk/locate.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
@@ -94,8 +94,8 @@ export function lockReplica(
     const { disk, metaFd, metaPath, internal } = lockBoth(places, io, fds);
     // Drop cached pages that may never have reached the disk. Otherwise a resync could skip a block
     // that matches only in the cache, and the metadata could appear newer than it is.
-    if (memory.lostCache) forgetCached(disk.fd);
-    if (!internal) forgetCached(metaFd);
+    if (memory.lostCache) dropPageCache(disk.fd);
+    if (!internal) dropPageCache(metaFd);
     const metaStart = startOfRegion(places, memory);
     const metadata = readRegion(metaPath, metaStart, places);
     const newest = newestSuperblock(metadata);

@@ -57,10 +57,10 @@ export function nbdError(errno: number, commandFlags = 0): NbdError {
   }
 }
 
-const NO_WORDS = new Uint8Array(0);
+const NO_MESSAGE = new Uint8Array(0);
 
 /** The human-readable messages, encoded in advance and indexed by error code. */
-const WORDS: readonly (Uint8Array | undefined)[] = Object.entries({
+const MESSAGES: readonly (Uint8Array | undefined)[] = Object.entries({
   EPERM: "the export is read-only",
   EIO: "the volume has been frozen for too long, or its disk failed",
   ENOSPC: "the range extends beyond the end of the volume",
@@ -72,11 +72,14 @@ const WORDS: readonly (Uint8Array | undefined)[] = Object.entries({
 }, []);
 
 /** The length of the longest error message, in bytes. */
-export const LONGEST_WORDS = WORDS.reduce((most, words) => Math.max(most, words?.length ?? 0), 0);
+export const MAX_ERROR_MESSAGE_BYTES = MESSAGES.reduce(
+  (most, words) => Math.max(most, words?.length ?? 0),
+  0,
+);
 
 /** Returns the UTF-8 message for an error chunk, which may be empty. */
-export function nbdErrorWords(error: NbdError): Uint8Array {
-  return WORDS[error] ?? NO_WORDS;
+export function nbdErrorMessage(error: NbdError): Uint8Array {
+  return MESSAGES[error] ?? NO_MESSAGE;
 }
 
 const NAMES = new Map<number, string>(

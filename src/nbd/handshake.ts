@@ -185,7 +185,7 @@ export class Handshake {
     }
     if (length > MAX_PAYLOAD) return this.#break(`an option of ${length} bytes`);
 
-    const verdict = this.#judge(length);
+    const verdict = this.#replyFromHeader(length);
     if (verdict === undefined) return this.#expect("data", length);
     // The reply does not depend on the data. Send it now, and skip the data to reach the next
     // header.
@@ -199,7 +199,7 @@ export class Handshake {
    * Returns the reply if the option's header alone determines it, or undefined if the data must be
    * read.
    */
-  #judge(length: number): Uint8Array | undefined {
+  #replyFromHeader(length: number): Uint8Array | undefined {
     const option = this.#option;
     if (option === NBD_OPT.ABORT) return optionReply(option, NBD_REP.ACK);
     if (this.#tls === TlsStage.Required && option !== NBD_OPT.STARTTLS) {

@@ -34,15 +34,15 @@ export class Payload {
   }
 
   /** Asks the sink for the next target. Returns false if the sink defers or rejects the request. */
-  goOn(sink: NbdSink): boolean {
+  nextTarget(sink: NbdSink): boolean {
     this.target.length = this.later;
-    if (!sink.writeOn(this.target)) return false;
+    if (!sink.continueWrite(this.target)) return false;
     this.begin(this.later);
     return true;
   }
 
   /** Abandons the rest of the payload, and returns the number of bytes to discard. */
-  giveUp(): number {
+  abandon(): number {
     const { later } = this;
     this.later = 0;
     return later;

@@ -14,7 +14,7 @@ import {
   NBD_REPLY_TYPE,
   SIMPLE_REPLY_BYTES,
 } from "./constants.ts";
-import { LONGEST_WORDS, NBD_ERROR, type NbdError, nbdErrorWords } from "./errors.ts";
+import { MAX_ERROR_MESSAGE_BYTES, NBD_ERROR, type NbdError, nbdErrorMessage } from "./errors.ts";
 import type { NbdRequest } from "./requests.ts";
 
 /**
@@ -35,7 +35,7 @@ export type ChunkStyle = HeaderStyle.Structured | HeaderStyle.Extended;
 export const REPLY_HEADER_BYTES = EXTENDED_CHUNK_BYTES + 8;
 
 /** Space that {@link encodeReply} may need, in bytes. */
-export const REPLY_BYTES = EXTENDED_CHUNK_BYTES + 6 + LONGEST_WORDS;
+export const REPLY_BYTES = EXTENDED_CHUNK_BYTES + 6 + MAX_ERROR_MESSAGE_BYTES;
 
 const NO_MESSAGE = new Uint8Array(0);
 
@@ -54,7 +54,7 @@ export function encodeReply(
   if (error !== NBD_ERROR.OK) {
     return style === HeaderStyle.Simple
       ? encodeSimpleReply(view, at, error, to.cookieHi, to.cookieLo)
-      : encodeErrorChunk(view, at, to, error, nbdErrorWords(error), true, style);
+      : encodeErrorChunk(view, at, to, error, nbdErrorMessage(error), true, style);
   }
   if (to.type === NBD_CMD.READ || to.type === NBD_CMD.BLOCK_STATUS) {
     throw new Error(`a successful reply to NBD command ${to.type} carries data`);

@@ -89,7 +89,7 @@ export class SerialSession {
       writeReady: () => steps.push(arriving),
       // The session itself refuses TLS, and `next` notices when the session has ended.
       startTls: ignore,
-      writeOn: ignore,
+      continueWrite: ignore,
       finish: ignore,
       drop: ignore,
     };

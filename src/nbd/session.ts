@@ -71,7 +71,7 @@ export class NbdSession {
   #refusal: NbdError = NBD_ERROR.OK;
   #clientFlags = 0;
   /** The error with which the current request will be rejected, or OK. */
-  #verdict: NbdError = NBD_ERROR.OK;
+  #requestError: NbdError = NBD_ERROR.OK;
   readonly #payload = new Payload();
   /** The number of bytes still expected in the phases `Filter` and `Drain`. */
   #left = 0;
@@ -143,7 +143,7 @@ export class NbdSession {
   /**
    * How many bytes of the next request the caller may receive together with the `wanted` payload.
    */
-  get behind(): number {
+  get readAheadBytes(): number {
     return this.#payload.later === 0 ? this.#headerBytes : 0;
   }
 
@@ -222,7 +222,7 @@ export class NbdSession {
 
   /** The sink calls this from its callback to reject the offered request with the given error. */
   refuseOffered(error: NbdError): void {
-    this.#verdict = error;
+    this.#requestError = error;
   }
 
   /**
@@ -352,9 +352,9 @@ export class NbdSession {
     const request = this.#request;
     this.#phase = Phase.Offer;
     if (this.#payload.later > 0) return this.#offerRest();
-    const error = this.#judge(request);
+    const error = this.#validate(request);
     if (error !== NBD_ERROR.OK) {
-      this.#verdict = error;
+      this.#requestError = error;
       if (request.payload > 0) {
         // Discard the payload before replying, because libnbd does not expect the reply until it
         // has sent everything.
@@ -362,7 +362,7 @@ export class NbdSession {
         request.payload = 0;
         this.#phase = Phase.Drain;
       } else if (this.#sink.reject(request, error)) {
-        this.#verdict = NBD_ERROR.OK;
+        this.#requestError = NBD_ERROR.OK;
         this.#phase = Phase.Header;
       }
     } else if (request.type === NBD_CMD.WRITE) {
@@ -378,21 +378,21 @@ export class NbdSession {
   }
 
   #offerRest(): void {
-    if (this.#payload.goOn(this.#sink)) this.#phase = Phase.Payload;
-    else if (this.#verdict !== NBD_ERROR.OK) {
-      this.#request.payload = this.#payload.giveUp();
+    if (this.#payload.nextTarget(this.#sink)) this.#phase = Phase.Payload;
+    else if (this.#requestError !== NBD_ERROR.OK) {
+      this.#request.payload = this.#payload.abandon();
       this.#offer();
     }
   }
 
   /** Sends the error if the sink rejected the request. Otherwise the request stays deferred. */
   #notTaken(): void {
-    if (this.#verdict !== NBD_ERROR.OK) this.#offer();
+    if (this.#requestError !== NBD_ERROR.OK) this.#offer();
   }
 
   /** Returns the error for the request, or OK. An error that was found earlier takes precedence. */
-  #judge(request: NbdRequest): NbdError {
-    if (this.#verdict !== NBD_ERROR.OK) return this.#verdict;
+  #validate(request: NbdRequest): NbdError {
+    if (this.#requestError !== NBD_ERROR.OK) return this.#requestError;
     return this.#refusal !== NBD_ERROR.OK ? this.#refusal : this.#rules!.check(request);
   }
 

@@ -55,7 +55,7 @@ export interface NbdSink {
    * Asks for the next target of a payload, if the sink made the previous one too short for all of
    * it.
    */
-  writeOn(target: NbdTarget): boolean;
+  continueWrite(target: NbdTarget): boolean;
   /** The target with this slot number has received all of its bytes. */
   writeReady(slot: number): void;
   /** The sink must reply with this error, without executing the request. */

@@ -13,23 +13,23 @@ import type { World } from "./world.ts";
 /** One client that reads and writes a simulated volume. */
 export class Client {
   readonly #world: World;
-  readonly #chance: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #name: string;
   readonly #volume: string;
   /** The blocks to access. All clients of the volume share this array. */
   readonly #blocks: number[];
-  #underWay = 0;
+  #inFlight = 0;
   #stopped = false;
 
   constructor(
     world: World,
-    chance: SeededRandom,
+    random: SeededRandom,
     name: string,
     volume: string,
     blocks: number[],
   ) {
     this.#world = world;
-    this.#chance = chance;
+    this.#random = random;
     this.#name = name;
     this.#volume = volume;
     this.#blocks = blocks;
@@ -48,31 +48,31 @@ export class Client {
 
   /** True if no request is outstanding. */
   get idle(): boolean {
-    return this.#underWay === 0;
+    return this.#inFlight === 0;
   }
 
   /** Reads a block; `done` is told whether it was answered in time. */
   read(block: number, done: (answered: boolean) => void): void {
     const plane = this.#serving();
     if (plane === null) return done(false);
-    this.#ask(plane, RequestKind.Read, block, done);
+    this.#submit(plane, RequestKind.Read, block, done);
   }
 
   #next(): void {
     if (this.#stopped) return;
-    this.#world.schedule.after(this.#chance.around(this.#world.options.think), () => {
+    this.#world.schedule.after(this.#random.around(this.#world.options.think), () => {
       if (this.#stopped) return;
       const plane = this.#serving();
       if (plane === null) return this.#next();
-      const kind = this.#chance.is(this.#world.options.writes)
+      const kind = this.#random.is(this.#world.options.writes)
         ? RequestKind.Write
-        : this.#chance.is(0.8)
+        : this.#random.is(0.8)
         ? RequestKind.Read
         : RequestKind.Flush;
-      const block = this.#chance.pick(this.#blocks);
+      const block = this.#random.pick(this.#blocks);
       // A deposed Primary may still have the volume's old, smaller size.
       if (block * BLOCK_BYTES >= plane.state.size) return this.#next();
-      this.#ask(plane, kind, block, () => this.#next());
+      this.#submit(plane, kind, block, () => this.#next());
     });
   }
 
@@ -80,9 +80,9 @@ export class Client {
    * Records the volume's size, which was `before` when the request began. If it has grown, the
    * clients also use the new range.
    */
-  #sees(size: number, before: number, where: string): void {
+  #observeSize(size: number, before: number, where: string): void {
     // During a split brain, one Primary may not know yet that the volume has grown.
-    if (size < before && this.#world.survivors?.doubled.has(this.#volume)) return;
+    if (size < before && this.#world.survivors?.servedTwice.has(this.#volume)) return;
     const history = this.#world.history(this.#volume);
     const { size: known } = history;
     history.sized(size, before, where);
@@ -99,10 +99,10 @@ export class Client {
       const plane = agent?.volumes.get(this.#volume)?.plane;
       if (plane?.serving) planes.push(plane);
     }
-    return planes.length === 0 ? null : this.#chance.pick(planes);
+    return planes.length === 0 ? null : this.#random.pick(planes);
   }
 
-  #ask(
+  #submit(
     plane: DataPlane,
     kind: RequestKind,
     block: number,
@@ -112,15 +112,15 @@ export class Client {
     const history = world.history(this.#volume);
     const write = kind === RequestKind.Write;
     const value = write ? history.nextValue() : 0;
-    const fua = write && this.#chance.is(0.1);
+    const fua = write && this.#random.is(0.1);
     const what = write ? "write" : kind === RequestKind.Read ? "read" : "flush";
     const sizeBefore = history.size;
-    this.#underWay++;
+    this.#inFlight++;
     let over = false;
     const end = (answered: boolean) => {
       if (over) return;
       over = true;
-      this.#underWay--;
+      this.#inFlight--;
       done(answered);
     };
     const where = plane.machine.name;
@@ -138,7 +138,7 @@ export class Client {
           // A machine whose clock was stopped may return stale data, so its reads are ignored. Its
           // writes must still be correct.
           if (errno === 0 && !(what === "read" && plane.machine.stale)) {
-            this.#sees(plane.state.size, sizeBefore, where);
+            this.#observeSize(plane.state.size, sizeBefore, where);
             if (what === "read") operation.value = values[0]!;
             history.end(operation, world.now);
             if (write) world.replicas.acknowledged(plane, block, value, operation.began);

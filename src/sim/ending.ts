@@ -15,9 +15,9 @@ import type { Machine } from "./machine/machine.ts";
 import type { World } from "./world.ts";
 
 /** The number of keepalive intervals that a failover may take after the failure is detected. */
-const TAKEOVER = 1;
+const FAILOVER_KEEPALIVES = 1;
 /** The corresponding allowance if the request to the voters has to be repeated. */
-const ASKED_AGAIN = 4;
+const RETRY_KEEPALIVES = 4;
 
 type Ending = (world: World, owner: Machine) => void;
 
@@ -47,7 +47,7 @@ export function endWorld(world: World): void {
 }
 
 /** The number of deadtimes that a restarted node may take to rejoin, resync and serve. */
-const RETURN = 12;
+const REJOIN_DEADTIMES = 12;
 
 /**
  * The active node crashes. The node that takes over gets the newest data but cannot start the
@@ -60,9 +60,12 @@ function returnsAlone(world: World, owner: Machine): void {
   owner.kill(false);
   schedule.run(schedule.now + slow(world, 4 * deadtime) + fencing(world));
   if (owner.agent === null) owner.start();
-  const dark = () => groups.find(({ name }) => ownerOf(world, name) !== owner)?.name;
-  schedule.run(schedule.now + slow(world, RETURN * deadtime), () => dark() === undefined);
-  const left = dark();
+  const findStopped = () => groups.find(({ name }) => ownerOf(world, name) !== owner)?.name;
+  schedule.run(
+    schedule.now + slow(world, REJOIN_DEADTIMES * deadtime),
+    () => findStopped() === undefined,
+  );
+  const left = findStopped();
   if (left === undefined) return;
   throw new Violation(
     "P4",
@@ -74,8 +77,8 @@ function dies(world: World, owner: Machine): void {
   const { deadtime, keepalive } = world.options;
   world.order.isCalm = true;
   owner.kill(false);
-  const limit = slow(world, deadtime) + fencing(world) + TAKEOVER * keepalive;
-  others(world, null, "it crashed", limit);
+  const limit = slow(world, deadtime) + fencing(world) + FAILOVER_KEEPALIVES * keepalive;
+  expectFailover(world, null, "it crashed", limit);
 }
 
 /**
@@ -91,14 +94,19 @@ function diesAmongSlowVoters(world: World, owner: Machine): void {
   for (const each of world.machines) if (each.witness) each.voteDisk.latency = [vote, vote];
   owner.kill(false);
   const limit = slow(world, deadtime) + fencing(world) + VOTES * vote;
-  others(world, null, `it crashed, and witnesses take ${vote.toFixed(0)} ms to vote`, limit);
+  expectFailover(
+    world,
+    null,
+    `it crashed, and witnesses take ${vote.toFixed(0)} ms to vote`,
+    limit,
+  );
 }
 
 /**
  * The number of volume timeouts that a write may wait for a replica that connects but receives no
  * data.
  */
-const NARROW = 5;
+const MAX_WRITE_TIMEOUTS = 5;
 
 /**
  * The replication path drops long frames, so the handshake succeeds but no data arrives. Writes
@@ -115,7 +123,10 @@ function losesLongFrames(world: World, owner: Machine): void {
   const write = { kind: RequestKind.Write, first: 0, blocks: 1, fua: true, answered };
   // Rewrite the current value, so that the checkers' history of the block stays valid.
   plane.turn(() => plane.submit({ ...write, value: plane.disk.cache[0]! }));
-  schedule.run(schedule.now + slow(world, NARROW * volume!.config.timeout), () => isAnswered);
+  schedule.run(
+    schedule.now + slow(world, MAX_WRITE_TIMEOUTS * volume!.config.timeout),
+    () => isAnswered,
+  );
   if (isAnswered) return;
   throw new Violation(
     "P4",
@@ -139,18 +150,19 @@ function losesItsDisk(world: World, owner: Machine): void {
   const [volume] = owner.agent!.volumes.values();
   if (!volume?.plane?.serving) return dies(world, owner);
   const { config, plane: { disk } } = volume;
-  const chance = SeededRandom.named(seed, "how the disk dies");
+  const random = SeededRandom.named(seed, "how the disk dies");
   const value = disk.cache[0]!;
-  if (diskTimeout > 0 && chance.is(0.5)) disk.hangs = true;
+  if (diskTimeout > 0 && random.is(0.5)) disk.hangs = true;
   else disk.failing = EIO;
-  const timeouts = diskTimeout * deadtime + NARROW * config.timeout + waitForEarlier(world);
+  const timeouts = diskTimeout * deadtime + MAX_WRITE_TIMEOUTS * config.timeout +
+    waitForEarlier(world);
   const limit = slow(world, DEAD_DISK * deadtime + timeouts);
   const demand = (what: string) => {
     if (isWritten(world, config.name, value, limit)) return;
     throw new Violation("P4", `no node accepts a write to ${config.name}: ${what}`);
   };
   demand(`the disk of ${owner.name} ${disk.hangs ? "hangs" : "has failed"}`);
-  schedule.run(schedule.now + deadtime * chance.between(0, 3));
+  schedule.run(schedule.now + deadtime * random.between(0, 3));
   network.cut(network.routes(["*-*/r"]));
   demand(`${owner.name} has no disk and cannot reach the other replica`);
 }
@@ -159,7 +171,7 @@ function losesItsDisk(world: World, owner: Machine): void {
  * The number of deadtimes that a group waits for the groups in its `after` list, in addition to
  * their timeouts on each node.
  */
-const EARLIER = 10;
+const DEPENDENCY_DEADTIMES = 10;
 
 /**
  * How long the first group may wait for its dependencies. It can use the full time, because one of
@@ -170,7 +182,9 @@ function waitForEarlier({ config: { groups, volumes }, options: { deadtime } }: 
     .flatMap(({ candidates, resources }) =>
       resources.map((each) => candidates.length * (each.startTimeout + stopTimeOf(each, volumes)))
     );
-  return times.length === 0 ? 0 : times.reduce((sum, time) => sum + time, EARLIER * deadtime);
+  return times.length === 0
+    ? 0
+    : times.reduce((sum, time) => sum + time, DEPENDENCY_DEADTIMES * deadtime);
 }
 
 /**
@@ -200,13 +214,13 @@ function isWritten(world: World, volume: string, value: number, limit: number): 
 function restartsAlone(world: World, owner: Machine): void {
   const { schedule, options: { deadtime, mode }, config } = world;
   if (mode !== "majority") return dies(world, owner);
-  stopInOrder(world, peersOf(world, owner));
-  stopInOrder(world, [owner]);
+  stopCleanly(world, peersOf(world, owner));
+  stopCleanly(world, [owner]);
   if (owner.agent !== null) throw new Violation("P4", `the agent on ${owner.name} does not exit`);
   owner.start();
-  const dark = () => groupsWithVolume(config).find((name) => ownerOf(world, name) !== owner);
-  schedule.run(schedule.now + slow(world, 3 * deadtime), () => dark() === undefined);
-  const left = dark();
+  const findStopped = () => groupsWithVolume(config).find((name) => ownerOf(world, name) !== owner);
+  schedule.run(schedule.now + slow(world, 3 * deadtime), () => findStopped() === undefined);
+  const left = findStopped();
   if (left === undefined) return;
   throw new Violation("P4", `only ${owner.name} is up to date, but it delays starting ${left}`);
 }
@@ -214,7 +228,12 @@ function restartsAlone(world: World, owner: Machine): void {
 function isIsolated(world: World, owner: Machine): void {
   const { deadtime, keepalive } = world.options;
   world.network.cut(world.network.routes([`${owner.name}-*`]));
-  others(world, owner, "it was isolated", slow(world, deadtime) + TAKEOVER * keepalive);
+  expectFailover(
+    world,
+    owner,
+    "it was isolated",
+    slow(world, deadtime) + FAILOVER_KEEPALIVES * keepalive,
+  );
 }
 
 /**
@@ -231,8 +250,8 @@ function isDeaf(world: World, owner: Machine): void {
     ]),
   );
   const { warntime } = world.config.cluster;
-  const limit = slow(world, warntime) + slow(world, deadtime) + ASKED_AGAIN * keepalive;
-  others(world, owner, "it stopped receiving heartbeats", limit);
+  const limit = slow(world, warntime) + slow(world, deadtime) + RETRY_KEEPALIVES * keepalive;
+  expectFailover(world, owner, "it stopped receiving heartbeats", limit);
 }
 
 /**
@@ -241,7 +260,7 @@ function isDeaf(world: World, owner: Machine): void {
  */
 function losesAllOthers(world: World, owner: Machine): void {
   const { schedule, options: { deadtime } } = world;
-  stopInOrder(world, peersOf(world, owner));
+  stopCleanly(world, peersOf(world, owner));
   for (const each of world.machines) {
     if (each !== owner && each.agent !== null) each.kill(false);
   }
@@ -257,7 +276,7 @@ function peersOf({ machines }: World, owner: Machine): Machine[] {
   return machines.filter((each) => each !== owner && each.disks.size > 0);
 }
 
-function stopInOrder({ schedule, options: { deadtime } }: World, machines: Machine[]): void {
+function stopCleanly({ schedule, options: { deadtime } }: World, machines: Machine[]): void {
   for (const each of machines) each.onMain(() => each.agent?.dispatch({ type: "shutdown" }));
   schedule.run(schedule.now + 6 * deadtime, () => machines.every(({ agent }) => agent === null));
   schedule.run(schedule.now + 2 * deadtime);
@@ -288,19 +307,19 @@ function slow({ options: { drift } }: World, milliseconds: number): number {
 }
 
 /** Checks that every group runs on a node other than `but` within the time limit. */
-function others(world: World, but: Machine | null, what: string, limit: number): void {
+function expectFailover(world: World, but: Machine | null, what: string, limit: number): void {
   const { schedule } = world;
   const began = schedule.now;
   const names = groupsWithRoom(world, world.options.runners - 1).map(({ name }) => name);
   // Groups with constraints start one after another.
   const turns = world.options.ties === "" ? 1 : world.config.groups.length;
-  const dark = () =>
+  const findStopped = () =>
     names.find((name) => {
       const owner = ownerOf(world, name);
       return owner === null || owner === but;
     });
-  schedule.run(began + turns * limit, () => dark() === undefined);
-  const left = dark();
+  schedule.run(began + turns * limit, () => findStopped() === undefined);
+  const left = findStopped();
   if (left === undefined) return;
   const time = (schedule.now - began).toFixed(0);
   throw new Violation(

@@ -18,23 +18,23 @@ const DEPTH = 12;
 /** Reads and writes through all mounts of one volume. */
 export class SharedClient {
   readonly #world: World;
-  readonly #chance: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #volume: string;
   readonly #blocks: readonly number[];
   readonly #locks = new Map<number, Mount>();
   readonly #beating = new Set<Mount>();
   #isStopped = false;
 
-  constructor(world: World, chance: SeededRandom, volume: string, blocks: readonly number[]) {
+  constructor(world: World, random: SeededRandom, volume: string, blocks: readonly number[]) {
     this.#world = world;
-    this.#chance = chance;
+    this.#random = random;
     this.#volume = volume;
     this.#blocks = blocks;
   }
 
   /** Begins to send requests. */
   start(): void {
-    this.#after(this.#chance.around(this.#world.options.think), () => {
+    this.#after(this.#random.around(this.#world.options.think), () => {
       for (const mount of this.#mounts) this.#use(mount);
       this.start();
     });
@@ -62,11 +62,11 @@ export class SharedClient {
     const { sharing, options } = this.#world;
     if (options.shared && isInstance(mount.group) && !this.#beating.has(mount)) this.#join(mount);
     if (mount.pending.size >= DEPTH) return;
-    const block = this.#chance.pick(this.#blocks);
+    const block = this.#random.pick(this.#blocks);
     const holder = this.#locks.get(block);
     const isFree = holder === undefined || sharing.dead.has(holder) || sharing.isReplaced(holder);
-    if (!isFree || !this.#chance.is(options.writes)) {
-      return this.#record(mount, this.#chance.is(0.9) ? "read" : "flush", block, () => {});
+    if (!isFree || !this.#random.is(options.writes)) {
+      return this.#record(mount, this.#random.is(0.9) ? "read" : "flush", block, () => {});
     }
     this.#locks.set(block, mount);
     this.#record(mount, "write", block, () => {
@@ -79,7 +79,7 @@ export class SharedClient {
     const world = this.#world;
     const history = world.history(this.#volume);
     const value = what === "write" ? history.nextValue() : 0;
-    const fua = what === "write" && this.#chance.is(0.1);
+    const fua = what === "write" && this.#random.is(0.1);
     const operation = history.begin(what, block, value, fua, world.now, mount.node);
     this.#send(mount, operation, (found) => {
       done();

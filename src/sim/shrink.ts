@@ -18,7 +18,7 @@ export interface Shrunk {
 }
 
 /** Extracts the name of the guarantee, such as `P3`, from a violation's message. */
-export function promiseOf(violation: string): string {
+export function guaranteeOf(violation: string): string {
   return violation.slice(0, violation.indexOf(":"));
 }
 
@@ -34,14 +34,14 @@ export function shrink(
   { progress = () => {}, prepare }: { progress?: (left: number) => void } & Pick<Run, "prepare"> =
     {},
 ): Shrunk {
-  const promise = promiseOf(violation);
+  const guarantee = guaranteeOf(violation);
   let best = faults;
   let found = violation;
   let runs = 0;
   const breaks = (list: readonly TimedFault[]): boolean => {
     runs++;
     const outcome = simulate(options, prepare ? { faults: list, prepare } : { faults: list });
-    if (outcome.violation === null || promiseOf(outcome.violation) !== promise) return false;
+    if (outcome.violation === null || guaranteeOf(outcome.violation) !== guarantee) return false;
     found = outcome.violation;
     return true;
   };

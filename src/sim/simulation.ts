@@ -43,20 +43,20 @@
 import { WITH_STOPS } from "../protocol/versions.ts";
 import type { Config } from "../config/types.ts";
 import { checkDurable } from "./checks/durable.ts";
-import { checkIdentical, complaint, planesOf } from "./checks/health.ts";
+import { checkIdentical, healthProblem, planesOf } from "./checks/health.ts";
 import { History } from "./checks/history.ts";
 import { checkUnderLastingFaults } from "./checks/lasting.ts";
 import { RegisterWatch } from "./checks/register_watch.ts";
-import { Survivors } from "./checks/survivors.ts";
+import { SplitBrainWatch } from "./checks/survivors.ts";
 import { Client } from "./client.ts";
 import { endWorld } from "./ending.ts";
 import { Adversaries } from "./faults/adversary.ts";
-import type { Later } from "./faults/drawn_faults.ts";
+import type { ScheduleFault } from "./faults/drawn_faults.ts";
 import { planEdits } from "./faults/editor.ts";
 import type { TimedFault } from "./faults/faults.ts";
 import { Injector, REPAIR_TIME } from "./faults/injector.ts";
 import { drawLastFaults, LAST_FAULTS_TIME } from "./faults/last_faults.ts";
-import { giveUpOneSide, giveUpWhatHoldsUp, Person } from "./faults/person.ts";
+import { Administrator, resolveBlockingSplitBrains, resolveSplitBrains } from "./faults/person.ts";
 import { SeededRandom } from "./ground/seeded_random.ts";
 import { simulatedConfig } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";
@@ -99,7 +99,7 @@ export interface Outcome {
  */
 const RECOVERY = 60;
 /** The average number of durability checks in one simulation. */
-const LOOKS = 8;
+const DURABILITY_CHECKS = 8;
 
 /** The optional arguments of a simulation. */
 export interface Run {
@@ -126,10 +126,10 @@ export function simulate(
   let recovery = 0;
   let violation: string | null = null;
   try {
-    recovery = live(world, injector, faults);
+    recovery = runPhases(world, injector, faults);
     // The reads and writes of a volume that had a split brain need not form one history.
     for (const [volume, history] of world.histories) {
-      if (!world.survivors?.wasApart(volume)) history.check();
+      if (!world.survivors?.hadSplitBrain(volume)) history.check();
     }
   } catch (error) {
     // A checker or a fault can throw too, and its world must be saved and shrunk like any other.
@@ -161,32 +161,36 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
   const world = new World(options, config, SeededRandom.named(seed, "world"), trace);
   world.network = new Network(world, SeededRandom.named(seed, "network"));
   for (const { name, protocol } of config.volumes) {
-    const forgives = protocol === "A" ? "failover" : options.power === "many" ? "power" : "nothing";
-    world.histories.set(name, new History(forgives));
+    const permittedLoss = protocol === "A"
+      ? "failover"
+      : options.power === "many"
+      ? "power"
+      : "nothing";
+    world.histories.set(name, new History(permittedLoss));
   }
   const apart = options.mode === "survivor";
   world.registers = new RegisterWatch(config.nodes.length, apart);
   world.fences = new Fences(world);
-  if (apart) world.survivors = new Survivors(world);
+  if (apart) world.survivors = new SplitBrainWatch(world);
   // The worst case for leases is one slow clock among fast ones, because the owner's lease then
   // ends late and the voters' protection of it ends early.
   const clocks = SeededRandom.named(seed, "clocks");
   const odd = clocks.is(0.3) ? clocks.below(Math.min(2, config.nodes.length)) : -1;
   world.nodes.forEach(({ name }, index) => {
-    const chance = SeededRandom.named(seed, `machine ${name}`);
+    const random = SeededRandom.named(seed, `machine ${name}`);
     const drift = options.drift * (
       odd >= 0
         ? (index === odd ? -1 : 1)
-        : chance.is(0.5)
-        ? chance.pick([-1, 1])
-        : chance.between(-1, 1)
+        : random.is(0.5)
+        ? random.pick([-1, 1])
+        : random.between(-1, 1)
     );
     const disks = new Map<string, Disk>();
     for (const volume of config.volumes) {
       if (!volume.replicas.some(({ node }) => node === name)) continue;
       const nth = disks.size + 1;
       const { volatileCache, storeSlots } = options;
-      const disk = createReplica(volume, name, nth, false, volatileCache, chance.fork());
+      const disk = createReplica(volume, name, nth, false, volatileCache, random.fork());
       if (storeSlots > 0) disk.store = new StoreDisk(volume.name, name, storeSlots);
       disks.set(volume.name, disk);
     }
@@ -199,9 +203,9 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
 }
 
 /** Picks the random blocks that clients access. */
-function hotBlocks(count: number, size: number, chance: SeededRandom): number[] {
+function hotBlocks(count: number, size: number, random: SeededRandom): number[] {
   const blocks = new Set<number>();
-  while (blocks.size < Math.min(count, size / 4096)) blocks.add(chance.below(size / 4096));
+  while (blocks.size < Math.min(count, size / 4096)) blocks.add(random.below(size / 4096));
   return [...blocks];
 }
 
@@ -216,47 +220,52 @@ interface VolumeClients {
 export function buildClients(world: World): VolumeClients[] {
   const { config, options } = world;
   return config.volumes.map(({ name, size, shared }) => {
-    const chance = SeededRandom.named(options.seed, `clients of ${name}`);
-    const blocks = hotBlocks(options.hotBlocks, size, chance);
-    if (shared) return { name, blocks, clients: [new SharedClient(world, chance, name, blocks)] };
+    const random = SeededRandom.named(options.seed, `clients of ${name}`);
+    const blocks = hotBlocks(options.hotBlocks, size, random);
+    if (shared) return { name, blocks, clients: [new SharedClient(world, random, name, blocks)] };
     const clients = Array.from(
       { length: options.clients },
-      (_, i) => new Client(world, chance.fork(), `c${i + 1}`, name, blocks),
+      (_, i) => new Client(world, random.fork(), `c${i + 1}`, name, blocks),
     );
     return { name, blocks, clients };
   });
 }
 
 /** Runs all phases of a simulation, and returns the recovery time. */
-function live(world: World, injector: Injector, faults: readonly TimedFault[] | null): number {
+function runPhases(world: World, injector: Injector, faults: readonly TimedFault[] | null): number {
   const { schedule, machines, options } = world;
-  const chance = SeededRandom.named(options.seed, "start");
+  const random = SeededRandom.named(options.seed, "start");
   const adversaries = new Adversaries(world, injector);
-  const person = new Person(world, SeededRandom.named(options.seed, "person"), injector);
+  const administrator = new Administrator(
+    world,
+    SeededRandom.named(options.seed, "person"),
+    injector,
+  );
   const volumes = buildClients(world);
   const clients = volumes.flatMap((each) => each.clients);
   for (const machine of machines) {
     // If the fault phase is shorter than deadtime, the final repair may already have started the
     // agent.
-    schedule.after(chance.between(0, options.deadtime), () => machine.agent ?? machine.start());
+    schedule.after(random.between(0, options.deadtime), () => machine.agent ?? machine.start());
   }
   for (const client of clients) client.start();
   const snapshots = options.storeSlots > 0 ? new SnapshotUser(world) : null;
   snapshots?.start();
   const trouble = options.lasting
     ? QUIET_START * options.deadtime
-    : chance.between(0, 10 * options.deadtime);
-  const later: Later = (delay, fault) => schedule.after(delay, () => injector.inject(fault));
+    : random.between(0, 10 * options.deadtime);
+  const later: ScheduleFault = (delay, fault) =>
+    schedule.after(delay, () => injector.inject(fault));
   injector.start();
   if (faults === null) {
     schedule.after(trouble, () => adversaries.start());
-    person.start();
+    administrator.start();
     if (options.edits > 0) planEdits(world, later);
   } else injector.play(faults);
-  lookNowAndThen(world);
+  scheduleDurabilityChecks(world);
   schedule.run(options.duration);
   adversaries.stop();
-  person.stop();
+  administrator.stop();
   if (options.lasting) {
     if (faults === null) drawLastFaults(world, later);
     schedule.run(schedule.now + LAST_FAULTS_TIME * options.deadtime);
@@ -278,9 +287,9 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
   world.fences.repaired = true;
   const repaired = schedule.now;
   const limit = repaired + RECOVERY * options.deadtime;
-  waitUntilWell(world, limit, () => {
-    giveUpWhatHoldsUp(world);
-    return complaint(world);
+  waitUntilHealthy(world, limit, () => {
+    resolveBlockingSplitBrains(world);
+    return healthProblem(world);
   });
   const recovery = schedule.now - repaired;
   // Keep the clients running until the last repair is over, and then stop them.
@@ -288,19 +297,19 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
     Math.max(schedule.now, repaired + REPAIR_TIME * options.deadtime) + 2 * options.deadtime,
   );
   for (const client of volumes.flatMap(({ clients }) => clients)) client.stop();
-  waitUntilWell(world, schedule.now + 10 * options.deadtime, () => {
+  waitUntilHealthy(world, schedule.now + 10 * options.deadtime, () => {
     const waiting = planesOf(world).reduce((sum, plane) => sum + plane.waiting, 0);
-    return waiting > 0 ? `${waiting} requests are not answered` : complaint(world);
+    return waiting > 0 ? `${waiting} requests are not answered` : healthProblem(world);
   });
   for (const { name, clients: [client], blocks } of volumes) {
     if (world.file.volumes.some((each) => each.name === name)) readAll(world, client!, blocks);
   }
   world.survivors?.check();
-  if (world.config.volumes.some(({ name }) => world.survivors?.isApart(name))) {
+  if (world.config.volumes.some(({ name }) => world.survivors?.hasSplitBrain(name))) {
     world.survivors!.decided = true;
-    waitUntilWell(world, schedule.now + RECOVERY * options.deadtime, () => {
-      giveUpOneSide(world);
-      return complaint(world);
+    waitUntilHealthy(world, schedule.now + RECOVERY * options.deadtime, () => {
+      resolveSplitBrains(world);
+      return healthProblem(world);
     });
   }
   checkIdentical(world);
@@ -308,19 +317,19 @@ function recover(world: World, injector: Injector, volumes: readonly VolumeClien
 }
 
 /** Checks at random moments that the state on disk would survive a power failure. */
-function lookNowAndThen(world: World): void {
+function scheduleDurabilityChecks(world: World): void {
   const { schedule, options } = world;
-  const chance = SeededRandom.named(options.seed, "looks");
+  const random = SeededRandom.named(options.seed, "looks");
   const later = () => {
-    schedule.after(chance.around(options.duration / LOOKS), () => {
-      checkDurable(world, world.bearers);
+    schedule.after(random.around(options.duration / DURABILITY_CHECKS), () => {
+      checkDurable(world, world.inSync);
       if (schedule.now < options.duration) later();
     });
   };
   later();
 }
 
-function waitUntilWell(world: World, limit: number, what: () => string | null): void {
+function waitUntilHealthy(world: World, limit: number, what: () => string | null): void {
   const { schedule, options } = world;
   for (let why = what(); why !== null; why = what()) {
     if (schedule.now >= limit) {

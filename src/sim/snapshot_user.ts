@@ -22,7 +22,7 @@ const READ_CHUNKS = 8;
 /** Uses the snapshots of all volumes that have stores. */
 export class SnapshotUser {
   readonly #world: World;
-  readonly #chance: SeededRandom;
+  readonly #random: SeededRandom;
   /** The share of the actions that create a snapshot. */
   readonly #creates: number;
   /** Snapshots are deleted while a node has more than this. */
@@ -32,18 +32,18 @@ export class SnapshotUser {
 
   constructor(world: World) {
     this.#world = world;
-    this.#chance = SeededRandom.named(world.options.seed, "snapshots");
-    this.#creates = this.#chance.pick([0.05, 0.2, 0.5]);
-    this.#keeps = this.#chance.pick([0, 2, 5]);
+    this.#random = SeededRandom.named(world.options.seed, "snapshots");
+    this.#creates = this.#random.pick([0.05, 0.2, 0.5]);
+    this.#keeps = this.#random.pick([0, 2, 5]);
   }
 
   /** Acts from time to time, until `stop`. */
   start(): void {
     const { schedule, options: { deadtime } } = this.#world;
-    schedule.after(this.#chance.around(INTERVAL * deadtime), () => {
+    schedule.after(this.#random.around(INTERVAL * deadtime), () => {
       if (this.#isStopped) return;
       const planes = this.#planes;
-      if (planes.length > 0) this.#act(this.#chance.pick(planes));
+      if (planes.length > 0) this.#act(this.#random.pick(planes));
       this.start();
     });
   }
@@ -72,10 +72,10 @@ export class SnapshotUser {
   }
 
   #act(plane: DataPlane): void {
-    const chance = this.#chance;
+    const random = this.#random;
     const watch = this.#world.snapshots.of(plane)!;
     const { snapshots } = watch.layer!;
-    if (plane.serving && chance.is(this.#creates)) {
+    if (plane.serving && random.is(this.#creates)) {
       const id = `s${this.#orders + 1}`;
       const label = {
         id,
@@ -87,11 +87,11 @@ export class SnapshotUser {
       this.#order(plane, id, { what: "cut", label });
     }
     if (snapshots.length === 0) return;
-    const label = chance.pick(snapshots);
+    const label = random.pick(snapshots);
     const { name, kind } = label;
     this.#read(plane, label, READ_CHUNKS);
-    watch.verifyChanges(label, chance.pick(snapshots.slice(snapshots.indexOf(label))));
-    if (kind === "manual" && snapshots.length > this.#keeps && chance.is(this.#creates)) {
+    watch.verifyChanges(label, random.pick(snapshots.slice(snapshots.indexOf(label))));
+    if (kind === "manual" && snapshots.length > this.#keeps && random.is(this.#creates)) {
       this.#order(plane, name, { what: "delete", name });
     }
   }
@@ -106,7 +106,7 @@ export class SnapshotUser {
 
   #read(plane: DataPlane, { id, size }: SnapshotLabel, most: number): void {
     const chunks = Math.ceil(size / CHUNK_BYTES);
-    const first = this.#chance.below(chunks);
+    const first = this.#random.below(chunks);
     plane.turn(() => {
       for (let i = 0; i < Math.min(most, chunks); i++) {
         this.#world.snapshots.verify(plane, id, (first + i) % chunks);

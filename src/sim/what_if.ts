@@ -5,11 +5,11 @@
 import { formatSeconds } from "../base/format.ts";
 import type { Note } from "../protocol/messages.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
-import { complaint, ownerOf } from "./checks/health.ts";
+import { healthProblem, ownerOf } from "./checks/health.ts";
 import type { TimedFault } from "./faults/faults.ts";
 import { Injector } from "./faults/injector.ts";
 import { SeededRandom } from "./ground/seeded_random.ts";
-import { type Options, PLAIN } from "./ground/options.ts";
+import { DEFAULT_OPTIONS, type Options } from "./ground/options.ts";
 import { Violation } from "./ground/violation.ts";
 import { buildClients, buildWorld } from "./simulation.ts";
 import type { World } from "./world.ts";
@@ -17,9 +17,9 @@ import { clientInterfaces } from "./ground/client_networks.ts";
 import type { Machine } from "./machine/machine.ts";
 
 /** The maximum size of a simulated volume, in 4 KiB blocks. */
-export const MOST_BLOCKS = 2048;
+export const MAX_BLOCKS = 2048;
 /** The time that a new cluster may take to become healthy, as a multiple of `initdead`. */
-const PATIENCE = 3;
+const BOOT_INITDEADS = 3;
 
 /** One line of a timeline. */
 export interface Entry {
@@ -99,7 +99,7 @@ export function whatIf(config: Config, script: Script, tell: (entry: Entry) => v
 function shrunkVolumes(config: Config): Config {
   const volumes = config.volumes.map((volume) => ({
     ...volume,
-    size: Math.min(volume.size, MOST_BLOCKS * 4096),
+    size: Math.min(volume.size, MAX_BLOCKS * 4096),
   }));
   return { ...config, volumes };
 }
@@ -107,7 +107,7 @@ function shrunkVolumes(config: Config): Config {
 function optionsFor({ cluster, nodes, volumes }: Config, { seed }: Script): Options {
   const { keepalive, deadtime } = cluster;
   return {
-    ...PLAIN,
+    ...DEFAULT_OPTIONS,
     seed,
     mode: cluster.quorum,
     keepalive,
@@ -125,15 +125,15 @@ function optionsFor({ cluster, nodes, volumes }: Config, { seed }: Script): Opti
 /** Starts all agents and clients, and waits until the cluster is healthy. */
 function boot(world: World): void {
   const { schedule, machines, config: { cluster } } = world;
-  const chance = SeededRandom.named(world.options.seed, "start");
+  const random = SeededRandom.named(world.options.seed, "start");
   for (const machine of machines) {
-    schedule.after(chance.between(0, cluster.keepalive), () => machine.start());
+    schedule.after(random.between(0, cluster.keepalive), () => machine.start());
   }
   for (const { clients } of buildClients(world)) for (const client of clients) client.start();
-  const limit = PATIENCE * cluster.initdead;
-  while (complaint(world) !== null) {
+  const limit = BOOT_INITDEADS * cluster.initdead;
+  while (healthProblem(world) !== null) {
     if (world.now > limit) {
-      throw new Violation("P4", `the cluster does not become healthy: ${complaint(world)}`);
+      throw new Violation("P4", `the cluster does not become healthy: ${healthProblem(world)}`);
     }
     schedule.run(world.now + cluster.keepalive / 4);
   }
@@ -147,7 +147,7 @@ class Watch {
   #zero = 0;
   /** The nodes on which each group is currently available. */
   readonly #where = new Map<string, string>();
-  readonly #dark = new Map<string, { from: number; before: string }>();
+  readonly #unavailable = new Map<string, { from: number; before: string }>();
   readonly #outages: Outage[] = [];
 
   constructor(world: World, groups: readonly GroupConfig[], tell: (entry: Entry) => void) {
@@ -173,7 +173,7 @@ class Watch {
   }
 
   outages(): Outage[] {
-    const open = [...this.#dark].map(([group, { from, before }]) => ({
+    const open = [...this.#unavailable].map(([group, { from, before }]) => ({
       group,
       from,
       to: Infinity,
@@ -192,13 +192,13 @@ class Watch {
     if (where === before) return;
     const at = this.#world.now - this.#zero;
     this.#where.set(group, where);
-    const dark = this.#dark.get(group);
+    const dark = this.#unavailable.get(group);
     if (where === "") {
-      this.#dark.set(group, { from: at, before });
+      this.#unavailable.set(group, { from: at, before });
       this.#line("clients", "", `${group} is unavailable`);
       return;
     }
-    this.#dark.delete(group);
+    this.#unavailable.delete(group);
     const from = dark?.from ?? at;
     if (dark !== undefined) {
       this.#outages.push({ group, from, to: at, before: dark.before, after: where });
@@ -210,7 +210,7 @@ class Watch {
   /** Clients are on the side of a cut that has the other machines, if that has at least two. */
   #isReached(machine: Machine, group: string): boolean {
     const { config, options, machines, network } = this.#world;
-    if (network.whole && !machine.sensors.readings.unplugged) return true;
+    if (network.isIntact && !machine.sensors.readings.unplugged) return true;
     const others = machines.filter((each) => each !== machine);
     const reaches = (from: Machine, link: number) =>
       others.some((to) => to !== from && network.isOpen(from, to, link));

@@ -1,7 +1,7 @@
 /** The state that all parts of a simulated world share: time, randomness, machines and checkers. */
 import type { Note } from "../protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
-import { Bearers } from "./checks/bearers.ts";
+import { InSyncWatch } from "./checks/bearers.ts";
 import { ConsensusWatch } from "./checks/consensus_watch.ts";
 import type { History } from "./checks/history.ts";
 import { OrderWatch } from "./checks/order_watch.ts";
@@ -11,7 +11,7 @@ import type { RegisterWatch } from "./checks/register_watch.ts";
 import { ReplicaWatch } from "./checks/replica_watch.ts";
 import { checkResourcesRunOnce } from "./checks/resource_watch.ts";
 import type { Guest } from "./machine/guests.ts";
-import type { Survivors } from "./checks/survivors.ts";
+import type { SplitBrainWatch } from "./checks/survivors.ts";
 import { SeededRandom } from "./ground/seeded_random.ts";
 import { fileOf, variantsOf } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";
@@ -48,19 +48,19 @@ export class World {
   readonly nodes: NodeConfig[];
   readonly machines: Machine[] = [];
   /** The shared random stream, which is used for latencies and similar details. */
-  readonly chance: SeededRandom;
+  readonly random: SeededRandom;
   readonly trace: Trace | null;
   network!: Network;
   /** The requests that the clients of each volume have made. */
   readonly histories = new Map<string, History>();
   registers!: RegisterWatch;
-  readonly bearers = new Bearers(this);
+  readonly inSync = new InSyncWatch(this);
   readonly order = new OrderWatch(this);
   readonly registerClients = new RegisterClients();
   readonly consensus: ConsensusWatch = new ConsensusWatch(
     this,
     this.registerClients,
-    this.bearers,
+    this.inSync,
     this.order,
   );
   readonly replicas: ReplicaWatch;
@@ -72,7 +72,7 @@ export class World {
    * The checker of the weaker guarantees if a split brain is permitted, or null if all guarantees
    * apply.
    */
-  survivors: Survivors | null = null;
+  survivors: SplitBrainWatch | null = null;
   /** The number of group starts on all nodes. */
   starts = 0;
   /** The number of starts that adopted resources from a previous agent. */
@@ -95,18 +95,18 @@ export class World {
   /** If set, it is called for every line of the timeline other than logged events. */
   onSaid: ((who: string, text: string) => void) | null = null;
 
-  constructor(options: Options, config: Config, chance: SeededRandom, trace: Trace | null) {
+  constructor(options: Options, config: Config, random: SeededRandom, trace: Trace | null) {
     this.options = options;
     this.config = config;
     this.variants = variantsOf(config, options);
     this.file = this.variants[0]!;
     this.groupNames = new Set(config.groups.map(({ name }) => name));
-    this.replicas = new ReplicaWatch(this, this.bearers, this.sharing);
+    this.replicas = new ReplicaWatch(this, this.inSync, this.sharing);
     const named = new Map(
       this.variants.flatMap(({ nodes }) => nodes).map((node) => [node.name, node]),
     );
     this.nodes = [...named.values()];
-    this.chance = chance;
+    this.random = random;
     this.trace = trace;
   }
 

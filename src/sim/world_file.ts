@@ -4,7 +4,7 @@
  */
 
 import { FAULT_NAMES, type TimedFault } from "./faults/faults.ts";
-import { type Options, PLAIN } from "./ground/options.ts";
+import { DEFAULT_OPTIONS, type Options } from "./ground/options.ts";
 
 /** The content of a world file. */
 export interface SavedWorld {
@@ -76,12 +76,16 @@ function readOptions(value: unknown, where: string): Options {
     );
   }
   const given = value as Partial<Options>;
-  for (const [key, known] of Object.entries(PLAIN)) {
+  for (const [key, known] of Object.entries(DEFAULT_OPTIONS)) {
     const each = given[key as keyof Options];
     if (each === undefined || typeof each === typeof known) continue;
     throw new WorldFileError(
       `${where}: ${key} must be a ${typeof known}, not ${JSON.stringify(each)}`,
     );
   }
-  return { ...PLAIN, ...given, weights: { ...PLAIN.weights, ...given.weights } };
+  return {
+    ...DEFAULT_OPTIONS,
+    ...given,
+    weights: { ...DEFAULT_OPTIONS.weights, ...given.weights },
+  };
 }

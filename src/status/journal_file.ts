@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { errorMessage } from "../base/errors.ts";
 import { errnoText } from "../os/errno.ts";
 import { sleep } from "../os/process/timers.ts";
-import { WriteAside } from "../os/process/write_aside.ts";
+import { BackgroundWrite } from "../os/process/write_aside.ts";
 
 /** The maximum amount of data that is buffered while the disk is stalled. */
 const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;
@@ -32,7 +32,7 @@ export class JournalFile {
   #size: number;
   readonly #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  #write: { readonly bytes: Uint8Array; readonly aside: WriteAside } | null = null;
+  #write: { readonly bytes: Uint8Array; readonly aside: BackgroundWrite } | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #rotating: Promise<void> | null = null;
   /** The sync in progress. Lines written after it began are covered by the next one. */
@@ -118,7 +118,7 @@ export class JournalFile {
     for (const { length } of lines) this.#waitingBytes -= length;
     // A failed write may have left an incomplete line, so begin with a newline.
     const bytes = Buffer.concat(this.#failed ? [Buffer.from("\n"), ...lines] : lines);
-    this.#write = { bytes, aside: new WriteAside(this.#fd, bytes) };
+    this.#write = { bytes, aside: new BackgroundWrite(this.#fd, bytes) };
     return true;
   }
 

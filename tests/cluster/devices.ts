@@ -53,7 +53,7 @@ export class Conditions {
 /** Connects all machines with two links, including machines that are added later. */
 export class ScriptedNetwork extends Network {
   constructor(readonly world: World, readonly conditions: Conditions, readonly wire?: Wire) {
-    super(world, world.chance);
+    super(world, world.random);
   }
 
   override replicationPath(): number {
@@ -66,11 +66,11 @@ export class ScriptedNetwork extends Network {
   }
 
   override delay(): number {
-    return this.world.chance.between(...this.conditions.delay);
+    return this.world.random.between(...this.conditions.delay);
   }
 
   override send(from: Machine, to: string, frame: Frame): void {
-    const { machines, chance, schedule } = this.world;
+    const { machines, random, schedule } = this.world;
     const { recorded, duplication, loss } = this.conditions;
     for (const target of machines) {
       if (target === from || (to !== "*" && to !== target.name)) continue;
@@ -79,8 +79,8 @@ export class ScriptedNetwork extends Network {
       for (let link = 0; link < 2; link++) {
         if (!this.isOpen(from, target, link)) continue;
         recorded.push({ link, to: target.name, frame: passed });
-        for (let copies = chance.is(duplication) ? 2 : 1; copies > 0; copies--) {
-          if (!chance.is(loss)) schedule.after(this.delay(), () => target.receive(link, passed));
+        for (let copies = random.is(duplication) ? 2 : 1; copies > 0; copies--) {
+          if (!random.is(loss)) schedule.after(this.delay(), () => target.receive(link, passed));
         }
       }
     }

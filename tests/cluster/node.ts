@@ -75,8 +75,8 @@ export class Node extends Machine {
 
   /** Installs a blank replica. The first one has the ID `replica-NAME-1`. */
   newDisk(): void {
-    const { file: { volumes: [volume] }, name, world: { chance } } = this;
-    const disk = createReplica(volume!, name, ++this.diskCount, false, true, chance.fork());
+    const { file: { volumes: [volume] }, name, world: { random } } = this;
+    const disk = createReplica(volume!, name, ++this.diskCount, false, true, random.fork());
     this.disks.set("data", disk);
   }
 

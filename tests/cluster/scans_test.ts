@@ -89,7 +89,7 @@ for (const quorum of ["majority", "fencing", "survivor"] as const) {
       for (const volume of world.config.volumes.slice(1)) {
         node.disks.set(
           volume.name,
-          createReplica(volume, node.name, ++node.diskCount, false, true, node.world.chance.fork()),
+          createReplica(volume, node.name, ++node.diskCount, false, true, node.world.random.fork()),
         );
       }
     }

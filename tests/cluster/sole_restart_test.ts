@@ -32,9 +32,9 @@ function withTwoVolumes(seed: number): World {
   const volumes = [...base.volumes, second];
   const config: Config = { ...base, volumes, groups: [{ ...group, resources }] };
   const world = new World({ config, seed });
-  const { chance } = world.node("a").world;
+  const { random } = world.node("a").world;
   for (const node of ["a", "b"]) {
-    world.node(node).disks.set("logs", createReplica(second, node, 2, false, true, chance.fork()));
+    world.node(node).disks.set("logs", createReplica(second, node, 2, false, true, random.fork()));
   }
   return world;
 }

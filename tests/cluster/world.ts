@@ -9,9 +9,9 @@ import type { Config } from "../../src/config/types.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import { Client } from "../../src/sim/client.ts";
 import { History } from "../../src/sim/checks/history.ts";
-import { PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS } from "../../src/sim/ground/options.ts";
 import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";
-import { Survivors } from "../../src/sim/checks/survivors.ts";
+import { SplitBrainWatch } from "../../src/sim/checks/survivors.ts";
 import { World as Simulated } from "../../src/sim/world.ts";
 import { Conditions, ScriptedFences, ScriptedNetwork, type Wire } from "./devices.ts";
 import { Node, withAddresses } from "./node.ts";
@@ -29,7 +29,7 @@ export interface WorldOptions {
 }
 
 /** Disables the checks for lost writes, for tests in which an administrator discards data. */
-class GivenUp extends Survivors {
+class GivenUp extends SplitBrainWatch {
   override promoted(): void {}
   override acknowledged(): void {}
 }
@@ -51,19 +51,28 @@ export class World extends Conditions {
     super();
     this.config = config;
     const { keepalive, deadtime, quorum: mode } = config.cluster;
-    const options = { ...PLAIN, seed, keepalive, deadtime, mode, guards, think: 200, writes: 1 };
+    const options = {
+      ...DEFAULT_OPTIONS,
+      seed,
+      keepalive,
+      deadtime,
+      mode,
+      guards,
+      think: 200,
+      writes: 1,
+    };
     const world = this.#world = new Simulated(options, config, new SeededRandom(seed), null);
     world.network = new ScriptedNetwork(world, this, wire);
     world.fences = new ScriptedFences(world, this);
     world.registers = new RegisterWatch(config.nodes.length, mode === "survivor");
     for (const name of ["data", ...config.volumes.map(({ name }) => name)]) {
       const isAsynchronous = config.volumes.some((it) => it.name === name && it.protocol === "A");
-      world.histories.set(name, new History(isAsynchronous ? "takeover" : loses));
+      world.histories.set(name, new History(isAsynchronous ? "failover" : loses));
     }
     world.onNote = (who, note) => this.node(who).notes.push(note);
     world.checkOneOwner = () => this.#checkOneOwner();
-    for (const _ of config.nodes) this.#add(config, drift ? world.chance.pick([0.9, 1.1]) : 1);
-    this.client = new Client(world, world.chance.fork(), "client", "data", [0, 1, 2, 3]);
+    for (const _ of config.nodes) this.#add(config, drift ? world.random.pick([0.9, 1.1]) : 1);
+    this.client = new Client(world, world.random.fork(), "client", "data", [0, 1, 2, 3]);
     this.client.start();
   }
 
@@ -109,7 +118,7 @@ export class World extends Conditions {
   }
 
   random(): number {
-    return this.#world.chance.next();
+    return this.#world.random.next();
   }
 
   node(name: string): Node {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createStore } from "../../src/disk/store_file.ts";
-import { closeAside, openAside } from "../../src/os/disk/open_aside.ts";
+import { closeInBackground, openInBackground } from "../../src/os/disk/open_aside.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 
 Deno.test("creating a store destroys nothing unless it is forced", async () => {
@@ -13,12 +13,12 @@ Deno.test("creating a store destroys nothing unless it is forced", async () => {
     assert.equal(createStore(volume, path, true), 2 << 20);
     assert.equal(createStore(volume, path, false), null);
     assert.throws(() => createStore({ ...volume, name: "b" }, path, false), /of volume data/);
-    const store = await openAside(path, 0);
+    const store = await openInBackground(path, 0);
     assert.ok("fd" in store && store.bytes === 2 << 20);
-    assert.match(JSON.stringify(await openAside(path, 1)), /is in use/);
-    await closeAside(store.fd);
+    assert.match(JSON.stringify(await openInBackground(path, 1)), /is in use/);
+    await closeInBackground(store.fd);
   } finally {
     Deno.removeSync(path);
   }
-  assert.deepEqual(await openAside(path, 0), { problem: `${path} does not exist` });
+  assert.deepEqual(await openInBackground(path, 0), { problem: `${path} does not exist` });
 });

@@ -10,7 +10,7 @@ import {
   NBD_ERROR,
   NBD_FLAG,
   NbdClient,
-  nbdErrorWords,
+  nbdErrorMessage,
   type NbdPending,
   type NbdSession,
 } from "../../src/nbd/mod.ts";
@@ -220,7 +220,7 @@ Deno.test("extended replies are byte-exact", () => {
   const header = (type: string, payload: number, flags = "0001") =>
     hex(bytes("6e8a278c", flags, type, "0102030405060708", u64(4096), u64(payload)));
   const extended = HeaderStyle.Extended;
-  const words = nbdErrorWords(NBD_ERROR.EIO);
+  const words = nbdErrorMessage(NBD_ERROR.EIO);
   assert.equal(
     written((view, at) => encodeReply(view, at, { ...to, type: WRITE }, NBD_ERROR.OK, extended)),
     header("0000", 0),

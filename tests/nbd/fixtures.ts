@@ -176,7 +176,7 @@ export class RecordingSink implements NbdSink {
     return true;
   }
 
-  writeOn(target: NbdTarget): boolean {
+  continueWrite(target: NbdTarget): boolean {
     if (!this.#take()) return false;
     this.#lend(target);
     return true;

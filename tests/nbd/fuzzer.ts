@@ -163,7 +163,7 @@ class CheckingSink implements NbdSink {
     return true;
   }
 
-  writeOn(target: NbdTarget): boolean {
+  continueWrite(target: NbdTarget): boolean {
     if (this.#busy()) return false;
     this.#lend(target, this.#later);
     return true;
@@ -247,12 +247,12 @@ class CheckingSink implements NbdSink {
 }
 
 /** A corrupted client stream, and the offsets at which its messages begin. */
-interface Speech {
+interface ClientStream {
   readonly stream: Uint8Array;
   readonly starts: readonly number[];
 }
 
-function speech(random: SeededRandom, extended: boolean): Speech {
+function clientStream(random: SeededRandom, extended: boolean): ClientStream {
   const parts: Uint8Array[] = [bytes(random.pick(CLIENT_FLAGS))];
   const options = random.pick([0, 0, 1, 2, 4]);
   for (let i = 0; i < options; i++) {
@@ -324,7 +324,7 @@ function payload(random: SeededRandom, length: number): Uint8Array {
 
 /** Generates an endless sequence of client streams, for fuzzing a server through its socket. */
 export function* fuzzStreams(seed: number): Generator<Uint8Array> {
-  for (const random = new SeededRandom(seed);;) yield speech(random, random.is(1 / 2)).stream;
+  for (const random = new SeededRandom(seed);;) yield clientStream(random, random.is(1 / 2)).stream;
 }
 
 /** Fuzzes sessions until they have read this number of messages. */
@@ -341,7 +341,7 @@ export function fuzz(seed: number, messages: number): FuzzTally {
   };
   while (tally.messages < messages) {
     const extended = random.is(1 / 2);
-    const { stream, starts } = speech(random, extended);
+    const { stream, starts } = clientStream(random, extended);
     const tls = random.is(1 / 8) ? TlsStage.Required : TlsStage.None;
     const heard = feed(random, stream, tls, tally);
     tally.streams++;

@@ -103,7 +103,7 @@ export class MemoryServer implements NbdSink {
     return true;
   }
 
-  writeOn(): boolean {
+  continueWrite(): boolean {
     throw new Error("this server takes each payload whole");
   }
 

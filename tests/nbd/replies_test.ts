@@ -14,8 +14,8 @@ import {
   NBD_CMD,
   NBD_ERROR,
   nbdError,
+  nbdErrorMessage,
   nbdErrorName,
-  nbdErrorWords,
   REPLY_BYTES,
   REPLY_HEADER_BYTES,
 } from "../../src/nbd/mod.ts";
@@ -110,7 +110,7 @@ Deno.test("a READ is answered in the form that was negotiated", () => {
 
 Deno.test("a reply without data is simple on success, and in the negotiated style on error", () => {
   const { OK, EIO } = NBD_ERROR;
-  const words = nbdErrorWords(EIO);
+  const words = nbdErrorMessage(EIO);
   assert.ok(words.length > 0);
   for (const type of [1, 3, 4, 5, 6]) {
     for (const structured of [HeaderStyle.Simple, HeaderStyle.Structured]) {

@@ -27,7 +27,7 @@ interface Case {
  * Sends a request and returns its error, or OK. A following FLUSH checks that the stream is still
  * synchronized.
  */
-function judge(fields: Case, change: Partial<NbdExport> = {}, structured = true): NbdError {
+function errorFor(fields: Case, change: Partial<NbdExport> = {}, structured = true): NbdError {
   const entry = { ...DATA, flush: true, ...change };
   const { session, sink } = transmitting(entry, structured);
   feed(session, request(fields.type, { length: 4096, ...fields }));
@@ -60,20 +60,20 @@ Deno.test("requests within the export are dispatched with their fields", () => {
 Deno.test("a request beyond the end gets ENOSPC if it writes data, and otherwise EINVAL", () => {
   for (const type of RANGED) {
     const expected = type === WRITE || type === WRITE_ZEROES ? ENOSPC : EINVAL;
-    assert.equal(judge({ type, offset: SIZE - 4095 }), expected);
-    assert.equal(judge({ type, offset: SIZE }), expected);
-    assert.equal(judge({ type, offset: 0, length: SIZE + 1 }), expected);
+    assert.equal(errorFor({ type, offset: SIZE - 4095 }), expected);
+    assert.equal(errorFor({ type, offset: SIZE }), expected);
+    assert.equal(errorFor({ type, offset: 0, length: SIZE + 1 }), expected);
     for (const offsetHex of ["0020000000000000", "8000000000000000", "ffffffffffffffff"]) {
-      assert.equal(judge({ type, offsetHex }), expected, offsetHex);
+      assert.equal(errorFor({ type, offsetHex }), expected, offsetHex);
     }
-    assert.equal(judge({ type, offset: SIZE - 4096 }), OK);
+    assert.equal(errorFor({ type, offset: SIZE - 4096 }), OK);
   }
 });
 
 Deno.test("offsets are exact up to the largest possible export size", () => {
   const size = Number.MAX_SAFE_INTEGER;
-  assert.equal(judge({ type: READ, offset: size - 4096 }, { size }), OK);
-  assert.equal(judge({ type: READ, offset: size - 4095 }, { size }), EINVAL);
+  assert.equal(errorFor({ type: READ, offset: size - 4096 }, { size }), OK);
+  assert.equal(errorFor({ type: READ, offset: size - 4095 }, { size }), EINVAL);
   const { session, sink } = transmitting({ ...DATA, size });
   feed(session, request(READ, { offset: size - 1, length: 1 }));
   assert.equal(sink.calls[0]?.offset, size - 1);
@@ -88,40 +88,40 @@ Deno.test("an export that grew is served to its new end", () => {
 });
 
 Deno.test("an empty range is EINVAL", () => {
-  for (const type of RANGED) assert.equal(judge({ type, length: 0 }), EINVAL);
+  for (const type of RANGED) assert.equal(errorFor({ type, length: 0 }), EINVAL);
 });
 
 Deno.test("requests that are not aligned to the minimum block size get EINVAL", () => {
   const change = { minimumBlock: 512 };
   for (const type of RANGED) {
-    assert.equal(judge({ type, offset: 512, length: 1024 }, change), OK);
-    assert.equal(judge({ type, offset: 256, length: 512 }, change), EINVAL);
-    assert.equal(judge({ type, offset: 512, length: 513 }, change), EINVAL);
+    assert.equal(errorFor({ type, offset: 512, length: 1024 }, change), OK);
+    assert.equal(errorFor({ type, offset: 256, length: 512 }, change), EINVAL);
+    assert.equal(errorFor({ type, offset: 512, length: 513 }, change), EINVAL);
   }
 });
 
 Deno.test("a read-only export rejects modifying commands with EPERM", () => {
   const change = { readOnly: true };
   for (const type of RANGED) {
-    assert.equal(judge({ type }, change), WRITING.includes(type as 1) ? EPERM : OK);
+    assert.equal(errorFor({ type }, change), WRITING.includes(type as 1) ? EPERM : OK);
   }
-  assert.equal(judge({ type: WRITE, offset: SIZE }, change), EPERM);
-  assert.equal(judge({ type: FLUSH, length: 0 }, change), OK);
+  assert.equal(errorFor({ type: WRITE, offset: SIZE }, change), EPERM);
+  assert.equal(errorFor({ type: FLUSH, length: 0 }, change), OK);
 });
 
 Deno.test("commands that the export does not offer are EINVAL", () => {
-  assert.equal(judge({ type: TRIM }, { trim: false }), EINVAL);
-  assert.equal(judge({ type: WRITE_ZEROES }, { writeZeroes: false }), EINVAL);
-  assert.equal(judge({ type: CACHE }, { cache: false }), EINVAL);
-  assert.equal(judge({ type: BLOCK_STATUS }, { contexts: [] }), EINVAL);
-  assert.equal(judge({ type: BLOCK_STATUS }, {}, false), EINVAL);
+  assert.equal(errorFor({ type: TRIM }, { trim: false }), EINVAL);
+  assert.equal(errorFor({ type: WRITE_ZEROES }, { writeZeroes: false }), EINVAL);
+  assert.equal(errorFor({ type: CACHE }, { cache: false }), EINVAL);
+  assert.equal(errorFor({ type: BLOCK_STATUS }, { contexts: [] }), EINVAL);
+  assert.equal(errorFor({ type: BLOCK_STATUS }, {}, false), EINVAL);
   const { session, sink } = transmitting({ ...DATA, flush: false });
   feed(session, request(FLUSH));
   assert.equal(sink.calls[0]?.error, EINVAL);
 });
 
 Deno.test("unknown commands are EINVAL and carry no payload", () => {
-  for (const type of [8, 9, 255, 65535]) assert.equal(judge({ type }), EINVAL);
+  for (const type of [8, 9, 255, 65535]) assert.equal(errorFor({ type }), EINVAL);
 });
 
 Deno.test("a command flag is accepted only if it suits the command and was offered", () => {
@@ -135,29 +135,29 @@ Deno.test("a command flag is accepted only if it suits the command and was offer
     for (let bit = 0; bit < 16; bit++) {
       const flags = 1 << bit;
       const valid = flags === FUA || ((own[type] ?? 0) & flags) !== 0;
-      assert.equal(judge({ type, flags, length }), valid ? OK : EINVAL, `${type} bit ${bit}`);
+      assert.equal(errorFor({ type, flags, length }), valid ? OK : EINVAL, `${type} bit ${bit}`);
     }
-    assert.equal(judge({ type, flags: FUA, length }, { fua: false }), EINVAL);
+    assert.equal(errorFor({ type, flags: FUA, length }, { fua: false }), EINVAL);
   }
-  assert.equal(judge({ type: READ, flags: DF }, {}, false), EINVAL);
-  assert.equal(judge({ type: WRITE_ZEROES, flags: FAST_ZERO }, { fastZero: false }), EINVAL);
+  assert.equal(errorFor({ type: READ, flags: DF }, {}, false), EINVAL);
+  assert.equal(errorFor({ type: WRITE_ZEROES, flags: FAST_ZERO }, { fastZero: false }), EINVAL);
 });
 
 Deno.test("FLUSH takes neither offset nor length", () => {
-  assert.equal(judge({ type: FLUSH, length: 0 }), OK);
-  assert.equal(judge({ type: FLUSH, length: 0, offset: 512 }), EINVAL);
-  assert.equal(judge({ type: FLUSH, length: 512 }), EINVAL);
+  assert.equal(errorFor({ type: FLUSH, length: 0 }), OK);
+  assert.equal(errorFor({ type: FLUSH, length: 0, offset: 512 }), EINVAL);
+  assert.equal(errorFor({ type: FLUSH, length: 512 }), EINVAL);
 });
 
 Deno.test("the maximum payload limits READ and WRITE, but not other commands", () => {
   const change = { size: 2 ** 40, maximumPayload: 65536 };
   const over = { length: 65537 };
-  assert.equal(judge({ type: WRITE, length: 65536 }, change), OK);
-  assert.equal(judge({ type: WRITE, ...over }, change), EINVAL);
-  assert.equal(judge({ type: READ, ...over }, change, true), EOVERFLOW);
-  assert.equal(judge({ type: READ, ...over }, change, false), EINVAL);
+  assert.equal(errorFor({ type: WRITE, length: 65536 }, change), OK);
+  assert.equal(errorFor({ type: WRITE, ...over }, change), EINVAL);
+  assert.equal(errorFor({ type: READ, ...over }, change, true), EOVERFLOW);
+  assert.equal(errorFor({ type: READ, ...over }, change, false), EINVAL);
   for (const type of [TRIM, CACHE, WRITE_ZEROES, BLOCK_STATUS]) {
-    assert.equal(judge({ type, length: 0xffffffff }, change), OK);
+    assert.equal(errorFor({ type, length: 0xffffffff }, change), OK);
   }
 });
 

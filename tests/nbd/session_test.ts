@@ -111,7 +111,7 @@ Deno.test("if the sink rejects a WRITE midway, the rest of its payload is discar
   const first = bytes(request(WRITE, { length: 6 }), "0102");
   assert.equal(feed(session, first), first.length);
   assert.equal(session.paused, true);
-  sink.writeOn = () => {
+  sink.continueWrite = () => {
     session.refuseOffered(NBD_ERROR.EIO);
     return false;
   };

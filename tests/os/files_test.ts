@@ -3,8 +3,8 @@ import { syncDirectory, writeFileAtomically } from "../../src/os/disk/durable_fi
 import {
   closeDisk,
   diskSize,
+  dropPageCache,
   extentAt,
-  forgetCached,
   isCachedRange,
   openDisk,
   sectorSize,
@@ -80,7 +80,7 @@ Deno.test(
     assert.equal(isCachedRange(fd, 1000, 90_000), isTold);
     assert.equal(isCachedRange(fd, 90_000, 90_000), false);
     assert.equal(isCachedRange(fd, 2 ** 32 + 1000, 90_000), false);
-    forgetCached(fd);
+    dropPageCache(fd);
     assert.equal(isCachedRange(fd, 1000, 90_000), false);
     closeDisk(fd);
   }),

@@ -31,7 +31,7 @@ export const ENGINES: readonly (readonly [string, (entries?: number) => Engine])
 ].filter(([name]) => HAS_IO_URING || name === "epoll") as [string, () => Engine][];
 
 /** The maximum time that a test waits for a result. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
 export class Harness {
   readonly engine: Engine;
@@ -66,7 +66,7 @@ export class Harness {
 
   /** Wait for the results of these tags. */
   collect(...tags: number[]): number[] {
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + TIMEOUT_MS;
     while (tags.some((tag) => !this.results.has(tag))) {
       const left = deadline - performance.now();
       assert.ok(left > 0, `no result for tags ${tags.filter((t) => !this.results.has(t))}`);
@@ -88,7 +88,7 @@ export class Harness {
 
   /** End the engine; every tag must have been reported by then. */
   end(): void {
-    const stuck = this.engine.destroy(PATIENCE_MS, this.onDone);
+    const stuck = this.engine.destroy(TIMEOUT_MS, this.onDone);
     assert.equal(stuck, 0, "operations stuck at the end");
     assert.equal(this.#running.size, 0, `never reported: ${[...this.#running]}`);
     for (const slab of this.#slabs) slab.free();

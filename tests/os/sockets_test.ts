@@ -76,7 +76,7 @@ const OPTION = { IPPROTO_TCP: 6, TCP_RTO_MAX_MS: 44 };
  * Returns the maximum retransmission timeout of a socket with this user timeout, in milliseconds,
  * or 0 if the kernel lacks the option.
  */
-function longestPause(userTimeout: number): number {
+function maxRetransmissionTimeout(userTimeout: number): number {
   const fd = tcpSocket(encodeInetSockaddr("127.0.0.1", 1), { userTimeout });
   try {
     const value = new Uint8Array(4);
@@ -89,6 +89,6 @@ function longestPause(userTimeout: number): number {
   }
 }
 
-if (longestPause(5000) === 0) {
+if (maxRetransmissionTimeout(5000) === 0) {
   Deno.test.ignore(`not run here (needs Linux 6.15): ${KEPT}`, () => {});
-} else Deno.test(KEPT, () => assert.equal(longestPause(5000), 1000));
+} else Deno.test(KEPT, () => assert.equal(maxRetransmissionTimeout(5000), 1000));

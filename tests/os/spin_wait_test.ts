@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { SpinWait } from "../../src/os/io/spin_wait.ts";
 
 /** Simulates waits of `length` milliseconds each, and returns how many began with a spin. */
-function looks(waits: number, length: number, processors = 2): number {
+function countSpins(waits: number, length: number, processors = 2): number {
   let now = 0;
   let count = 0;
   const spin = new SpinWait(() => now, processors);
@@ -21,15 +21,15 @@ function looks(waits: number, length: number, processors = 2): number {
 }
 
 Deno.test("a thread spins if work keeps arriving quickly", () => {
-  assert.ok(looks(1000, 0.05) > 990);
+  assert.ok(countSpins(1000, 0.05) > 990);
 });
 
 Deno.test("a thread never polls on the only processor", () => {
-  assert.equal(looks(1000, 0.05, 1), 0);
+  assert.equal(countSpins(1000, 0.05, 1), 0);
 });
 
 Deno.test("a thread does not spin if its waits are long", () => {
-  assert.equal(looks(1000, 5), 0);
+  assert.equal(countSpins(1000, 5), 0);
 });
 
 Deno.test("unsuccessful spins become rare, even if the waits are short", () => {

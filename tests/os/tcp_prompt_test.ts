@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
 import { connectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
-import { promptPeer } from "../../src/os/net/tcp_prompt.ts";
+import { sendTickleAck } from "../../src/os/net/tcp_prompt.ts";
 import { testWith } from "../needs.ts";
 
 const IPPROTO_TCP = 6;
@@ -19,16 +19,16 @@ testWith("root")(
       using conn = await listener.accept();
       const ends = connectionEnds(fd)!;
 
-      assert.equal(promptPeer(ends), true);
+      assert.equal(sendTickleAck(ends), true);
       await conn.write(Uint8Array.of(1));
       check(libc.setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, Int32Array.of(1), 4), "setsockopt", "");
       closeQuietly(fd);
       const read = conn.read(new Uint8Array(1));
       // Linux answers such segments twice a second at most.
-      const again = setInterval(() => promptPeer(ends), 100);
+      const again = setInterval(() => sendTickleAck(ends), 100);
       await assert.rejects(read, Deno.errors.ConnectionReset).finally(() => clearInterval(again));
     }
     const [local, peer] = ["198.51.100.7", "127.0.0.1"].map((host) => ({ host, port: 1 }));
-    assert.equal(promptPeer({ local: local!, peer: peer! }), false);
+    assert.equal(sendTickleAck({ local: local!, peer: peer! }), false);
   },
 );

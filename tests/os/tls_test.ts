@@ -30,7 +30,7 @@ function narrowPair(): { near: number; far: number; records: number } {
 /**
  * Forwards data between client and server. The server's data is forwarded only while `open` is set.
  */
-class Passage {
+class Forwarder {
   open = true;
   readonly #far: number;
   readonly #conn: Deno.TcpConn;
@@ -80,7 +80,7 @@ toolTest(["openssl"], "close_notify can be retried if the socket is full", async
       port: listener.addr.port,
       caCerts: [Deno.readTextFileSync(`${directory}/pki/ca-cert.pem`)],
     });
-    const passage = new Passage(far, await listener.accept());
+    const passage = new Forwarder(far, await listener.accept());
     const client = await connecting;
     const shaken = client.handshake();
     while (!stream.handshake()) await sleep(1);

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { judgeDriver } from "../../src/os/device/watchdog.ts";
+import { inspectDriver } from "../../src/os/device/watchdog.ts";
 
 const IPMI = "/sys/module/ipmi_watchdog/parameters";
 
 function judge(identity: string, options: number, files: Record<string, string> = {}) {
-  return judgeDriver("/dev/watchdog", identity, options, (path) => files[path] ?? "");
+  return inspectDriver("/dev/watchdog", identity, options, (path) => files[path] ?? "");
 }
 
 Deno.test("the IPMI watchdog is accepted although it reports no options", () => {

@@ -202,20 +202,20 @@ const COMMANDS: Readonly<Record<string, Command>> = {
             ++machine.diskCount,
             true,
             disk.volatileCache,
-            stage.chance,
+            stage.random,
           ),
         );
         return;
       case "copied": {
         const other = stage.machines.find(({ name, disks }) => name !== node && disks.has(volume))!;
-        const copy = copyOf(other.disks.get(volume)!, `copy-${node}`, stage.chance);
+        const copy = copyOf(other.disks.get(volume)!, `copy-${node}`, stage.random);
         if (options.has("by")) forgetNode(copy.metadata);
         machine.disks.set(volume, copy);
         return;
       }
       case "adopted": {
         const config = stage.config.volumes.find(({ name }) => name === volume)!;
-        const made = adoptCopy(config, node, ++machine.diskCount, disk, stage.chance);
+        const made = adoptCopy(config, node, ++machine.diskCount, disk, stage.random);
         machine.disks.set(volume, made);
         return;
       }

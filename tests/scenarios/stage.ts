@@ -125,7 +125,7 @@ export class Stage extends World {
   constructor(config: Config, extra: Partial<Options> = {}, rates: readonly number[] = []) {
     const options = optionsFor(config, extra);
     super(options, config, new Middle(), null);
-    this.network = new Network(this, this.chance, { loss: 0, duplication: 0, delay: [1, 1] });
+    this.network = new Network(this, this.random, { loss: 0, duplication: 0, delay: [1, 1] });
     for (const { name } of config.volumes) {
       this.histories.set(name, new History(options.volatileCache ? "power" : "nothing"));
     }
@@ -136,7 +136,7 @@ export class Stage extends World {
       for (const volume of config.volumes) {
         if (!volume.replicas.some(({ node }) => node === name)) continue;
         const { volatileCache } = options;
-        const disk = createReplica(volume, name, disks.size + 1, false, volatileCache, this.chance);
+        const disk = createReplica(volume, name, disks.size + 1, false, volatileCache, this.random);
         disks.set(volume.name, disk);
       }
       this.machines.push(new Machine(this, index, rates[index] ?? 1, disks));
@@ -179,7 +179,7 @@ export class Stage extends World {
   /** Tolerates lost writes from now on, because a forced promotion may discard them. */
   forgive(): void {
     this.#forced = true;
-    for (const name of this.histories.keys()) this.histories.set(name, new History("takeover"));
+    for (const name of this.histories.keys()) this.histories.set(name, new History("failover"));
   }
 
   /**

@@ -1,7 +1,7 @@
 /** The format of regression worlds, each of which once violated a guarantee. */
 
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
-import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS, type Options } from "../../src/sim/ground/options.ts";
 
 export interface KnownWorld {
   readonly found: string;
@@ -13,5 +13,5 @@ export interface KnownWorld {
 
 /** Returns the given fault weights, with 0 for all other faults. */
 export function weights(some: Partial<Options["weights"]>): Options["weights"] {
-  return { ...PLAIN.weights, ...some };
+  return { ...DEFAULT_OPTIONS.weights, ...some };
 }

@@ -5,13 +5,13 @@
 import assert from "node:assert/strict";
 import type { ClusterEvent } from "../../src/protocol/events.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
-import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS, type Options } from "../../src/sim/ground/options.ts";
 import type { Machine } from "../../src/sim/machine/machine.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
 
 const LASTING: Options = {
-  ...PLAIN,
+  ...DEFAULT_OPTIONS,
   duration: 12_000,
   keepalive: 500,
   deadtime: 2000,

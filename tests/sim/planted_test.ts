@@ -3,13 +3,19 @@ import assert from "node:assert/strict";
 import { createRegister } from "../../src/cluster/state/register_state.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import type { Machine } from "../../src/sim/machine/machine.ts";
-import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS, type Options } from "../../src/sim/ground/options.ts";
 import { RegisterClients, RegisterObserver } from "../../src/sim/checks/register_clients.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
 
 /** A world of 40 s without faults. */
-const CALM: Options = { ...PLAIN, seed: 5, duration: 40_000, keepalive: 500, deadtime: 2000 };
+const CALM: Options = {
+  ...DEFAULT_OPTIONS,
+  seed: 5,
+  duration: 40_000,
+  keepalive: 500,
+  deadtime: 2000,
+};
 /** A time by which all groups are running. */
 const LATER = 25_000;
 
@@ -246,7 +252,7 @@ Deno.test("a long partition counts as divergence under protocol A, but a short c
       hotBlocks: 16,
       think: 100,
     }, [cut]);
-    return [...seen!.survivors!.parted];
+    return [...seen!.survivors!.diverged];
   };
   assert.deepEqual(parted(["n1-n2"], 14_000), ["data"]);
   assert.deepEqual(parted(["n1-n2/r"], 1000), []);
@@ -284,6 +290,6 @@ Deno.test("the order checker detects ignored constraints and the start of a stop
     fault: "command",
     command: { type: "stop", group: "web" },
   };
-  const weights = { ...PLAIN.weights, stopGroup: 1 };
+  const weights = { ...DEFAULT_OPTIONS.weights, stopGroup: 1 };
   assert.match(outcomeOf(startAll, { weights }, [stop])!, /n1 runs web, which is stopped/);
 });

@@ -27,8 +27,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found:
-      "checker: records that differed only in the order of their keys were treated as different",
+    found: "checker: equal records with reordered keys were treated as different",
     options: {
       seed: 1176,
       codecs: true,
@@ -49,7 +48,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found: "nodes whose configurations preferred each other moved a group back and forth endlessly",
+    found: "nodes whose files preferred each other moved a group back and forth endlessly",
     options: {
       seed: 136,
       duration: 300_000,
@@ -61,8 +60,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found:
-      "a generation that was chosen while its Primary stopped was lost when the next one was created",
+    found: "a generation chosen while its Primary stopped was lost on creating the next one",
     options: {
       seed: 21376,
       duration: 300_000,
@@ -88,8 +86,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found:
-      "no node ran a group whose two volumes were newest on different nodes after a power loss",
+    found: "no node ran a group whose volumes were newest on different nodes after a power loss",
     options: {
       seed: 20618,
       duration: 300_000,
@@ -116,8 +113,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found:
-      "checker: nodes that had changed a record independently were required to have the same data",
+    found: "checker: nodes with diverged records were required to have the same data",
     options: {
       seed: 1116,
       mode: "survivor",
@@ -156,8 +152,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found:
-      "checker: a value accepted by a new third voter and one old voter did not count as chosen",
+    found: "checker: the votes of a new third voter and one old voter did not choose a value",
     options: {
       seed: 25,
       promotes: 0.4,
@@ -194,8 +189,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     },
   },
   {
-    found:
-      "checker: the value that a node had accepted before it became solo did not count as chosen",
+    found: "checker: a value accepted by a node before it became solo did not count as chosen",
     options: {
       mode: "fencing",
       fenceTrouble: 0.2,
@@ -472,8 +466,7 @@ export const KNOWN_WORLDS: readonly KnownWorld[] = [
     ],
   },
   {
-    found:
-      "an address that failed a health check in maintenance mode was not restored with the lease",
+    found: "an address that failed a check in maintenance was not restored with the lease",
     options: { seed: 50000046 },
     faults: [
       { at: 40_000, fault: "command", node: "n1", command: { type: "maintenance", on: true } },

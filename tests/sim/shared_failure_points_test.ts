@@ -79,7 +79,7 @@ for (const [name, operation] of Object.entries(OPERATIONS)) {
         ];
         try {
           const { shared } = run(operation, node, step, failure);
-          shared.until(() => shared.world.network.whole ? null : "the network is cut");
+          shared.until(() => shared.world.network.isIntact ? null : "the network is cut");
           shared.recover();
           // The power failure of the only up-to-date replica ends all mounts.
           if (failure === "power" && node === "n2" && operation.ends === "n1") continue;

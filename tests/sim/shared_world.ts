@@ -1,9 +1,9 @@
 /** A simulated cluster with a shared volume under load. n1 and n2 have the replicas, and n3 has none. */
 import assert from "node:assert/strict";
-import { complaint, ownerOf } from "../../src/sim/checks/health.ts";
+import { healthProblem, ownerOf } from "../../src/sim/checks/health.ts";
 import { Injector } from "../../src/sim/faults/injector.ts";
 import { simulatedConfig } from "../../src/sim/ground/configuration.ts";
-import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS, type Options } from "../../src/sim/ground/options.ts";
 import type { Mount } from "../../src/sim/machine/mount.ts";
 import { buildClients, buildWorld } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
@@ -20,7 +20,7 @@ export class SharedWorld {
 
   constructor(layout: string, more: Partial<Options> = {}) {
     const options: Options = {
-      ...PLAIN,
+      ...DEFAULT_OPTIONS,
       ...{ keepalive: 250, deadtime: 1000, runners: 3, witnesses: 0, power: "many", guards: true },
       ...{ shared: true, layout, think: 60, hotBlocks: 8, ...more },
     };
@@ -66,7 +66,7 @@ export class SharedWorld {
         sharing.lastAnswer(ownerOf(world, name)?.name ?? "", "data") <=
           Math.max(now, world.now - 50)
       );
-      return complaint(world) ?? (waiting ? `${waiting.name} receives no answer` : null);
+      return healthProblem(world) ?? (waiting ? `${waiting.name} receives no answer` : null);
     });
     world.history("data").check();
   }

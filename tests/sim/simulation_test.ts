@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { runBatch } from "../../src/cli/simulate/simulate_batch.ts";
-import { describeOptions, drawOptions, PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS, describeOptions, drawOptions } from "../../src/sim/ground/options.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import { parseWorld } from "../../src/sim/world_file.ts";
 import { KNOWN_WORLDS } from "./seeds.ts";
@@ -34,7 +34,10 @@ for (const { name } of Deno.readDirSync(saved)) {
 
 for (const { found, options, faults } of KNOWN_WORLDS) {
   Deno.test(`seed ${options.seed}: ${found}`, () => {
-    assert.equal(simulate({ ...PLAIN, ...options }, { faults: faults ?? null }).violation, null);
+    assert.equal(
+      simulate({ ...DEFAULT_OPTIONS, ...options }, { faults: faults ?? null }).violation,
+      null,
+    );
   });
 }
 
@@ -56,8 +59,8 @@ Deno.test("enabling a newer kind of fault does not change the faults before it f
   // Breaks when the new kind shares the random stream of the others, so that existing seeds produce
   // different worlds.
   const faultsOf = (seed: number, grow: number) => {
-    const weights = { ...PLAIN.weights, kill: 1, pause: 1, linkCut: 1, grow };
-    return simulate({ ...PLAIN, seed, ambush: 0.2, weights }).faults;
+    const weights = { ...DEFAULT_OPTIONS.weights, kill: 1, pause: 1, linkCut: 1, grow };
+    return simulate({ ...DEFAULT_OPTIONS, seed, ambush: 0.2, weights }).faults;
   };
   let compared = 0;
   for (let seed = 1; seed <= 10; seed++) {
@@ -71,7 +74,7 @@ Deno.test("enabling a newer kind of fault does not change the faults before it f
 
 Deno.test("a simulated forced promotion starts a new lineage and is reported as a split brain", () => {
   const lines: string[] = [];
-  const outcome = simulate({ ...PLAIN, seed: 2, duration: 200_000 }, {
+  const outcome = simulate({ ...DEFAULT_OPTIONS, seed: 2, duration: 200_000 }, {
     faults: [
       { at: 40_000, fault: "cut", routes: ["n1-*"], for: 80_000 },
       { at: 60_000, fault: "cut", routes: ["n2-*"], for: 60_000 },
@@ -87,7 +90,12 @@ Deno.test("a simulated forced promotion starts a new lineage and is reported as 
 Deno.test("the only voter does not readmit a node that has stopped hearing it", () => {
   // The new list would need that node's vote, so the cluster would lose its quorum.
   const admissions: number[] = [];
-  const { violation } = simulate({ ...PLAIN, volumes: 0, layout: "web@n1=ip1", duration: 90_000 }, {
+  const { violation } = simulate({
+    ...DEFAULT_OPTIONS,
+    volumes: 0,
+    layout: "web@n1=ip1",
+    duration: 90_000,
+  }, {
     faults: [
       { at: 20_000, fault: "cut", routes: ["n2>*"], for: 60_000 },
       { at: 20_000, fault: "cut", routes: ["n1>n2", "w1>n2"], for: 30_000 },

@@ -1,7 +1,7 @@
 /** A cluster whose groups start, move and fail over while every disk is slow at writing votes. */
 import assert from "node:assert/strict";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
-import { PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS } from "../../src/sim/ground/options.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { World } from "../../src/sim/world.ts";
 import { sized } from "../size.ts";
@@ -33,7 +33,7 @@ function troubleWithSlowVotes(seed: number, most: number): string[] {
   const standby = (at: number, on: boolean) =>
     ({ at, fault: "command", node: "n1", command: { type: "standby", node: "n1", on } }) as const;
   const { violation } = simulate({
-    ...PLAIN,
+    ...DEFAULT_OPTIONS,
     ...timing,
     seed,
     volumes: 2,
@@ -78,7 +78,13 @@ function startsAfterStall(seed: number, at: number, faults: readonly TimedFault[
       if (entry.rule === "running") starts.set(entry.group!, { node, after: world.now - at });
     };
   };
-  const options = { ...PLAIN, keepalive: 200, deadtime: 1000, duration: END, guards: true };
+  const options = {
+    ...DEFAULT_OPTIONS,
+    keepalive: 200,
+    deadtime: 1000,
+    duration: END,
+    guards: true,
+  };
   const { violation } = simulate({ ...options, seed, layout }, { faults, prepare });
   assert.ok(violation?.includes(over.message), String(violation));
   assert.equal(starts.size, 8);

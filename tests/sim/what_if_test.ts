@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { Config } from "../../src/config/types.ts";
 import {
-  type Happening,
-  HappeningError,
-  HAPPENINGS,
-  parseHappening,
+  FAULT_OPTIONS,
+  type FaultOption,
+  FaultOptionError,
+  parseFaultOption,
 } from "../../src/sim/faults/happenings.ts";
 import { type EndState, type Entry, whatIf } from "../../src/sim/what_if.ts";
 
@@ -57,11 +57,11 @@ resources = ["ip:10.0.9.3/24"]
 
 function play(
   config: Config,
-  happenings: readonly (readonly [Happening, string])[],
+  happenings: readonly (readonly [FaultOption, string])[],
   until: number,
 ): EndState & { lines: Entry[] } {
   const lines: Entry[] = [];
-  const faults = happenings.map(([kind, words]) => parseHappening(kind, words, config));
+  const faults = happenings.map(([kind, words]) => parseFaultOption(kind, words, config));
   const end = whatIf(config, { happenings: faults, until, seed: 1 }, (entry) => lines.push(entry));
   assert.equal(end.violation, null);
   return { ...end, lines };
@@ -138,18 +138,18 @@ Deno.test("the final state explains why no node can run a group", () => {
 
 Deno.test("every fault option accepts the syntax that its help text shows", () => {
   const config = annotated();
-  for (const [kind, words] of Object.entries(HAPPENINGS)) {
+  for (const [kind, words] of Object.entries(FAULT_OPTIONS)) {
     const filled = words.replace(/^NODE-NODE/, "node1-witness").replace(/^NODE/, "node1")
       .replace("[/LINK]", "/1").replace("/VOLUME", "/data").replace("GROUP", "web")
       .replace("[>NODE]", ">node2").replaceAll("TIME", "1500ms");
-    assert.equal(parseHappening(kind as Happening, filled, config).at, 1500, filled);
+    assert.equal(parseFaultOption(kind as FaultOption, filled, config).at, 1500, filled);
   }
 });
 
 Deno.test("invalid fault arguments are rejected with a hint", () => {
-  const bad = (kind: Happening, words: string, message: RegExp) =>
-    assert.throws(() => parseHappening(kind, words, annotated()), (error) => {
-      assert.ok(error instanceof HappeningError);
+  const bad = (kind: FaultOption, words: string, message: RegExp) =>
+    assert.throws(() => parseFaultOption(kind, words, annotated()), (error) => {
+      assert.ok(error instanceof FaultOptionError);
       assert.match(error.message, message);
       return true;
     });

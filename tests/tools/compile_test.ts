@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { compile } from "../../tools/compile/compile.ts";
-import { findDenort, type Surroundings } from "../../tools/compile/denort.ts";
+import { type DenoInstallation, findDenort } from "../../tools/compile/denort.ts";
 import { testWith } from "../needs.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname.replace(/\/$/, "");
-const NOWHERE: Surroundings = {
+const NOWHERE: DenoInstallation = {
   denortBin: undefined,
   denoDir: "/nonexistent",
   version: "1.2.3",

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { shellLine } from "../../src/base/quote.ts";
 import { VERSION } from "../../src/cli/inspect/version.ts";
-import { currentSurroundings } from "../../tools/compile/denort.ts";
+import { currentInstallation } from "../../tools/compile/denort.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";
 import { ran, sh, testWhere } from "../shell.ts";
 
@@ -24,7 +24,7 @@ testWhere("which npm", "the npm package runs inside another project", async (dir
     mkdir -p "${root}" other; tar -xf *.tgz -C "${root}" --strip-components 1
     ln -s "${root}/bin/bascule" .; echo {} | tee other/deno.json >other/package.json`,
   );
-  const env = { XDG_CACHE_HOME: `${dir}/cache`, DENO_DIR: (await currentSurroundings()).denoDir };
+  const env = { XDG_CACHE_HOME: `${dir}/cache`, DENO_DIR: (await currentInstallation()).denoDir };
   const bascule = async (...args: string[]) =>
     (await ran([`${dir}/bascule`, ...args], { cwd: `${dir}/other`, env })).join();
   assert.match(await bascule("version"), /^1,.*no Deno executable/);

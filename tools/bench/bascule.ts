@@ -10,7 +10,7 @@ import { freePort, type Running, Server } from "./processes.ts";
 import type { ServeOptions, ServeOrder } from "./serve.ts";
 
 /** A message from a data plane process. */
-export interface Said {
+export interface PlaneMessage {
   readonly ready?: { readonly engine: string; readonly reason: string };
   readonly report?: VolumeReport;
   readonly ask?: VolumeAsk;
@@ -23,7 +23,7 @@ export interface Said {
 export class Plane {
   readonly server: Server;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
-  readonly #said: Said[] = [];
+  readonly #messages: PlaneMessage[] = [];
   readonly #hearing: Promise<void>;
   #heard: () => void = () => {};
 
@@ -42,17 +42,21 @@ export class Plane {
   }
 
   /** The number of messages so far, which can be passed to `until` as `from`. */
-  get words(): number {
-    return this.#said.length;
+  get messageCount(): number {
+    return this.#messages.length;
   }
 
   /** Waits for the first message, from index `from` on, for which `find` returns a value. */
-  async until<T>(find: (said: Said) => T | undefined, from = 0, patience = 30_000): Promise<T> {
-    const deadline = performance.now() + patience;
+  async until<T>(
+    find: (message: PlaneMessage) => T | undefined,
+    from = 0,
+    timeoutMs = 30_000,
+  ): Promise<T> {
+    const deadline = performance.now() + timeoutMs;
     while (performance.now() < deadline) {
-      for (const said of this.#said.slice(from)) {
-        if (said.fatal !== undefined) throw new Error(said.fatal);
-        const found = find(said);
+      for (const message of this.#messages.slice(from)) {
+        if (message.fatal !== undefined) throw new Error(message.fatal);
+        const found = find(message);
         if (found !== undefined) return found;
       }
       await new Promise<void>((resolve) => {
@@ -60,7 +64,7 @@ export class Plane {
         setTimeout(resolve, 50);
       });
     }
-    throw new Error(`the data plane says ${JSON.stringify(this.#said.at(-1))}`);
+    throw new Error(`the data plane says ${JSON.stringify(this.#messages.at(-1))}`);
   }
 
   /** Stops the process cleanly. */
@@ -81,7 +85,7 @@ export class Plane {
       const lines = (rest + piece).split("\n");
       rest = lines.pop()!;
       const at = performance.now();
-      for (const line of lines) this.#said.push({ ...JSON.parse(line) as Said, at });
+      for (const line of lines) this.#messages.push({ ...JSON.parse(line) as PlaneMessage, at });
       this.#heard();
     }
   }
@@ -204,17 +208,19 @@ export async function startPlanes(
       planes.push(start(node));
     }
     const [primary] = planes as [Plane];
-    const reports = await Promise.all(planes.map((plane) => plane.until((said) => said.report)));
+    const reports = await Promise.all(
+      planes.map((plane) => plane.until((message) => message.report)),
+    );
     const record = { generation: reports[0]!.generation, upToDate: ids };
     const order = { type: "promote", epoch: 1, version: 1, lineage: "bench", record } as const;
     primary.tell({ order, lease: 1 });
-    await primary.until((said) => said.ask?.type === "promoted" ? true : undefined);
+    await primary.until((message) => message.ask?.type === "promoted" ? true : undefined);
     if (nodes.length > 1) {
-      await primary.until((said) =>
-        said.report?.peers[0]?.connection === "Connected" ? true : undefined
+      await primary.until((message) =>
+        message.report?.peers[0]?.connection === "Connected" ? true : undefined
       );
     }
-    const { engine: chosen } = await primary.until((said) => said.ready);
+    const { engine: chosen } = await primary.until((message) => message.ready);
     return {
       uri: exportUri(volume),
       detail: `${chosen}, ${io} I/O`,

@@ -13,7 +13,7 @@ import { createSites, type HostName, type Site } from "./failover/site.ts";
 import { installed, output } from "./processes.ts";
 import { inNamespaces } from "./run.ts";
 
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** What differs between measurements. */
 export interface LoadedClusterOptions {
@@ -60,7 +60,7 @@ export class LoadedCluster {
   }
 
   /** Returns the standard output of an agent, which contains V8's traces. */
-  said(host: HostName): string {
+  stdout(host: HostName): string {
     return Deno.readTextFileSync(`${this.#home}/${host}/agent.out`);
   }
 
@@ -95,7 +95,7 @@ export class LoadedCluster {
   }
 
   async #ready(): Promise<HostName> {
-    const deadline = performance.now() + PATIENCE;
+    const deadline = performance.now() + TIMEOUT_MS;
     for (;;) {
       for (const host of ["a", "b"] as const) {
         try {

@@ -12,7 +12,7 @@ import { AGENTS, MAIN } from "./failover/agents.ts";
 import type { HostName, Site } from "./failover/site.ts";
 import { atSite, LoadedCluster } from "./loaded_cluster.ts";
 import { runWith } from "./run.ts";
-import { watchStandstills } from "./standstill.ts";
+import { watchStalls } from "./standstill.ts";
 
 const USAGE = "deno task bench:memory [--seconds N] [--size SIZE] [--directory DIR]";
 /**
@@ -114,13 +114,13 @@ async function measure({ seconds, size }: Settings, home: string, site: Site): P
   const cluster = new LoadedCluster(site, home, { name: "memory", deadtime: 1000, size, flags });
   const owner = await cluster.start();
   const pids = await Promise.all(AGENTS.map((host) => agentOf(site, host)));
-  const before = AGENTS.map((host) => cluster.said(host).length);
+  const before = AGENTS.map((host) => cluster.stdout(host).length);
   const most = pids.map(residentMiB);
   const timer = setInterval(
     () => pids.forEach((pid, index) => most[index] = Math.max(most[index]!, residentMiB(pid))),
     1000,
   );
-  const standstills = watchStandstills(NOTICED);
+  const standstills = watchStalls(NOTICED);
   const writes = await cluster.write(owner, seconds, ALL_OVER).finally(() => clearInterval(timer));
   const still = await standstills();
   printLine(`${seconds} s of 4k random writes at depth 16 all over ${size}: ${writes} a second`);
@@ -128,7 +128,7 @@ async function measure({ seconds, size }: Settings, home: string, site: Site): P
   printLine("");
   const rows = AGENTS.flatMap((host, index) => {
     const resident = most[index]!;
-    return garbageOf(cluster.said(host), before[index]!).map(({ pauses, allocated }, thread) => [
+    return garbageOf(cluster.stdout(host), before[index]!).map(({ pauses, allocated }, thread) => [
       ...thread === 0
         ? [
           host === owner ? `${host}, Primary` : host,

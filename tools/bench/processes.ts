@@ -4,7 +4,7 @@
 import { sleep } from "../../src/os/process/timers.ts";
 
 /** How long a server may take to listen, and to end, in milliseconds. */
-const PATIENCE = 20_000;
+const TIMEOUT_MS = 20_000;
 const KERNEL_TICKS = 100;
 
 /** A process of a server under measurement. */
@@ -43,7 +43,7 @@ export class Server {
   /** Stops the process with SIGTERM, or with SIGKILL after a timeout. */
   async stop(): Promise<void> {
     if (!this.#ended) {
-      const timer = setTimeout(() => this.#signal("SIGKILL"), PATIENCE);
+      const timer = setTimeout(() => this.#signal("SIGKILL"), TIMEOUT_MS);
       this.#signal("SIGTERM");
       await this.child.status;
       clearTimeout(timer);
@@ -102,7 +102,7 @@ export class Daemon {
 type Address = { readonly path: string } | { readonly port: number };
 
 async function answers(address: Address, check: () => Promise<void>): Promise<void> {
-  const deadline = performance.now() + PATIENCE;
+  const deadline = performance.now() + TIMEOUT_MS;
   for (;;) {
     await check();
     try {

@@ -25,7 +25,7 @@ import { runWith } from "./run.ts";
 const MIB = 1 << 20;
 const NODES = ["a", "b"] as const;
 /** A resync that takes longer than this has failed, milliseconds. */
-const PATIENCE = 120_000;
+const TIMEOUT_MS = 120_000;
 /**
  * The milliseconds to wait after the last client request, until the resync is no longer throttled
  * in favour of clients.
@@ -127,13 +127,13 @@ class Pair {
    */
   async resync(): Promise<Round> {
     const { primary } = this;
-    const from = primary.words;
+    const from = primary.messageCount;
     this.#replica = this.#start("b");
     const peer = (want: string) =>
       primary.until(
         (said) => said.report?.peers[0]?.connection === want ? said : undefined,
         from,
-        PATIENCE,
+        TIMEOUT_MS,
       );
     const began = await peer("SyncSource");
     const before = loopbackBytes();

@@ -12,7 +12,7 @@ import { runInRealTime } from "../../src/os/process/scheduling.ts";
 const POLLIN = 1;
 
 /** The stalls of one processor that exceeded the threshold. */
-export interface Standstills {
+export interface Stalls {
   readonly count: number;
   /** The longest stall in milliseconds. */
   readonly longest: number;
@@ -22,7 +22,7 @@ export interface Standstills {
  * Watches every processor for stalls of more than `least` milliseconds. The returned function stops
  * watching and gives the results.
  */
-export function watchStandstills(least: number): () => Promise<Standstills[]> {
+export function watchStalls(least: number): () => Promise<Stalls[]> {
   const self = new URL(import.meta.url).pathname;
   const watchers = Array.from(
     { length: navigator.hardwareConcurrency },
@@ -36,12 +36,12 @@ export function watchStandstills(least: number): () => Promise<Standstills[]> {
   return () =>
     Promise.all(watchers.map(async (watcher) => {
       await watcher.stdin.close();
-      return JSON.parse(await new Response(watcher.stdout).text()) as Standstills;
+      return JSON.parse(await new Response(watcher.stdout).text()) as Stalls;
     }));
 }
 
 /** Counts stalls until standard input is closed. */
-function watch(least: number): Standstills {
+function watch(least: number): Stalls {
   const input = new Int32Array([0, POLLIN]);
   let [count, longest] = [0, 0];
   for (let before = monotonicMs(); libc.poll(input, 1, 1) === 0;) {

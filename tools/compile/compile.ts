@@ -12,7 +12,7 @@
  */
 import { errorMessage } from "../../src/base/errors.ts";
 import { bundle, selfContained } from "./bundle.ts";
-import { currentSurroundings, findDenort, type Surroundings } from "./denort.ts";
+import { currentInstallation, type DenoInstallation, findDenort } from "./denort.ts";
 import { compileLauncher, joinParts, writeExecutable } from "./executable_file.ts";
 
 /** The timeout of `deno compile`, in milliseconds. */
@@ -26,7 +26,7 @@ export interface CompileOptions {
   /** Path of the executable to write; its folder is made. */
   readonly output: string;
   /** The settings that determine where to look for denort. */
-  readonly surroundings: Surroundings;
+  readonly surroundings: DenoInstallation;
   /** Receives progress messages. */
   readonly say: (line: string) => void;
 }
@@ -104,7 +104,7 @@ if (import.meta.main) {
       root,
       entry: Deno.args[0] ?? `${root}/main.ts`,
       output: Deno.args[1] ?? `${root}/dist/bascule`,
-      surroundings: await currentSurroundings(),
+      surroundings: await currentInstallation(),
       say: (line) => write(Deno.stdout, line),
     });
   } catch (error) {

@@ -7,7 +7,7 @@
  */
 
 /** The properties of a Deno installation that determine where denort can be found. */
-export interface Surroundings {
+export interface DenoInstallation {
   /** Value of DENORT_BIN: the runtime's path as the user set it. */
   readonly denortBin: string | undefined;
   /** Deno's cache folder. */
@@ -19,7 +19,7 @@ export interface Surroundings {
 }
 
 /** Describes the Deno installation that runs this process. */
-export async function currentSurroundings(): Promise<Surroundings> {
+export async function currentInstallation(): Promise<DenoInstallation> {
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["info", "--json"],
     stdin: "null",
@@ -39,7 +39,7 @@ export async function currentSurroundings(): Promise<Surroundings> {
  *
  * @throws if DENORT_BIN is set but is not a file, because an explicit setting must not be ignored
  */
-export function findDenort(at: Surroundings): string | undefined {
+export function findDenort(at: DenoInstallation): string | undefined {
   if (at.denortBin !== undefined && at.denortBin !== "") {
     if (!isFile(at.denortBin)) {
       throw new Error(`DENORT_BIN is ${at.denortBin}, which is not a file; correct or unset it`);

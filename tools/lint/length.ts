@@ -8,7 +8,7 @@
 import { linesOfCode } from "../source_tree.ts";
 
 /** The maximum length of a function, including its first and last line. */
-export const MOST_LINES = 69;
+export const MAX_LINES = 69;
 
 const PROGRAM = /(^|\/)(src\/|tools\/|main\.ts$)/;
 const TESTS = /(^|\/)tests\//;
@@ -20,11 +20,11 @@ export const lengthRule: Deno.lint.Rule = {
     const measure = ({ range: [start, end] }: { readonly range: [number, number] }) => {
       const text = ctx.sourceCode.text.slice(start, end);
       const lines = linesOfCode(text);
-      if (lines <= MOST_LINES) return;
+      if (lines <= MAX_LINES) return;
       ctx.report({
         // Highlight only the first line, because the whole function would fill the screen.
         range: [start, start + text.indexOf("\n")],
-        message: `function of ${lines} lines; the limit is ${MOST_LINES}`,
+        message: `function of ${lines} lines; the limit is ${MAX_LINES}`,
         hint: "extract a self-contained part into a named function",
       });
     };

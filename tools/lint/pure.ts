@@ -38,7 +38,7 @@ export const PURE_BUILTINS: Readonly<Record<string, readonly string[] | null>> =
 const CLOCK = "take the time from the event that carries it";
 const TIMER = "return an effect that asks for a timer";
 const EFFECT = "return an effect and let the agent carry it out";
-const CHANCE = "take the random value from the event or the seed that carries it";
+const RANDOMNESS = "take the random value from the event or the seed that carries it";
 const SYNC = "make it a plain function and take the later result as an event";
 
 /**
@@ -236,7 +236,7 @@ export const pureRule: Deno.lint.Rule = {
         hint,
       });
     const locals = new Set<string>();
-    const ordinary: { node: AnyNode; name: string; mend: string }[] = [];
+    const ordinary: { node: AnyNode; name: string; hint: string }[] = [];
     const checkOrigin = (node: unknown) => checkImport(node as AnyNode, ctx.filename, refuse);
     const checkAsync = (node: { readonly range: [number, number]; readonly async: boolean }) => {
       if (node.async) refuse(node, "async function", SYNC);
@@ -271,15 +271,17 @@ export const pureRule: Deno.lint.Rule = {
         const name = String(node.name);
         if (parent === undefined || isMereName(node, parent)) return;
         if (isDeclaration(node)) locals.add(name);
-        const mend = FORBIDDEN.get(name);
-        if (mend !== undefined) refuse(node, name, mend);
-        const otherMend = FORBIDDEN_UNLESS_LOCAL.get(name);
-        if (otherMend !== undefined) ordinary.push({ node, name, mend: otherMend });
-        if (name === "Math" && mathIsChance(node, parent)) refuse(parent, "Math.random", CHANCE);
+        const hint = FORBIDDEN.get(name);
+        if (hint !== undefined) refuse(node, name, hint);
+        const otherHint = FORBIDDEN_UNLESS_LOCAL.get(name);
+        if (otherHint !== undefined) ordinary.push({ node, name, hint: otherHint });
+        if (name === "Math" && mayUseMathRandom(node, parent)) {
+          refuse(parent, "Math.random", RANDOMNESS);
+        }
       },
       "Program:exit"() {
-        for (const { node, name, mend } of ordinary) {
-          if (!locals.has(name)) refuse(node, name, mend);
+        for (const { node, name, hint } of ordinary) {
+          if (!locals.has(name)) refuse(node, name, hint);
         }
       },
     };
@@ -287,7 +289,7 @@ export const pureRule: Deno.lint.Rule = {
 };
 
 /** Whether this use of `Math` is, or could be, its random number generator. */
-function mathIsChance(node: AnyNode, parent: AnyNode): boolean {
+function mayUseMathRandom(node: AnyNode, parent: AnyNode): boolean {
   if (parent.type === "TSTypeQuery") return false;
   if (parent.type !== "MemberExpression" || asNode(parent.object)?.range[0] !== node.range[0]) {
     return true; // An alias of Math could call random anywhere.

@@ -8,7 +8,7 @@
 
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import { type FaultName, FAULTS } from "../../src/sim/ground/fault_kinds.ts";
-import { type Options, PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS, type Options } from "../../src/sim/ground/options.ts";
 import { drawWorld, type Theme } from "../../src/sim/ground/themes.ts";
 import { simulate } from "../../src/sim/simulation.ts";
 import type { DirectedWorld } from "./mutation.ts";
@@ -28,7 +28,7 @@ export interface Hunt {
  * Matches errors that show that the mutated code is invalid. They do not count as detecting the
  * broken rule.
  */
-export const STUMBLES = /\b(?:SyntaxError|TypeError|ReferenceError): .*/;
+export const PROGRAMMING_ERROR = /\b(?:SyntaxError|TypeError|ReferenceError): .*/;
 
 /** Runs up to `worlds` worlds of this quorum mode, each with a fault phase of `minutes` minutes. */
 export function hunt(
@@ -45,12 +45,12 @@ export function hunt(
   for (let seed = from; tried < worlds; seed++) {
     const options = world === null
       ? focused(drawWorld(seed, minutes * 60_000, theme), focus)
-      : { ...PLAIN, ...world.options, seed };
+      : { ...DEFAULT_OPTIONS, ...world.options, seed };
     if (mode !== "any" && options.mode !== mode) continue;
     tried++;
     const violation = violationOf(options, world?.faults ?? null);
-    const [stumble] = STUMBLES.exec(violation ?? "") ?? [];
-    if (stumble !== undefined) crash ??= stumble;
+    const [error] = PROGRAMMING_ERROR.exec(violation ?? "") ?? [];
+    if (error !== undefined) crash ??= error;
     else if (violation !== null) return { tried, seed, violation, crash };
   }
   return { tried, seed: null, violation: null, crash };

@@ -11,7 +11,7 @@ import { errorMessage } from "../../src/base/errors.ts";
 import { checkPatches, type Mutation } from "./mutation.ts";
 import { MUTATIONS } from "./mutations.ts";
 import { withMutatedTree } from "./mutated_tree.ts";
-import { type Hunt, STUMBLES } from "./hunt.ts";
+import { type Hunt, PROGRAMMING_ERROR } from "./hunt.ts";
 import { readSelection, UsageError } from "./selection.ts";
 
 /** The length of each world's fault phase, in simulated minutes. */
@@ -21,7 +21,7 @@ const FIRST_SEED = 1;
  * The real time allowed for each world, in milliseconds. An endless loop does not count as a
  * detection.
  */
-const PATIENCE = 10_000;
+const WORLD_TIMEOUT_MS = 10_000;
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 
@@ -32,7 +32,7 @@ async function runHunt(
   worlds: number,
   { mode, focus = [], world, theme }: Mutation,
 ): Promise<Hunt> {
-  const signal = AbortSignal.timeout(60_000 + PATIENCE * worlds);
+  const signal = AbortSignal.timeout(60_000 + WORLD_TIMEOUT_MS * worlds);
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: [
       ...["run", "-A", "--quiet", "--no-check", "--config", `${folder}/deno.json`],
@@ -60,10 +60,10 @@ async function runTests(folder: string, file: string): Promise<Hunt> {
     args: ["test", "-A", "--no-check", "--fail-fast", file],
     cwd: folder,
     env: { NO_COLOR: "1", BASCULE_FULL: "1" },
-    signal: AbortSignal.timeout(30 * PATIENCE),
+    signal: AbortSignal.timeout(30 * WORLD_TIMEOUT_MS),
   }).output();
   const said = new TextDecoder().decode(stdout);
-  const [crash = null] = STUMBLES.exec(said) ?? [];
+  const [crash = null] = PROGRAMMING_ERROR.exec(said) ?? [];
   const violation = crash === null ? /^(.*) \.\.\. FAILED/m.exec(said)?.[1] ?? null : null;
   return { tried: 1, seed: violation === null ? null : 0, violation, crash };
 }

@@ -1,5 +1,5 @@
 /** Mutations of the rules for stopped groups and for constraints between groups. */
-import { PLAIN } from "../../src/sim/ground/options.ts";
+import { DEFAULT_OPTIONS } from "../../src/sim/ground/options.ts";
 import type { DirectedWorld, Mutation } from "./mutation.ts";
 
 /** A world with these constraints, whose only fault is the final one. */
@@ -35,7 +35,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     name: "stopped-group-starts-all-resources",
     seeds: 10,
     world: {
-      options: { duration: 30_000, weights: { ...PLAIN.weights, stopGroup: 1 } },
+      options: { duration: 30_000, weights: { ...DEFAULT_OPTIONS.weights, stopGroup: 1 } },
       faults: [{ at: 20_000, fault: "command", command: { type: "stop", group: "web" } }],
     },
     patches: [{

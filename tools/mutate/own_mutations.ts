@@ -5,13 +5,13 @@
 
 import type { Mutation } from "./mutation.ts";
 import {
-  CHOSEN_UNTOLD,
   CHURN,
   COPIED_DISK,
   MOVES,
   RESTORED_DISK,
   RESTORED_VOTER,
   RETAKES,
+  UNANNOUNCED_CHANGE,
 } from "./worlds.ts";
 
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
@@ -75,7 +75,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     number: 107,
     name: "change-without-base",
     seeds: 5,
-    world: CHOSEN_UNTOLD,
+    world: UNANNOUNCED_CHANGE,
     patches: [{
       file: "src/cluster/register/register.ts",
       before: "  if (change !== null && version === change.baseVersion) {\n",

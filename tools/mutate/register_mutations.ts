@@ -4,7 +4,7 @@
  */
 
 import type { Mutation } from "./mutation.ts";
-import { LOG_ROTS, PROMISES_THEN_RESTARTS, PROPOSES_TWICE, SWAPS } from "./worlds.ts";
+import { CORRUPT_VOTER_LOG, PROMISES_THEN_RESTARTS, PROPOSES_TWICE, SWAPS } from "./worlds.ts";
 
 const ACCEPTOR = "src/cluster/register/acceptor.ts";
 
@@ -75,7 +75,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     number: 38,
     name: "corrupt-voter-log-accepted",
     seeds: 20,
-    world: LOG_ROTS,
+    world: CORRUPT_VOTER_LOG,
     patches: [{
       file: "src/wire/voter_log.ts",
       before: "  if (validLength < answered) {\n",

@@ -2,15 +2,15 @@
 
 import type { Mutation, Patch } from "./mutation.ts";
 import {
+  FAILOVER_AFTER_PARTIAL_WRITE,
   growInDoubt,
   JOINS_THEN_POWER,
   LATE_FRAMES,
   LATE_IO,
-  pastMeetsPresent,
+  oldPrimaryReconnects,
   RELEASE_UNANSWERED,
   SLOW_JOIN,
   SLOW_LOG,
-  TAKEOVER_SHOWS,
 } from "./worlds.ts";
 
 const CONTEXT = "src/volume/context.ts";
@@ -33,7 +33,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     number: 1,
     name: "replica-ignores-epoch",
     seeds: 20,
-    world: pastMeetsPresent(),
+    world: oldPrimaryReconnects(),
     patches: [{
       file: OBJECTION,
       before: `  if (hello.epoch < newestEpoch) {`,
@@ -183,7 +183,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     name: "replica-epoch-not-durable",
     seeds: 20,
     // The new Primary restarts without its voter's state, and cannot ask which epoch is chosen.
-    world: pastMeetsPresent(
+    world: oldPrimaryReconnects(
       { at: 69_000, fault: "voterLoss", node: "n2", rot: null, down: 1400 },
       { at: 69_000, fault: "cut", routes: ["n2-w1/0"], for: 25_000 },
     ),
@@ -200,7 +200,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     number: 12,
     name: "failover-keeps-the-in-sync-set",
     seeds: 100,
-    world: TAKEOVER_SHOWS,
+    world: FAILOVER_AFTER_PARTIAL_WRITE,
     patches: [{
       file: "src/cluster/groups/record/record_changes.ts",
       before: "  const keeps = base !== null && base.owner === null && forced === undefined;",

@@ -62,7 +62,7 @@ export const SLOW_JOIN: DirectedWorld = {
  * The active node is isolated and the other node takes over. Then only the replication link is
  * repaired, so that the old Primary connects to the new one, which `more` may have restarted.
  */
-export function pastMeetsPresent(...more: readonly TimedFault[]): DirectedWorld {
+export function oldPrimaryReconnects(...more: readonly TimedFault[]): DirectedWorld {
   return {
     options: { clients: 3, think: 100, hotBlocks: 4 },
     faults: [
@@ -173,7 +173,7 @@ export const RELEASE_UNANSWERED: DirectedWorld = {
  * The active node is killed during a write that reached only its own disk. The other node takes
  * over, serves the older data, and is killed too.
  */
-export const TAKEOVER_SHOWS: DirectedWorld = {
+export const FAILOVER_AFTER_PARTIAL_WRITE: DirectedWorld = {
   options: READERS,
   faults: [
     slow("n2>w1/0"),
@@ -269,7 +269,7 @@ export const GRANTED_AFTER_THE_PROMISE: DirectedWorld = {
  * The active node and the witness choose a change, and the active node is killed before announcing
  * it. Its successor knows only the previous version, and finds the change in the witness's promise.
  */
-export const CHOSEN_UNTOLD: DirectedWorld = {
+export const UNANNOUNCED_CHANGE: DirectedWorld = {
   options: { clients: 1, think: 1000 },
   faults: [
     steady("n1>w1/0"),
@@ -284,7 +284,7 @@ export const CHOSEN_UNTOLD: DirectedWorld = {
  * The active node and the witness remove a replica from the in-sync set. That record is then
  * corrupted in the witness's log, and the active node is killed, so neither remaining voter has it.
  */
-export const LOG_ROTS: DirectedWorld = {
+export const CORRUPT_VOTER_LOG: DirectedWorld = {
   options: { clients: 3, think: 300 },
   faults: [
     { at: 40_000, fault: "cut", routes: ["n2-*"], for: 20_000 },

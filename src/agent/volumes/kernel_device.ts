@@ -20,7 +20,7 @@ import {
   disconnectNbd,
   type NbdDevice,
 } from "../../os/device/nbd_device.ts";
-import { endConnection, hasHungUp, socketPair, widenSends } from "../../os/net/sockets.ts";
+import { endConnection, hasHungUp, setSendBuffer, socketPair } from "../../os/net/sockets.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
 import { DeviceOwner, indexOf } from "./device_owner.ts";
 import { loadNbdModule } from "./nbd_module.ts";
@@ -317,7 +317,7 @@ export class KernelDevice {
     const { volume } = this.#settings;
     const [kernel, server] = socketPair();
     try {
-      for (const fd of [kernel, server]) widenSends(fd, SEND_BYTES);
+      for (const fd of [kernel, server]) setSendBuffer(fd, SEND_BYTES);
       await take(kernel);
     } catch (error) {
       closeQuietly(kernel);

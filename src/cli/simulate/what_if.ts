@@ -9,23 +9,23 @@ import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
 import { parseDuration } from "../../config/syntax/units.ts";
 import {
-  type Happening,
-  HappeningError,
-  HAPPENINGS,
-  parseHappening,
+  FAULT_OPTIONS,
+  type FaultOption,
+  FaultOptionError,
+  parseFaultOption,
 } from "../../sim/faults/happenings.ts";
-import { type Entry, MOST_BLOCKS, type Outage, whatIf } from "../../sim/what_if.ts";
+import { type Entry, MAX_BLOCKS, type Outage, whatIf } from "../../sim/what_if.ts";
 import { formatFacts, formatSeconds } from "../../base/format.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { formatTable, printLine } from "../base/output.ts";
 
 /** The values of the what-if options, by the kind of event. */
-export type WhatIfArguments = Readonly<Record<Happening, readonly string[]>> & {
+export type WhatIfArguments = Readonly<Record<FaultOption, readonly string[]>> & {
   readonly until?: string | undefined;
 };
 
-const BRIEF: Readonly<Record<Happening, string>> = {
+const BRIEF: Readonly<Record<FaultOption, string>> = {
   crash: "Kill the agent. Append +TIME to start it again after that delay.",
   power: "Cut the node's power. Append +TIME to start the node again after that delay.",
   stop: "Stop the agent cleanly. Append +TIME to start it again after that delay.",
@@ -44,8 +44,8 @@ const BRIEF: Readonly<Record<Happening, string>> = {
   cleanup: "Clear the failures of a group.",
 };
 
-function whatIfOption(kind: Happening) {
-  return multiple(option(`--${kind}`, string({ metavar: HAPPENINGS[kind] }), {
+function whatIfOption(kind: FaultOption) {
+  return multiple(option(`--${kind}`, string({ metavar: FAULT_OPTIONS[kind] }), {
     description: message`${text(BRIEF[kind])}`,
   }));
 }
@@ -105,7 +105,7 @@ export function runWhatIf(
   printLine(
     `Simulation of ${config.file}. Times count from when the cluster is healthy. Services start and ` +
       `stop instantly, and volumes hold at most ${
-        MOST_BLOCKS * 4
+        MAX_BLOCKS * 4
       } KiB, so a real resync takes longer.`,
   );
   const width = Math.max(...config.nodes.map(({ name }) => name.length), "clients".length);
@@ -135,11 +135,11 @@ export function runWhatIf(
 function faultsOf(happenings: WhatIfArguments, options: GlobalOptions) {
   const config = openConfig(options);
   try {
-    return (Object.keys(HAPPENINGS) as Happening[]).flatMap((kind) =>
-      happenings[kind].map((words) => parseHappening(kind, words, config))
+    return (Object.keys(FAULT_OPTIONS) as FaultOption[]).flatMap((kind) =>
+      happenings[kind].map((words) => parseFaultOption(kind, words, config))
     ).sort((one, other) => one.at - other.at);
   } catch (error) {
-    if (error instanceof HappeningError) throw new CommandError(error.message, EXIT.usage);
+    if (error instanceof FaultOptionError) throw new CommandError(error.message, EXIT.usage);
     throw error;
   }
 }

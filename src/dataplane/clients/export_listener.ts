@@ -7,7 +7,13 @@ import { inNetwork } from "../../config/values/address.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
-import { listenTcp, listenUnix, peerEndpoint, tuneTcp, widenSends } from "../../os/net/sockets.ts";
+import {
+  listenTcp,
+  listenUnix,
+  peerEndpoint,
+  setSendBuffer,
+  tuneTcp,
+} from "../../os/net/sockets.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** The code of the listener's only kind of operation. */
@@ -113,7 +119,7 @@ export class ExportListener implements Completion {
     if (this.#fd < 0) return false;
     const { tcp } = this.#settings;
     if (tcp !== null) return this.#mayComeByTcp(fd, tcp);
-    widenSends(fd, UNIX_SEND_BYTES);
+    setSendBuffer(fd, UNIX_SEND_BYTES);
     return true;
   }
 

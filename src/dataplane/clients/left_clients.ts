@@ -9,7 +9,7 @@
  * @module
  */
 import type { ConnectionEnds } from "../../os/net/sockets.ts";
-import { promptPeer } from "../../os/net/tcp_prompt.ts";
+import { sendTickleAck } from "../../os/net/tcp_prompt.ts";
 
 /** The interval for checking whether this node holds the address yet, in milliseconds. */
 const LOOK = 100;
@@ -31,7 +31,7 @@ export class LeftClients {
   #next = 0;
 
   /** `prompt` sends a tickle ACK, and returns false if this node does not hold the address. */
-  constructor(prompt = promptPeer) {
+  constructor(prompt = sendTickleAck) {
     this.#prompt = prompt;
   }
 

@@ -192,7 +192,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     return true;
   }
 
-  writeOn(target: NbdTarget): boolean {
+  continueWrite(target: NbdTarget): boolean {
     const { failure } = this.#incoming;
     if (failure !== NBD_ERROR.OK) this.#session.refuseOffered(failure);
     const isTaken = failure === NBD_ERROR.OK && this.#incoming.receiveNext(target);

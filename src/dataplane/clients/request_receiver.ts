@@ -77,7 +77,7 @@ export class RequestReceiver implements Completion {
     if (wanted >= DIRECT_BYTES && straight) {
       const tag = operations.begin(this, What.Payload);
       this.#payload = wanted;
-      const { wantedAt, behind } = session;
+      const { wantedAt, readAheadBytes: behind } = session;
       // Receive the header of the next request in the same system call.
       const more = wanted === session.wanted ? behind : 0;
       engine.recvTwo(fd, pool.slab, wantedAt, wanted, this.#slab, this.#base, more, tag);
@@ -85,7 +85,7 @@ export class RequestReceiver implements Completion {
       const tag = operations.begin(this, What.Requests);
       // A long payload is usually followed by another. Read only the header, so that the next
       // payload needs no copy.
-      const most = this.#payload > 0 && wanted === 0 ? session.behind : RECEIVE_BYTES;
+      const most = this.#payload > 0 && wanted === 0 ? session.readAheadBytes : RECEIVE_BYTES;
       engine.recv(fd, this.#slab, this.#base, most, tag);
     }
   }

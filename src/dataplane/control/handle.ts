@@ -30,7 +30,7 @@ import {
 } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { closeAside, openAside } from "../../os/disk/open_aside.ts";
+import { closeInBackground, openInBackground } from "../../os/disk/open_aside.ts";
 import type { EngineName } from "../../os/io/engine.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { every } from "../../os/process/periodic.ts";
@@ -258,9 +258,9 @@ export class VolumeWorker {
 
   /** The Worker does not open the store itself, because it must serve even if that never returns. */
   async #passStore(path: string): Promise<void> {
-    const store = await openAside(path, STORE_RETRIES);
+    const store = await openInBackground(path, STORE_RETRIES);
     if (!this.#over && !this.#isClosing) this.#pipe.send({ type: "store", store });
-    else if ("fd" in store) await closeAside(store.fd);
+    else if ("fd" in store) await closeInBackground(store.fd);
   }
 
   #message(message: WorkerMessage): void {

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { systemGcm } from "../../os/crypto/aes_gcm.ts";
 import { doNotPace } from "../../os/net/congestion.ts";
 import type { Slab } from "../../os/memory.ts";
-import { pathMtu, retransmissions, silence } from "../../os/net/tcp_info.ts";
+import { pathMtu, receiveIdleMs, retransmissions } from "../../os/net/tcp_info.ts";
 import { FrameProofs } from "../../wire/frame_proofs.ts";
 import { createChallenge, type LinkChallenge, NONCE_BYTES } from "../../wire/link_auth.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
@@ -169,7 +169,7 @@ export class ReplicaLink implements Completion {
 
   /** Whether TCP is retransmitting, or nothing has been received for `since` milliseconds. */
   isMute(since: number): boolean {
-    return retransmissions(this.#fd) > 0 || silence(this.#fd) >= since;
+    return retransmissions(this.#fd) > 0 || receiveIdleMs(this.#fd) >= since;
   }
 
   /** The path MTU that the kernel assumes, in bytes. */

@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { OpenedDisk } from "../../os/disk/open_aside.ts";
 import { ERRNO } from "../../os/errno.ts";
-import { DiskAside, type DiskCalls } from "../../os/io/disk_aside.ts";
+import { BackgroundDisk, type DiskCalls } from "../../os/io/disk_aside.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { Slab } from "../../os/memory.ts";
 import { type Done, MEMORY_BYTES, type StoreIo } from "../../snapshot/types.ts";
@@ -52,7 +52,7 @@ export class StoreFile implements StoreIo {
     // The other engine performs disk I/O synchronously, so a hung store would stop the volume.
     this.#disk = plane.engine.name === "io_uring"
       ? plane.engine
-      : new DiskAside(plane.engine, plane.operations);
+      : new BackgroundDisk(plane.engine, plane.operations);
   }
 
   /** The main thread has opened the store, or has failed to. */

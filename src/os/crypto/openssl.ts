@@ -1,7 +1,7 @@
 /**
  * Bindings to the parts of the system's OpenSSL 3 that TLS for exports needs. The library is loaded
  * on first use and stays loaded. A function that fails leaves its errors in a per-thread queue.
- * {@linkcode reasons} empties that queue, because SSL_get_error would otherwise attribute the
+ * {@linkcode takeErrors} empties that queue, because SSL_get_error would otherwise attribute the
  * remaining entries to the next failure.
  *
  * @module
@@ -63,7 +63,7 @@ export function openSsl(): OpenSsl {
 }
 
 /** Empties OpenSSL's error queue and returns its messages, oldest first. */
-export function reasons(ssl: OpenSsl): string {
+export function takeErrors(ssl: OpenSsl): string {
   const texts: string[] = [];
   for (let code = ssl.ERR_get_error(); code !== 0n; code = ssl.ERR_get_error()) {
     const reason = ssl.ERR_reason_error_string(code);

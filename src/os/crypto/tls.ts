@@ -10,7 +10,7 @@
  */
 import { ERRNO, errnoText } from "../errno.ts";
 import { cString, lastErrno } from "../libc.ts";
-import { type OpenSsl, openSsl, reasons, textAt } from "./openssl.ts";
+import { type OpenSsl, openSsl, takeErrors, textAt } from "./openssl.ts";
 
 /** The paths of the PEM files for TLS with certificates. */
 export interface TlsCertificate {
@@ -65,13 +65,13 @@ const KEY_CIPHERS = "kECDHEPSK+CHACHA20:kDHEPSK+AESGCM";
  * The keys that the PSK callback consults during the current call of {@linkcode
  * TlsStream.handshake}.
  */
-let asked: TlsKeys | null = null;
+let currentKeys: TlsKeys | null = null;
 /** The client identity for which the PSK callback found no key. */
-let stranger: string | null = null;
+let unknownIdentity: string | null = null;
 /**
  * The callback is never freed, because a connection can use it after its context has been replaced.
  */
-let answer: ReturnType<typeof answerKeys> | undefined;
+let pskCallback: ReturnType<typeof createPskCallback> | undefined;
 /** Without this empty passphrase, the library would prompt on the terminal for an encrypted key. */
 const NO_PASSPHRASE = cString("");
 
@@ -85,14 +85,14 @@ export class TlsContext {
   constructor(credentials: TlsCertificate | TlsKeys) {
     const ssl = openSsl();
     const context = ssl.SSL_CTX_new(ssl.TLS_server_method());
-    if (context === null) throw new Error(`cannot initialize OpenSSL: ${reasons(ssl)}`);
+    if (context === null) throw new Error(`cannot initialize OpenSSL: ${takeErrors(ssl)}`);
     this.#ssl = ssl;
     this.#context = context;
     this.#keys = "certificate" in credentials ? null : credentials;
     try {
       this.#configure();
-      if ("certificate" in credentials) this.#present(credentials);
-      else this.#share();
+      if ("certificate" in credentials) this.#useCertificate(credentials);
+      else this.#usePreSharedKeys();
     } catch (error) {
       this.free();
       throw error;
@@ -104,7 +104,7 @@ export class TlsContext {
     const stream = this.#ssl.SSL_new(this.#context);
     if (stream === null || this.#ssl.SSL_set_fd(stream, fd) !== 1) {
       this.#ssl.SSL_free(stream);
-      throw new Error(`OpenSSL cannot create a connection: ${reasons(this.#ssl)}`);
+      throw new Error(`OpenSSL cannot create a connection: ${takeErrors(this.#ssl)}`);
     }
     return new TlsStream(this.#ssl, stream, this.#keys);
   }
@@ -122,22 +122,22 @@ export class TlsContext {
     this.#control(CONTROL.MODE, MODE_ACCEPT_MOVING_WRITE_BUFFER);
     this.#control(CONTROL.READ_AHEAD, 1);
     this.#ssl.SSL_CTX_set_num_tickets(this.#context, 0n);
-    this.#done(this.#ssl.SSL_CTX_set_ciphersuites(this.#context, cString(SUITES)), "TLS 1.3");
+    this.#check(this.#ssl.SSL_CTX_set_ciphersuites(this.#context, cString(SUITES)), "TLS 1.3");
   }
 
   /** Loads the server's certificate, and requires client certificates if `ca` is set. */
-  #present({ certificate, key, ca }: TlsCertificate): void {
+  #useCertificate({ certificate, key, ca }: TlsCertificate): void {
     const ssl = this.#ssl;
     const context = this.#context;
     ssl.SSL_CTX_set_default_passwd_cb_userdata(context, Deno.UnsafePointer.of(NO_PASSPHRASE));
-    this.#done(ssl.SSL_CTX_set_cipher_list(context, cString(CERTIFICATE_CIPHERS)), "TLS 1.2");
-    this.#done(ssl.SSL_CTX_use_certificate_chain_file(context, cString(certificate)), certificate);
-    this.#done(ssl.SSL_CTX_use_PrivateKey_file(context, cString(key), FILETYPE_PEM), key);
-    this.#done(ssl.SSL_CTX_check_private_key(context), key);
+    this.#check(ssl.SSL_CTX_set_cipher_list(context, cString(CERTIFICATE_CIPHERS)), "TLS 1.2");
+    this.#check(ssl.SSL_CTX_use_certificate_chain_file(context, cString(certificate)), certificate);
+    this.#check(ssl.SSL_CTX_use_PrivateKey_file(context, cString(key), FILETYPE_PEM), key);
+    this.#check(ssl.SSL_CTX_check_private_key(context), key);
     if (ca === undefined) return;
-    this.#done(ssl.SSL_CTX_load_verify_file(context, cString(ca)), ca);
+    this.#check(ssl.SSL_CTX_load_verify_file(context, cString(ca)), ca);
     const names = ssl.SSL_load_client_CA_file(cString(ca));
-    this.#done(names === null ? 0 : 1, ca);
+    this.#check(names === null ? 0 : 1, ca);
     ssl.SSL_CTX_set_client_CA_list(context, names);
     if (Deno.readTextFileSync(ca).includes("BEGIN X509 CRL")) {
       ssl.X509_STORE_set_flags(ssl.SSL_CTX_get_cert_store(context), VERIFY_REVOCATIONS);
@@ -145,19 +145,19 @@ export class TlsContext {
     ssl.SSL_CTX_set_verify(context, VERIFY_PEER | VERIFY_FAIL_IF_NO_PEER_CERT, null);
   }
 
-  #share(): void {
-    this.#done(this.#ssl.SSL_CTX_set_cipher_list(this.#context, cString(KEY_CIPHERS)), "TLS 1.2");
+  #usePreSharedKeys(): void {
+    this.#check(this.#ssl.SSL_CTX_set_cipher_list(this.#context, cString(KEY_CIPHERS)), "TLS 1.2");
     this.#control(CONTROL.DH_AUTO, 1);
-    answer ??= answerKeys();
-    this.#ssl.SSL_CTX_set_psk_server_callback(this.#context, answer.pointer);
+    pskCallback ??= createPskCallback();
+    this.#ssl.SSL_CTX_set_psk_server_callback(this.#context, pskCallback.pointer);
   }
 
   #control(what: number, value: number): void {
     this.#ssl.SSL_CTX_ctrl(this.#context, what, BigInt(value), null);
   }
 
-  #done(result: number, what: string): void {
-    if (result !== 1) throw new Error(`${what} cannot be used: ${reasons(this.#ssl)}`);
+  #check(result: number, what: string): void {
+    if (result !== 1) throw new Error(`${what} cannot be used: ${takeErrors(this.#ssl)}`);
   }
 }
 
@@ -166,7 +166,7 @@ export class TlsStream {
   readonly #ssl: OpenSsl;
   readonly #stream: Deno.PointerObject;
   readonly #keys: TlsKeys | null;
-  #stranger: string | null = null;
+  #unknownIdentity: string | null = null;
 
   /** Use {@linkcode TlsContext.accept}. */
   constructor(ssl: OpenSsl, stream: Deno.PointerObject, keys: TlsKeys | null) {
@@ -180,13 +180,13 @@ export class TlsStream {
    * the client.
    */
   handshake(): boolean {
-    [asked, stranger] = [this.#keys, null];
+    [currentKeys, unknownIdentity] = [this.#keys, null];
     const result = this.#ssl.SSL_accept(this.#stream);
-    asked = null;
-    this.#stranger = stranger;
+    currentKeys = null;
+    this.#unknownIdentity = unknownIdentity;
     if (result !== 1) return this.#failed(result) === TLS_END ? this.#hungUp() : false;
     // Even a successful handshake can leave entries in the error queue.
-    reasons(this.#ssl);
+    takeErrors(this.#ssl);
     return true;
   }
 
@@ -214,7 +214,7 @@ export class TlsStream {
     const full = result < 0 &&
       this.#ssl.SSL_get_error(this.#stream, result) === ERROR.WANT_WRITE;
     // Ignore other errors, because a disconnected client does not need the notification.
-    reasons(this.#ssl);
+    takeErrors(this.#ssl);
     return !full;
   }
 
@@ -232,11 +232,11 @@ export class TlsStream {
       case ERROR.ZERO_RETURN:
         return TLS_END;
       case ERROR.SYSCALL:
-        reasons(this.#ssl);
+        takeErrors(this.#ssl);
         if (errno === 0 || errno === ERRNO.EAGAIN) return TLS_END;
         throw new Error(errnoText(errno));
       default:
-        throw new Error(this.#why());
+        throw new Error(this.#describeFailure());
     }
   }
 
@@ -248,16 +248,18 @@ export class TlsStream {
    * Describes the failure, including the unknown PSK identity or the certificate error if there is
    * one.
    */
-  #why(): string {
-    const why = reasons(this.#ssl);
-    if (this.#stranger !== null) return `${why}: no key for ${JSON.stringify(this.#stranger)}`;
+  #describeFailure(): string {
+    const why = takeErrors(this.#ssl);
+    if (this.#unknownIdentity !== null) {
+      return `${why}: no key for ${JSON.stringify(this.#unknownIdentity)}`;
+    }
     const fault = this.#ssl.SSL_get_verify_result(this.#stream);
     if (fault === 0n) return why;
     return `${why}: ${textAt(this.#ssl.X509_verify_cert_error_string(fault)!)}`;
   }
 }
 
-function answerKeys() {
+function createPskCallback() {
   return new Deno.UnsafeCallback(
     { parameters: ["pointer", "pointer", "pointer", "u32"], result: "u32" },
     (_stream, name, key, room) => keyFor(name, key, room),
@@ -271,9 +273,9 @@ function keyFor(name: Deno.PointerValue, key: Deno.PointerValue, room: number): 
   if (name === null || key === null) return 0;
   // Decode leniently, because the name can be invalid UTF-8 and a callback must not throw.
   const client = new TextDecoder().decode(bytesAt(name));
-  const bytes = asked?.get(client);
+  const bytes = currentKeys?.get(client);
   if (bytes === undefined || bytes.length > room) {
-    stranger = client;
+    unknownIdentity = client;
     return 0;
   }
   new Uint8Array(Deno.UnsafePointerView.getArrayBuffer(key, bytes.length)).set(bytes);

@@ -21,7 +21,7 @@ const POLLIN = 1;
 /** Milliseconds after which a wait for a request notices that the file was closed. */
 const POLL_TIMEOUT = 200;
 
-const { symbols: aside } = Deno.dlopen("libc.so.6", {
+const { symbols: background } = Deno.dlopen("libc.so.6", {
   poll: { parameters: ["buffer", "u32", "i32"], result: "i32", nonblocking: true },
 });
 
@@ -88,7 +88,7 @@ export class FuseFile implements AsyncDisposable {
   async #serve(): Promise<void> {
     const [input, watched] = [Buffer.alloc(MAX_WRITE + 4096), Int32Array.of(this.#fd, POLLIN)];
     while (this.#fd >= 0) {
-      if (await aside.poll(watched, 1, POLL_TIMEOUT) <= 0 || this.#fd < 0) continue;
+      if (await background.poll(watched, 1, POLL_TIMEOUT) <= 0 || this.#fd < 0) continue;
       // Starting mount(8) clears this flag, and a request can be withdrawn after the poll.
       setNonblocking(this.#fd, true);
       if (libc.read(this.#fd, input, input.length) < 0) {

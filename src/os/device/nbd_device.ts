@@ -8,7 +8,7 @@
 import { ERRNO } from "../errno.ts";
 import { OsError } from "../libc.ts";
 import { type Attribute, decodeAttributes, nest, u32, u64 } from "../net/netlink_message.ts";
-import { askAside, failure, NETLINK, requestAside } from "../net/netlink_socket.ts";
+import { failure, NETLINK, queryInBackground, requestInBackground } from "../net/netlink_socket.ts";
 
 /** The generic netlink controller, which resolves family names to numbers. */
 const CONTROLLER = { ID: 16, GETFAMILY: 3, FAMILY_ID: 1, FAMILY_NAME: 2 } as const;
@@ -115,7 +115,7 @@ async function change(
   const what = `/dev/nbd${index}`;
   const header = Uint8Array.of(command, 1, 0, 0);
   const family = await findFamily();
-  const answer = await requestAside(NETLINK.GENERIC, family, header, attributes, what);
+  const answer = await requestInBackground(NETLINK.GENERIC, family, header, attributes, what);
   if (answer.errno !== 0) throw failure(what, answer.errno, answer.text);
 }
 
@@ -124,7 +124,7 @@ async function findFamily(): Promise<number> {
   const header = Uint8Array.of(CONTROLLER.GETFAMILY, 1, 0, 0);
   const name: Attribute = [CONTROLLER.FAMILY_NAME, new TextEncoder().encode("nbd\0")];
   const what = "look up the nbd driver (available only in the initial network namespace)";
-  const body = await askAside(NETLINK.GENERIC, CONTROLLER.ID, header, [name], what);
+  const body = await queryInBackground(NETLINK.GENERIC, CONTROLLER.ID, header, [name], what);
   const id = decodeAttributes(body, 4).get(CONTROLLER.FAMILY_ID);
   if (id === undefined) throw new OsError("netlink", ERRNO.ENOENT, what);
   return new DataView(id.buffer, id.byteOffset).getUint16(0, true);

@@ -27,7 +27,7 @@ const TCSANOW = 0;
 const TCIOFLUSH = 2;
 const TIOCEXCL = 0x540c;
 /** The poll timeout in milliseconds, which bounds how long closing the line takes. */
-const LONGEST_WAIT = 250;
+const POLL_TIMEOUT_MS = 250;
 
 const termios = Deno.dlopen("libc.so.6", {
   tcgetattr: { parameters: ["i32", "buffer"], result: "i32" },
@@ -80,7 +80,7 @@ export class SerialLine {
   async read(): Promise<Uint8Array | null> {
     const wanted = new Int32Array([this.#fd, POLLIN]);
     while (!this.#closed) {
-      const waiting = termios.symbols.poll(wanted, 1n, LONGEST_WAIT);
+      const waiting = termios.symbols.poll(wanted, 1n, POLL_TIMEOUT_MS);
       this.#reading = waiting;
       const ready = await waiting;
       if (this.#closed) continue;

@@ -53,7 +53,7 @@ export function armWatchdog(path: string, seconds: number): Watchdog {
     "open",
     path,
   );
-  if (Deno.statSync(path).isFifo) return new WatchingProgram(fd, path, seconds);
+  if (Deno.statSync(path).isFifo) return new PipeWatchdog(fd, path, seconds);
   const info = new Uint8Array(40);
   if (libc.ioctl(fd, WDIOC.GETSUPPORT, info) < 0) {
     // Do not write the disarming character, because the path might be a disk.
@@ -63,7 +63,7 @@ export function armWatchdog(path: string, seconds: number): Watchdog {
   try {
     return new KernelWatchdog(fd, path, seconds, info);
   } catch (error) {
-    say(fd, "V");
+    writeCharacter(fd, "V");
     closeQuietly(fd);
     throw error;
   }
@@ -83,12 +83,12 @@ class KernelWatchdog implements Watchdog {
     this.#path = path;
     const options = new DataView(info.buffer).getUint32(0, true);
     this.identity = new TextDecoder().decode(info.subarray(8)).replace(/\0.*$/s, "");
-    const driver = judgeDriver(Deno.realPathSync(path), this.identity, options);
+    const driver = inspectDriver(Deno.realPathSync(path), this.identity, options);
     if (driver.unusable !== null) {
       throw new Error(`${path} (${this.identity}) cannot be used, because ${driver.unusable}`);
     }
-    this.#number("SETTIMEOUT", seconds);
-    this.timeout = this.#number("GETTIMEOUT");
+    this.#ioctl("SETTIMEOUT", seconds);
+    this.timeout = this.#ioctl("GETTIMEOUT");
     this.stays = driver.stays;
     // The IPMI timer starts with the first keepalive, and not when the device is opened.
     this.feed();
@@ -98,18 +98,18 @@ class KernelWatchdog implements Watchdog {
   }
 
   feed(): void {
-    this.#number("KEEPALIVE");
+    this.#ioctl("KEEPALIVE");
   }
 
   disarm(): void {
-    say(this.#fd, "V");
+    writeCharacter(this.#fd, "V");
     closeQuietly(this.#fd);
   }
 
   expire(): void {
     for (let seconds = 1; seconds < this.timeout; seconds++) {
       try {
-        this.#number("SETTIMEOUT", seconds);
+        this.#ioctl("SETTIMEOUT", seconds);
         return;
       } catch (error) {
         // The device does not support such a short timeout, so try a longer one.
@@ -122,7 +122,7 @@ class KernelWatchdog implements Watchdog {
     Deno.writeTextFileSync("/proc/sysrq-trigger", "b");
   }
 
-  #number(what: keyof typeof WDIOC, value = 0): number {
+  #ioctl(what: keyof typeof WDIOC, value = 0): number {
     const number = new Int32Array([value]);
     check(libc.ioctl(this.#fd, WDIOC[what], number), `WDIOC_${what}`, this.#path);
     return number[0]!;
@@ -130,7 +130,7 @@ class KernelWatchdog implements Watchdog {
 }
 
 /** A watchdog implemented by a program that reads a named pipe. */
-class WatchingProgram implements Watchdog {
+class PipeWatchdog implements Watchdog {
   readonly identity = "a program";
   readonly stays = false;
   readonly hasFired = false;
@@ -146,22 +146,22 @@ class WatchingProgram implements Watchdog {
   }
 
   feed(): void {
-    check(say(this.#fd, "."), "write", this.#path);
+    check(writeCharacter(this.#fd, "."), "write", this.#path);
   }
 
   disarm(): void {
-    say(this.#fd, "V");
+    writeCharacter(this.#fd, "V");
     closeQuietly(this.#fd);
   }
 
   expire(): void {
-    say(this.#fd, "R");
+    writeCharacter(this.#fd, "R");
   }
 
   restart(): void {}
 }
 
-function say(fd: number, letter: string): number {
+function writeCharacter(fd: number, letter: string): number {
   return libc.write(fd, new TextEncoder().encode(letter), 1);
 }
 
@@ -171,7 +171,7 @@ function say(fd: number, letter: string): number {
  * @param options the WDIOF_* bits that the driver reports
  * @param read returns a file of sysfs, or an empty string
  */
-export function judgeDriver(
+export function inspectDriver(
   device: string,
   identity: string,
   options: number,

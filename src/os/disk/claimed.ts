@@ -7,7 +7,7 @@ import { closeQuietly, cString } from "../libc.ts";
 /** O_RDONLY, O_EXCL and O_CLOEXEC. */
 const EXCLUSIVELY = 0o2000200;
 
-const aside = Deno.dlopen("libc.so.6", {
+const background = Deno.dlopen("libc.so.6", {
   open: { parameters: ["buffer", "i32"], result: "i32", nonblocking: true },
 });
 
@@ -17,7 +17,7 @@ const aside = Deno.dlopen("libc.so.6", {
  * because it can block.
  */
 export async function isClaimed(path: string): Promise<boolean> {
-  const fd = await aside.symbols.open(cString(path), EXCLUSIVELY);
+  const fd = await background.symbols.open(cString(path), EXCLUSIVELY);
   if (fd < 0) return true;
   closeQuietly(fd);
   return false;

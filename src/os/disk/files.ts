@@ -49,7 +49,7 @@ const FADV_DONTNEED = 4;
  * would otherwise stay cached and be marked clean (Rebello et al., Can Applications Recover from
  * fsync Failures?, 2020).
  */
-export function forgetCached(fd: number): void {
+export function dropPageCache(fd: number): void {
   // Only clean pages can be dropped. Errors are ignored, because they were reported to the writer.
   libc.fdatasync(fd);
   libc.posix_fadvise(fd, 0, 0, FADV_DONTNEED);

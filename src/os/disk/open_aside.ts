@@ -9,7 +9,7 @@ const LOCK_EXCLUSIVE_NOW = 6;
 const SEEK_END = 2;
 const RETRY_INTERVAL = 50;
 
-const { symbols: aside } = Deno.dlopen("libc.so.6", {
+const { symbols: background } = Deno.dlopen("libc.so.6", {
   open: { parameters: ["buffer", "i32"], result: "i32", nonblocking: true },
   flock: { parameters: ["i32", "i32"], result: "i32", nonblocking: true },
   lseek: { parameters: ["i32", "i64", "i32"], result: "i64", nonblocking: true },
@@ -22,16 +22,16 @@ export type OpenedDisk = { readonly fd: number; readonly bytes: number } | {
 };
 
 /** Opens and locks a disk, for direct I/O if possible. A disk that is in use is tried repeatedly. */
-export async function openAside(path: string, retries: number): Promise<OpenedDisk> {
+export async function openInBackground(path: string, retries: number): Promise<OpenedDisk> {
   const open = (direct: boolean) =>
-    aside.open(cString(path), openFlags({ direct, exclusive: true }));
+    background.open(cString(path), openFlags({ direct, exclusive: true }));
   for (let left = retries;; left--) {
     let fd = await open(true);
     if (fd < 0) fd = await open(false);
-    if (fd >= 0 && await aside.flock(fd, LOCK_EXCLUSIVE_NOW) === 0) {
-      return { fd, bytes: Math.max(0, Number(await aside.lseek(fd, 0n, SEEK_END))) };
+    if (fd >= 0 && await background.flock(fd, LOCK_EXCLUSIVE_NOW) === 0) {
+      return { fd, bytes: Math.max(0, Number(await background.lseek(fd, 0n, SEEK_END))) };
     }
-    if (fd >= 0) await closeAside(fd);
+    if (fd >= 0) await closeInBackground(fd);
     try {
       // The errno of another thread is not available, but the runtime reports its own.
       if (fd < 0) (await Deno.open(path, { read: true, write: true })).close();
@@ -49,7 +49,7 @@ async function whyBusy(path: string): Promise<string> {
   return left ?? `${path} is in use by another process, or is mounted`;
 }
 
-/** Closes a descriptor that {@linkcode openAside} returned. */
-export async function closeAside(fd: number): Promise<void> {
-  await aside.close(fd);
+/** Closes a descriptor that {@linkcode openInBackground} returned. */
+export async function closeInBackground(fd: number): Promise<void> {
+  await background.close(fd);
 }

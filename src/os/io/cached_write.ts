@@ -26,7 +26,7 @@ export function writeNow(
   length: number,
   position: number,
 ): number {
-  const inPieces = length > CACHED_PIECE && !takesWhole(descriptor, position, length);
+  const inPieces = length > CACHED_PIECE && !canWriteUnsplit(descriptor, position, length);
   const most = inPieces ? CACHED_PIECE : length;
   let done = 0;
   do {
@@ -43,7 +43,7 @@ export function writeNow(
  * True if the write need not be split, because it bypasses the page cache or its range is probably
  * cached.
  */
-function takesWhole(descriptor: Descriptor, position: number, length: number): boolean {
+function canWriteUnsplit(descriptor: Descriptor, position: number, length: number): boolean {
   if (!(descriptor.cached ??= isCached(descriptor.fd))) return true;
   if (descriptor.cachedWrites > 0) {
     descriptor.cachedWrites--;

@@ -50,7 +50,7 @@ export class BlockPool {
   }
 
   /** Returns a block to the pool. No pending operation may still use it. */
-  give(block: Block): void {
+  release(block: Block): void {
     this.#free.push(block);
   }
 

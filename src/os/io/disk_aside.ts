@@ -13,14 +13,14 @@ import type { Engine, OnDone } from "./engine.ts";
 const O_DSYNC = 0o10000;
 const O_CLOEXEC = 0o2000000;
 /** An engine that is ending waits this many milliseconds for the requests. */
-const PATIENCE = 2000;
+const SHUTDOWN_TIMEOUT_MS = 2000;
 
 const { close, pipe2 } = Deno.dlopen("libc.so.6", {
   close: { type: "pointer" },
   pipe2: { parameters: ["buffer", "i32"], result: "i32" },
 }).symbols;
 
-/** The methods of an engine that {@linkcode DiskAside} replaces. */
+/** The methods of an engine that {@linkcode BackgroundDisk} replaces. */
 export type DiskCalls = Pick<Engine, "read" | "write" | "flush" | "close">;
 
 /** The owner of the engine's tags. */
@@ -36,7 +36,7 @@ type Call = (block: Block) => number;
 const sync: Call = (block) => aio.aio_fsync(O_DSYNC, block);
 
 /** Results are reported during the engine's `wait`. Unlike the engine, it may transfer less. */
-export class DiskAside implements DiskCalls {
+export class BackgroundDisk implements DiskCalls {
   readonly #engine: Engine;
   readonly #tags: Tags;
   #pending = 0;
@@ -110,7 +110,7 @@ export class DiskAside implements DiskCalls {
       const errno = aio.aio_error(block);
       if (errno === 0) return aio.aio_return(block);
       if (errno !== ERRNO.EINPROGRESS) return -errno;
-      if (monotonicMs() >= (this.#giveUpAt ??= monotonicMs() + PATIENCE)) return -errno;
+      if (monotonicMs() >= (this.#giveUpAt ??= monotonicMs() + SHUTDOWN_TIMEOUT_MS)) return -errno;
     }
   }
 }

@@ -27,7 +27,7 @@ export const RWF_DSYNC = 2;
  * While a peer's next message is arriving, replies to it are deferred for up to this number of
  * calls of `wait`. They are then sent together and wake the peer only once.
  */
-const MOST_HELD_BACK = 3;
+const MAX_SEND_DEFERRALS = 3;
 
 /** The part of an engine that does not depend on the kernel facility. */
 export abstract class BaseEngine implements Engine {
@@ -338,7 +338,7 @@ export abstract class BaseEngine implements Engine {
   /** Frees the engine's state for a descriptor. */
   #drop(descriptor: Descriptor): void {
     this.descriptors[descriptor.fd] = undefined;
-    if (descriptor.block !== undefined) this.#blocks.give(descriptor.block);
+    if (descriptor.block !== undefined) this.#blocks.release(descriptor.block);
     descriptor.watch?.close();
   }
 
@@ -352,7 +352,7 @@ export abstract class BaseEngine implements Engine {
     this.#toSend = this.#sending;
     this.#sending = list;
     for (const descriptor of list) {
-      if (!all && descriptor.receivesMore && descriptor.heldBack < MOST_HELD_BACK) {
+      if (!all && descriptor.receivesMore && descriptor.heldBack < MAX_SEND_DEFERRALS) {
         descriptor.heldBack++;
         this.#toSend.push(descriptor);
         continue;

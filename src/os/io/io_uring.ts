@@ -193,7 +193,7 @@ export class IoUring {
   }
 
   /** Whether the kernel sets a flag in the ring when it has pending work (see {@link hasWork}). */
-  get saysWork(): boolean {
+  get signalsWork(): boolean {
     return (this.setupFlags & SETUP.TASKRUN_FLAG) !== 0;
   }
 

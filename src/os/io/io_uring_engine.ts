@@ -51,9 +51,9 @@ const TURNS_WITHOUT_KERNEL = 4;
  * The number of operations that one request needs. If more complete between two sleeps, the thread
  * does not spin, because sleeping produces larger batches.
  */
-const FEW = 4;
+const OPS_PER_REQUEST = 4;
 /** A disk that has completed nothing for this many milliseconds is suspected of hanging. */
-const QUIET_DISK = 1000;
+const DISK_STALL_MS = 1000;
 /** An operation fails with EINTR or EAGAIN after this many attempts without progress. */
 const MAX_RETRIES = 100;
 /** More than the disk operations that all volumes of a thread have in progress. */
@@ -75,9 +75,9 @@ class IoUringEngine extends BaseEngine {
    */
   readonly #cached: number[] = [];
   /** The slots of two-buffer receives that the next `wait` tries synchronously. */
-  readonly #twofold: number[] = [];
+  readonly #vectoredReceives: number[] = [];
   /** The number of disk operations in progress. */
-  #atDisk = 0;
+  #diskOps = 0;
   /**
    * The time in milliseconds at which the ring last completed a disk operation, or received one
    * while it had none.
@@ -106,14 +106,15 @@ class IoUringEngine extends BaseEngine {
 
   get isIdle(): boolean {
     return !this.hasListedSends &&
-      this.done.length + this.#again.length + this.#twofold.length + this.#ring.unsubmitted === 0;
+      this.done.length + this.#again.length + this.#vectoredReceives.length +
+            this.#ring.unsubmitted === 0;
   }
 
   protected startDisk(descriptor: Descriptor, slot: number): void {
     descriptor.inFlight++;
-    const quick = !this.sharesThread && this.#quick(descriptor, slot);
-    if (!quick && this.#atDisk === this.#cached.length) this.#diskMovedAt = performance.now();
-    this.#atDisk++;
+    const quick = !this.sharesThread && this.#canRunInline(descriptor, slot);
+    if (!quick && this.#diskOps === this.#cached.length) this.#diskMovedAt = performance.now();
+    this.#diskOps++;
     if (quick) this.#cached.push(slot);
     else this.#issue(slot);
   }
@@ -159,7 +160,7 @@ class IoUringEngine extends BaseEngine {
     let pieces = 0;
     do {
       while (outgoing.head !== NO_SLOT && ops.isFileDue(outgoing.head)) {
-        if (!this.#fileGoesOn(descriptor)) return;
+        if (!this.#continueFileSend(descriptor)) return;
       }
       pieces = descriptor.gather(ops);
     } while (pieces > 0 && this.#sentAtOnce(descriptor, pieces));
@@ -209,7 +210,7 @@ class IoUringEngine extends BaseEngine {
 
   protected collect(timeoutMs: number): void {
     const ring = this.#ring;
-    this.#receiveTwofold();
+    this.#receiveVectored();
     this.#useCache();
     this.#startAgain();
     if (this.done.length > 0) {
@@ -241,11 +242,11 @@ class IoUringEngine extends BaseEngine {
 
   #sleep(timeoutMs: number): void {
     const ring = this.#ring;
-    const few = this.reported - this.#reportedBefore <= FEW;
+    const few = this.reported - this.#reportedBefore <= OPS_PER_REQUEST;
     this.#reportedBefore = this.reported;
     // Do not spin during disk I/O. It would not finish sooner, and the driver or hypervisor needs
     // the processor.
-    if (ring.saysWork && this.#spin.due(few && this.#atDisk === 0)) {
+    if (ring.signalsWork && this.#spin.due(few && this.#diskOps === 0)) {
       if (ring.unsubmitted > 0) {
         this.#enter(0, 0);
         if (ring.ready > 0) return;
@@ -265,7 +266,7 @@ class IoUringEngine extends BaseEngine {
    * Whether the operation is a buffered read or write that is small enough to execute
    * synchronously.
    */
-  #quick(descriptor: Descriptor, slot: number): boolean {
+  #canRunInline(descriptor: Descriptor, slot: number): boolean {
     const { kind, length, flags } = this.ops;
     const most = kind[slot] === KIND.WRITE ? CACHED_WRITE_MAX : CACHED_READ_MAX;
     return (kind[slot] === KIND.WRITE || kind[slot] === KIND.READ) && length[slot]! <= most &&
@@ -311,7 +312,8 @@ class IoUringEngine extends BaseEngine {
    * thread responsive.
    */
   get #diskMayHang(): boolean {
-    return this.#atDisk > this.#cached.length && performance.now() - this.#diskMovedAt > QUIET_DISK;
+    return this.#diskOps > this.#cached.length &&
+      performance.now() - this.#diskMovedAt > DISK_STALL_MS;
   }
 
   /** Reads the cached part of the range without waiting for the disk. */
@@ -330,12 +332,12 @@ class IoUringEngine extends BaseEngine {
     const slot = descriptor.incoming.head;
     if (this.ops.lengthB[slot] === 0) return this.#issue(slot);
     descriptor.receivesMore = true;
-    this.#twofold.push(slot);
+    this.#vectoredReceives.push(slot);
   }
 
-  #receiveTwofold(): void {
+  #receiveVectored(): void {
     const ops = this.ops;
-    const slots = this.#twofold;
+    const slots = this.#vectoredReceives;
     for (let i = 0; i < slots.length; i++) {
       const slot = slots[i]!;
       this.#descriptorOf(slot).receivesMore = false;
@@ -370,7 +372,7 @@ class IoUringEngine extends BaseEngine {
   }
 
   /** Continues a file send. If the socket is full, polls it through the ring and returns false. */
-  #fileGoesOn(descriptor: Descriptor): boolean {
+  #continueFileSend(descriptor: Descriptor): boolean {
     const { fd, outgoing } = descriptor;
     const sent = this.sendFileNow(descriptor);
     if (sent > 0) this.settleSends(descriptor, sent);
@@ -474,7 +476,7 @@ class IoUringEngine extends BaseEngine {
     const kind = ops.kind[slot]!;
     const descriptor = this.#descriptorOf(slot);
     descriptor.inFlight--;
-    if (kind <= KIND.FALLOCATE) this.#atDisk--;
+    if (kind <= KIND.FALLOCATE) this.#diskOps--;
     if (kind === KIND.RECV || kind === KIND.RECV_ALL) {
       descriptor.incoming.shift(ops);
       const next = descriptor.incoming.head;

@@ -16,19 +16,19 @@ import { libc } from "../libc.ts";
 /**
  * The maximum duration of a spin, which is the same as in KVM. A wait below this counts as short.
  */
-const LONGEST_MS = 0.2;
+const MAX_SPIN_MS = 0.2;
 /** The number of polls between two readings of the clock. */
 const BURST = 64;
 /** The maximum number of short waits that the thread sleeps through after an unsuccessful spin. */
-const MOST_PATIENCE = 1024;
+const MAX_BACKOFF = 1024;
 /** An unsuccessful spin multiplies the backoff by this factor, and a successful one halves it. */
-const DISAPPOINTMENT = 8;
+const BACKOFF_FACTOR = 8;
 
 /** Decides whether a thread spins before it sleeps. */
 export class SpinWait {
   /** The number of short waits to sleep through before spinning again. */
   #sleeps = 1;
-  #patience = 1;
+  #backoff = 1;
   #sleptAt = 0;
   readonly #now: () => number;
   readonly #isAllowed: boolean;
@@ -61,24 +61,24 @@ export class SpinWait {
       for (let i = 0; i < BURST; i++) if (ready()) return this.#found();
       libc.sched_yield();
       now = this.#now();
-    } while (now - began < LONGEST_MS);
+    } while (now - began < MAX_SPIN_MS);
     // Another thread may have produced work during the last yield.
     if (ready()) return this.#found();
-    this.#sleeps = this.#patience;
-    this.#patience = Math.min(MOST_PATIENCE, this.#patience * DISAPPOINTMENT);
+    this.#sleeps = this.#backoff;
+    this.#backoff = Math.min(MAX_BACKOFF, this.#backoff * BACKOFF_FACTOR);
     this.#sleptAt = now;
     return false;
   }
 
   #found(): true {
-    this.#patience = Math.max(1, this.#patience / 2);
+    this.#backoff = Math.max(1, this.#backoff / 2);
     return true;
   }
 
   /** Records the end of a sleep, whose duration influences when the thread spins again. */
   slept(): void {
     if (!this.#isAllowed) return;
-    if (this.#now() - this.#sleptAt < LONGEST_MS) {
+    if (this.#now() - this.#sleptAt < MAX_SPIN_MS) {
       if (this.#sleeps > 0) this.#sleeps--;
     } else if (this.#sleeps === 0) this.#sleeps = 1;
   }

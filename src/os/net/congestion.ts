@@ -14,7 +14,7 @@ const IPPROTO_TCP = 6;
 const TCP_CONGESTION = 13;
 const NAME_BYTES = 16;
 /** A peer with a round-trip time below this many microseconds counts as local. */
-const NEAR = 2000;
+const LOCAL_RTT_US = 2000;
 
 /** Returns the connection's algorithm, such as `cubic`, or an empty string if it is unknown. */
 export function congestionControl(fd: number): string {
@@ -35,6 +35,6 @@ export function setCongestionControl(fd: number, name: string): boolean {
  * left unchanged.
  */
 export function doNotPace(fd: number): void {
-  if (!congestionControl(fd).startsWith("bbr") || !(roundTrip(fd) < NEAR)) return;
+  if (!congestionControl(fd).startsWith("bbr") || !(roundTrip(fd) < LOCAL_RTT_US)) return;
   if (!setCongestionControl(fd, "cubic")) setCongestionControl(fd, "reno");
 }

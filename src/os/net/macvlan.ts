@@ -1,7 +1,7 @@
 /** Creates, switches and deletes macvlan interfaces over rtnetlink(7). */
 import { ERRNO } from "../errno.ts";
 import { type Attribute, encodeMessage, nest, NLM_F, u32 } from "./netlink_message.ts";
-import { failure, NETLINK, request, requestAside } from "./netlink_socket.ts";
+import { failure, NETLINK, request, requestInBackground } from "./netlink_socket.ts";
 
 const RTM = { NEWLINK: 16, DELLINK: 17, SETLINK: 19 } as const;
 const IFLA = { ADDRESS: 1, IFNAME: 3, LINK: 5, LINKINFO: 18 } as const;
@@ -44,7 +44,7 @@ export function setLink(name: string, up: boolean): void {
 /** Deletes an interface on another thread, because that takes tens of milliseconds. */
 export async function deleteLink(name: string): Promise<void> {
   const what = `delete interface ${name}`;
-  const { errno, text } = await requestAside(
+  const { errno, text } = await requestInBackground(
     NETLINK.ROUTE,
     RTM.DELLINK,
     ...linkMessage(name, false),

@@ -30,7 +30,7 @@ const RECEIVE_TIMEOUT_S = 5;
 const RTMGRP_LINK = 1;
 const MSG_DONTWAIT = 0x40;
 
-const aside = Deno.dlopen("libc.so.6", {
+const background = Deno.dlopen("libc.so.6", {
   sendto: {
     parameters: ["i32", "buffer", "usize", "i32", "buffer", "u32"],
     result: "i32",
@@ -162,7 +162,7 @@ export function request(
  * Sends a slow request from another thread, because the kernel executes a request inside the send
  * call.
  */
-export function requestAside(
+export function requestInBackground(
   protocol: number,
   type: number,
   fixed: Uint8Array,
@@ -186,7 +186,7 @@ async function withAnswer<T>(
   try {
     const sequence = ++lastSequence;
     const message = encodeMessage(type, NLM_F.REQUEST | flags, sequence, fixed, attributes);
-    const sent = await aside.symbols.sendto(fd, message, BigInt(message.length), 0, null, 0);
+    const sent = await background.symbols.sendto(fd, message, BigInt(message.length), 0, null, 0);
     // The errno is not available, because it belongs to the other thread.
     if (sent < 0) throw new Error(`netlink ${what}: the request could not be sent`);
     return read(fd, sequence, what);
@@ -208,7 +208,7 @@ function acknowledgement(fd: number, sequence: number, what: string): Acknowledg
  * Sends a query and returns the body of its single reply, or rejects with an OsError. It uses
  * another thread, because generic netlink blocks a request while it executes others.
  */
-export function askAside(
+export function queryInBackground(
   protocol: number,
   type: number,
   fixed: Uint8Array,

@@ -149,7 +149,7 @@ export function tuneTcp(fd: number, tuning: TcpTuning = {}): void {
 }
 
 /** Sets the size of a socket's send buffer, within the system's limit. */
-export function widenSends(fd: number, bytes: number): void {
+export function setSendBuffer(fd: number, bytes: number): void {
   // The kernel doubles the value to allow for its own overhead.
   setOption(fd, SOL_SOCKET, SO_SNDBUF, bytes, "SO_SNDBUF");
 }

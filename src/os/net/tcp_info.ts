@@ -31,7 +31,7 @@ export function roundTrip(fd: number): number {
 }
 
 /** The milliseconds since the connection last received data, or 0 if that is unknown. */
-export function silence(fd: number): number {
+export function receiveIdleMs(fd: number): number {
   return tcpInfo(fd)?.getUint32(LAST_DATA, true) ?? 0;
 }
 

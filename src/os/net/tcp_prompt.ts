@@ -22,7 +22,7 @@ const HEADER_BYTES = 20;
 const ACK = 0x10;
 
 /** Builds a "tickle ACK", an empty segment whose sequence and acknowledgement numbers are zero. */
-export function strayAcknowledgement({ local, peer }: ConnectionEnds): Uint8Array<ArrayBuffer> {
+export function encodeTickleAck({ local, peer }: ConnectionEnds): Uint8Array<ArrayBuffer> {
   const segment = new Uint8Array(HEADER_BYTES);
   const view = new DataView(segment.buffer);
   view.setUint16(0, local.port);
@@ -38,7 +38,7 @@ export function strayAcknowledgement({ local, peer }: ConnectionEnds): Uint8Arra
  * Sends a tickle ACK to the peer. Returns false if the local address is not on this machine. Throws
  * an OsError, which is EPERM without CAP_NET_RAW.
  */
-export function promptPeer(ends: ConnectionEnds): boolean {
+export function sendTickleAck(ends: ConnectionEnds): boolean {
   const { local, peer } = ends;
   const from = encodeInetSockaddr(local.host, 0);
   const kind = SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK;
@@ -48,7 +48,7 @@ export function promptPeer(ends: ConnectionEnds): boolean {
       if (lastErrno() === ERRNO.EADDRNOTAVAIL) return false;
       throwErrno("bind", local.host);
     }
-    const segment = strayAcknowledgement(ends);
+    const segment = encodeTickleAck(ends);
     const to = encodeInetSockaddr(peer.host, 0);
     // Errors are ignored, because an unreachable peer may be reachable on the next attempt.
     libc.sendto(fd, segment, segment.length, 0, to, to.length);

@@ -46,7 +46,7 @@ export function makeCgroup(last: string): Cgroup {
 
 /** Freezes or thaws a cgroup. Does nothing if it does not exist or the kernel lacks the freezer. */
 export function freezeCgroup(directory: string, on: boolean): void {
-  tell(`${directory}/cgroup.freeze`, on ? "1" : "0");
+  writeControlFile(`${directory}/cgroup.freeze`, on ? "1" : "0");
 }
 
 /** Whether a cgroup or one of its descendants has a process. */
@@ -75,7 +75,7 @@ export function freezeInChild(directory: string, child: string): void {
     // The child exists already, or its parent is gone.
   }
   freezeCgroup(`${directory}/${child}`, true);
-  for (const pid of pids) tell(`${directory}/${child}/cgroup.procs`, pid);
+  for (const pid of pids) writeControlFile(`${directory}/${child}/cgroup.procs`, pid);
 }
 
 /** Reverses {@linkcode freezeInChild}. */
@@ -108,7 +108,7 @@ export function removeCgroup(directory: string, heir = `${directory}/..`): boole
     for (const { name, isDirectory } of [...Deno.readDirSync(directory)]) {
       if (isDirectory) removeCgroup(`${directory}/${name}`, heir);
     }
-    for (const pid of pidsIn(directory)) tell(`${heir}/cgroup.procs`, pid);
+    for (const pid of pidsIn(directory)) writeControlFile(`${heir}/cgroup.procs`, pid);
     Deno.removeSync(directory);
     return true;
   } catch (error) {
@@ -116,7 +116,7 @@ export function removeCgroup(directory: string, heir = `${directory}/..`): boole
   }
 }
 
-function tell(path: string, text: string): void {
+function writeControlFile(path: string, text: string): void {
   try {
     Deno.writeTextFileSync(path, text, { create: false });
   } catch {

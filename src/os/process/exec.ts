@@ -27,7 +27,7 @@ const calls = Deno.dlopen("libc.so.6", {
  *
  * @param words the command line, beginning with the program's name
  * @param environment the complete environment
- * @param deferred the signals that stay blocked until {@linkcode admitSignals} is called
+ * @param deferred the signals that stay blocked until {@linkcode unblockSignals} is called
  */
 export function replaceProcess(
   path: string,
@@ -63,7 +63,7 @@ export function replaceProcess(
  * Unblocks the deferred signals. Call this after installing their handlers and before starting any
  * child.
  */
-export function admitSignals(): void {
+export function unblockSignals(): void {
   calls.pthread_sigmask(SIG_SETMASK, new Uint8Array(SIGSET_BYTES), null);
 }
 

@@ -14,7 +14,7 @@ const F_SETPIPE_SZ = 1031;
  * The capacity of the pipe in bytes, which is the maximum that the kernel allows without
  * privileges.
  */
-const ROOM = 1024 * 1024;
+const PIPE_CAPACITY = 1024 * 1024;
 
 const { mkfifo } = Deno.dlopen("libc.so.6", {
   mkfifo: { parameters: ["buffer", "u32"], result: "i32" },
@@ -37,7 +37,7 @@ export class Fifo {
     check(mkfifo(cString(path), 0o600), "mkfifo", path);
     libc.chmod(cString(path), 0o622);
     const fifo = new Fifo(path, O_RDWR);
-    libc.fcntl(fifo.fd, F_SETPIPE_SZ, ROOM);
+    libc.fcntl(fifo.fd, F_SETPIPE_SZ, PIPE_CAPACITY);
     return fifo;
   }
 

@@ -7,18 +7,18 @@
 import { Buffer } from "node:buffer";
 import { ERRNO } from "../errno.ts";
 import { libc, negErrno } from "../libc.ts";
-import { WriteAside } from "./write_aside.ts";
+import { BackgroundWrite } from "./write_aside.ts";
 
 const POLLOUT = 4;
 const SEEK_CUR = 1;
 /** A pipe that poll(2) reports as writable accepts this many bytes without blocking (pipe(7)). */
 const PIPE_BUF = 4096;
 /** The maximum number of bytes buffered for a slow reader. */
-const MOST = 256 * 1024;
+const MAX_BUFFERED_BYTES = 256 * 1024;
 /** The interval between attempts to write, in milliseconds. */
 const RETRY = 20;
 /** How long `close` waits for the reader, in milliseconds. */
-const LAST_WAIT = 500;
+const CLOSE_TIMEOUT_MS = 500;
 
 /** Whether the other end of a pipe or a terminal has gone. */
 export function hasLostReader(fd: number): boolean {
@@ -35,7 +35,7 @@ export class LogOutput {
    * Files need background writes, because poll(2) reports them as writable even if the disk hangs.
    */
   readonly #isFile: boolean;
-  #aside: WriteAside | null = null;
+  #backgroundWrite: BackgroundWrite | null = null;
   #size = 0;
   #lost = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -49,7 +49,7 @@ export class LogOutput {
   /** Writes a line, or buffers it until the reader catches up. The line must end with a newline. */
   write(line: string): void {
     const bytes = new TextEncoder().encode(line);
-    if (this.#size + bytes.length > MOST) {
+    if (this.#size + bytes.length > MAX_BUFFERED_BYTES) {
       this.#lost++;
       return;
     }
@@ -60,7 +60,7 @@ export class LogOutput {
   /** Waits briefly for the reader, and then discards any remaining output. */
   close(): void {
     clearTimeout(this.#timer);
-    this.#flush(LAST_WAIT);
+    this.#flush(CLOSE_TIMEOUT_MS);
     clearTimeout(this.#timer);
     this.#waiting.length = 0;
     this.#size = 0;
@@ -72,16 +72,16 @@ export class LogOutput {
   }
 
   /** Writes as much as the reader accepts within the given number of milliseconds. */
-  #flush(patience: number): void {
+  #flush(timeoutMs: number): void {
     this.#timer = undefined;
-    const end = performance.now() + patience;
+    const end = performance.now() + timeoutMs;
     while (this.#waiting.length > 0) {
-      if (this.#isFile && this.#aside === null) {
+      if (this.#isFile && this.#backgroundWrite === null) {
         this.#waiting.push(Buffer.concat(this.#waiting.splice(0)));
       }
       const first = this.#waiting[0]!;
       const written = this.#isFile
-        ? this.#tryAside(first, end)
+        ? this.#tryInBackground(first, end)
         : this.#tryWrite(first.subarray(0, PIPE_BUF), end);
       if (written === -ERRNO.EAGAIN) {
         this.#timer = setTimeout(() => this.#flush(0), RETRY);
@@ -93,7 +93,7 @@ export class LogOutput {
       this.#size -= done;
       if (done < first.length) this.#waiting[0] = first.subarray(done);
       else this.#waiting.shift();
-      if (this.#waiting.length === 0 && this.#lost > 0) this.#tellLost();
+      if (this.#waiting.length === 0 && this.#lost > 0) this.#reportDropped();
     }
   }
 
@@ -114,14 +114,14 @@ export class LogOutput {
    * Writes to a file in the background and waits until `end`. After -EAGAIN, the write is still in
    * progress, and the next call must pass the same bytes.
    */
-  #tryAside(bytes: Uint8Array, end: number): number {
-    this.#aside ??= new WriteAside(this.#fd, bytes);
-    const written = this.#aside.result(end - performance.now());
-    if (written !== null) this.#aside = null;
+  #tryInBackground(bytes: Uint8Array, end: number): number {
+    this.#backgroundWrite ??= new BackgroundWrite(this.#fd, bytes);
+    const written = this.#backgroundWrite.result(end - performance.now());
+    if (written !== null) this.#backgroundWrite = null;
     return written ?? -ERRNO.EAGAIN;
   }
 
-  #tellLost(): void {
+  #reportDropped(): void {
     const text = `(${this.#lost} lines were dropped because the log was not being read)\n`;
     this.#lost = 0;
     this.#add(new TextEncoder().encode(text));

@@ -42,7 +42,7 @@ export interface ProcessIdentity {
  * Removes the protection from the OOM killer that a child inherits from the agent (OOMScoreAdjust=
  * in its unit).
  */
-export function endAsAnyOther(pid: number): void {
+export function removeOomProtection(pid: number): void {
   const file = (whose: number | "self") => `/proc/${whose}/oom_score_adj`;
   try {
     if (Number(Deno.readTextFileSync(file("self"))) < 0) Deno.writeTextFileSync(file(pid), "0");
@@ -115,7 +115,7 @@ export function isRunning(identity: ProcessIdentity): boolean {
 }
 
 /** Whether the identified process still exists, possibly as a zombie. */
-export function isThere(identity: ProcessIdentity): boolean {
+export function processExists(identity: ProcessIdentity): boolean {
   const stat = statOf(identity.pid);
   return stat !== undefined && stat.startTime === identity.startTime &&
     identity.bootId === bootId();

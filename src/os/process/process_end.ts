@@ -10,7 +10,7 @@ import {
   childrenOf,
   identityOf,
   isRunning,
-  isThere,
+  processExists,
   type ProcessIdentity,
   zombieStatus,
 } from "./process.ts";
@@ -22,7 +22,7 @@ const WNOHANG = 1;
  * The timeout of the shared poll, in milliseconds. After each poll, new watches are added and
  * processes without a pidfd are checked.
  */
-const ROUND = 250;
+const POLL_TIMEOUT_MS = 250;
 
 const calls = Deno.dlopen("libc.so.6", {
   poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
@@ -51,7 +51,7 @@ export function endOf(identity: ProcessIdentity): Promise<ProcessEnd> {
   const fd = libc.syscall(SYS_PIDFD_OPEN, identity.pid, 0, 0, 0, 0, 0);
   const watch = { identity, fd, ...Promise.withResolvers<ProcessEnd>() };
   // Check the identity after opening the pidfd, because the pid could have been reused before.
-  if (!isThere(identity) || hasEnded(watch)) finish(watch);
+  if (!processExists(identity) || hasEnded(watch)) finish(watch);
   else if (watches.set(key, watch).size === 1) void watchAll();
   return watch.promise;
 }
@@ -70,7 +70,7 @@ export function reapInherited(): void {
 async function watchAll(): Promise<void> {
   while (watches.size > 0) {
     const polled = new Int32Array([...watches.values()].flatMap(({ fd }) => [fd, POLLIN]));
-    await calls.poll(polled, BigInt(watches.size), ROUND);
+    await calls.poll(polled, BigInt(watches.size), POLL_TIMEOUT_MS);
     for (const [key, watch] of watches) {
       if (!hasEnded(watch)) continue;
       watches.delete(key);
@@ -86,7 +86,7 @@ function hasEnded({ fd, identity }: Watch): boolean {
 function finish({ fd, identity, resolve }: Watch): void {
   if (fd >= 0) closeQuietly(fd);
   const status = new Int32Array(1);
-  if (!isThere(identity)) return resolve(null);
+  if (!processExists(identity)) return resolve(null);
   const isChild = calls.waitpid(identity.pid, status, WNOHANG) > 0;
   const found = isChild ? status[0] : zombieStatus(identity);
   resolve(found === undefined ? null : endOfStatus(found));

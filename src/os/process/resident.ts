@@ -35,7 +35,7 @@ export function lockProgramText(): string | null {
  * Makes the OOM killer prefer other processes, unless an adjustment is already set. Returns false
  * if that is not permitted.
  */
-export function beEndedLast(): boolean {
+export function protectFromOomKiller(): boolean {
   const file = "/proc/self/oom_score_adj";
   try {
     if (Number(Deno.readTextFileSync(file)) === 0) {

@@ -70,7 +70,7 @@ export function spawnLauncher(program: string, options: Deno.CommandOptions): De
 }
 
 /** Gives a child the lowest real-time priority, if this process runs in real time. */
-export function hurry(child: number): void {
+export function raiseChildPriority(child: number): void {
   if (isRealTime) schedule(child, SCHED_RR, 1);
 }
 

@@ -13,17 +13,17 @@ const F_GETFL = 3;
 const F_SETFL = 4;
 const O_APPEND = 0o2000;
 /** The total number of milliseconds per second for which new writes may block the thread. */
-const MOMENT = 20;
+const WAIT_BUDGET_MS = 20;
 
 /**
  * Keeps unfinished writes from being garbage-collected, because libc uses their memory even if the
  * caller has abandoned them.
  */
-const underWay = new Set<WriteAside>();
-let moment = { since: -Infinity, left: 0 };
+const inFlight = new Set<BackgroundWrite>();
+let budget = { since: -Infinity, left: 0 };
 
 /** A single background write. */
-export class WriteAside {
+export class BackgroundWrite {
   /** The `struct aiocb`, followed by the data. */
   readonly #block: Uint8Array<ArrayBuffer>;
   readonly #address: bigint;
@@ -42,25 +42,25 @@ export class WriteAside {
     view.setInt32(AIOCB.notify, SIGEV.none, true);
     const begun = negErrno(aio.aio_write(this.#block));
     if (begun < 0) this.#result = begun;
-    else underWay.add(this);
+    else inFlight.add(this);
     const now = performance.now();
-    if (now - moment.since > 1000) moment = { since: now, left: MOMENT };
-    this.result(moment.left);
-    moment.left -= performance.now() - now;
+    if (now - budget.since > 1000) budget = { since: now, left: WAIT_BUDGET_MS };
+    this.result(budget.left);
+    budget.left -= performance.now() - now;
   }
 
   /**
    * Waits up to the given number of milliseconds. Returns the number of bytes written, a negated
    * errno, or null if the write is still in progress.
    */
-  result(patience = 0): number | null {
-    const end = performance.now() + patience;
+  result(timeoutMs = 0): number | null {
+    const end = performance.now() + timeoutMs;
     while (this.#result === null) {
       const errno = aio.aio_error(this.#block);
       const left = Math.floor((end - performance.now()) * 1e6);
       if (errno !== ERRNO.EINPROGRESS) {
         this.#result = errno === 0 ? aio.aio_return(this.#block) : -errno;
-        underWay.delete(this);
+        inFlight.delete(this);
       } else if (left > 0) {
         const time = BigInt64Array.of(BigInt(Math.floor(left / 1e9)), BigInt(left % 1e9));
         aio.aio_suspend(BigUint64Array.of(this.#address), 1, time);

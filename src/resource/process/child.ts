@@ -4,13 +4,13 @@ import { errorMessage } from "../../base/errors.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { signalText } from "../../config/values/signals.ts";
 import {
-  endAsAnyOther,
   groupMembers,
   identityOf,
   isGroupGone,
   isRunning,
-  isThere,
   killGroup,
+  processExists,
+  removeOomProtection,
 } from "../../os/process/process.ts";
 import type { ProcessIdentity, Signal } from "../../os/process/process.ts";
 import { endOf, type ProcessEnd } from "../../os/process/process_end.ts";
@@ -126,7 +126,7 @@ export class Child {
    * id may have been reused.
    */
   static adopt(identity: ProcessIdentity, outlets: readonly Outlet[]): Child | null {
-    if (!isThere(identity)) return null;
+    if (!processExists(identity)) return null;
     return started.get(identity.pid) ??
       new Child(identity.pid, endOf(identity).then(resultOf), outlets);
   }
@@ -251,7 +251,7 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
       ...(account !== undefined && { uid: account.uid, gid: account.gid }),
       detached: true,
     });
-    endAsAnyOther(process.pid);
+    removeOomProtection(process.pid);
     return process;
   } catch (error) {
     throw new Error(cannotRun(program, options.directory, error), { cause: error });

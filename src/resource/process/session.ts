@@ -4,7 +4,7 @@
  * as the agent for five milliseconds.
  */
 
-import { endAsAnyOther, leadsGroup } from "../../os/process/process.ts";
+import { leadsGroup, removeOomProtection } from "../../os/process/process.ts";
 import { spawnLauncher, spawnOrdinary } from "../../os/process/scheduling.ts";
 import { pause } from "../../os/process/timers.ts";
 import { inTurn } from "../../os/process/turns.ts";
@@ -53,7 +53,7 @@ export async function startSession(
   const spawn = isLauncher ? spawnLauncher : spawnOrdinary;
   const command = { ...options, args: [...before, program, ...args] };
   const process = await inTurn(() => spawn(setsid, command));
-  endAsAnyOther(process.pid);
+  removeOomProtection(process.pid);
   const limit = runningMs() + LEAD_TIMEOUT_MS;
   for (let interval: number = LEAD_INTERVALS.first; !leadsGroup(process.pid);) {
     if (runningMs() > limit) {

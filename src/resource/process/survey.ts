@@ -18,7 +18,7 @@ import {
   readFromProcess,
   statOf,
 } from "../../os/process/process.ts";
-import { hurry, spawnLauncher } from "../../os/process/scheduling.ts";
+import { raiseChildPriority, spawnLauncher } from "../../os/process/scheduling.ts";
 import { inTurn } from "../../os/process/turns.ts";
 
 /** A process as it was during a survey. */
@@ -84,7 +84,7 @@ async function outputUnlessBlocked(
   let last: Awaiting = null;
   const timer = setInterval(() => {
     const pid = awaitedBy(survey);
-    if (++checks >= STARVED_AFTER && pid === "processor") hurry(survey.pid);
+    if (++checks >= STARVED_AFTER && pid === "processor") raiseChildPriority(survey.pid);
     waits = pid === last ? waits + 1 : 0;
     last = pid;
     if (typeof pid !== "number" || waits < patience || blocked.has(pid)) return;

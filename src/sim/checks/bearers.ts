@@ -12,7 +12,7 @@ import type { OpenReplica } from "../machine/plane_host.ts";
 import type { Observed } from "./observed.ts";
 
 /** Checks the disks of all replicas that an in-sync set names. */
-export class Bearers {
+export class InSyncWatch {
   readonly #world: Observed;
   /** The last checked record of each group. */
   readonly #seen = new Map<string, GroupRecord>();
@@ -48,7 +48,7 @@ export class Bearers {
   /**
    * Checks any newly chosen group records. It is called whenever a voter has persisted a record.
    */
-  look(): void {
+  checkChosen(): void {
     const { groupNames, registers } = this.#world;
     for (const name of groupNames) {
       const record = registers.newest(`group:${name}`) as GroupRecord | undefined;

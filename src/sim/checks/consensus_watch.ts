@@ -1,21 +1,26 @@
 /** Forwards the actions of proposers and voters to the relevant checkers. */
 import type { Message, VoterLogRecord } from "../../protocol/messages.ts";
 import type { ConsensusObserver, ShowRegisters } from "../machine/agent_host.ts";
-import type { Bearers } from "./bearers.ts";
+import type { InSyncWatch } from "./bearers.ts";
 import type { OrderWatch } from "./order_watch.ts";
 import { type RegisterClients, RegisterObserver } from "./register_clients.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 
 export class ConsensusWatch implements ConsensusObserver {
-  readonly #world: Judged;
+  readonly #world: CheckedWorld;
   readonly #clients: RegisterClients;
-  readonly #bearers: Bearers;
+  readonly #inSync: InSyncWatch;
   readonly #order: OrderWatch;
 
-  constructor(world: Judged, clients: RegisterClients, bearers: Bearers, order: OrderWatch) {
+  constructor(
+    world: CheckedWorld,
+    clients: RegisterClients,
+    inSync: InSyncWatch,
+    order: OrderWatch,
+  ) {
     this.#world = world;
     this.#clients = clients;
-    this.#bearers = bearers;
+    this.#inSync = inSync;
     this.#order = order;
   }
 
@@ -46,7 +51,7 @@ export class ConsensusWatch implements ConsensusObserver {
    */
   persisted(voterId: string, record: VoterLogRecord): void {
     this.#world.registers.persisted(voterId, record);
-    if (this.#world.survivors === null) this.#bearers.look();
+    if (this.#world.survivors === null) this.#inSync.checkChosen();
     this.#order.look();
   }
 }

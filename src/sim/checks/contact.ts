@@ -3,7 +3,7 @@
  * from what their cores believe.
  */
 import type { ClusterRecord, GroupRecord } from "../../protocol/messages.ts";
-import { names } from "../ground/configuration.ts";
+import { hasNode } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Observed } from "./observed.ts";
 
@@ -24,7 +24,7 @@ export function groupRecordOf(world: Observed, group: string): GroupRecord | und
 /** Whether both agents run, and the frames of each reach the other. A machine is in contact with itself. */
 export function areInContact({ network }: Observed, one: Machine, other: Machine): boolean {
   const reaches = (from: Machine, to: Machine) => {
-    if (to.agent === null || !names(to.agent.state.config, from.name)) return false;
+    if (to.agent === null || !hasNode(to.agent.state.config, from.name)) return false;
     for (let link = 0; link < network.places.links; link++) {
       if (network.isOpen(from, to, link, true)) return true;
     }

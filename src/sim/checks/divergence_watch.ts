@@ -6,17 +6,17 @@
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
-import { discardsChanges, type Judged } from "./survivors.ts";
+import { type CheckedWorld, discardsChanges } from "./survivors.ts";
 
 export class DivergenceWatch {
-  readonly #world: Judged;
+  readonly #world: CheckedWorld;
   /** By volume: the values of writes that were acknowledged, and of those that a Secondary received. */
   readonly #values = new Map<string, { acknowledged: Set<number>; replicated: Set<number> }>();
 
   /** By disk and block: what its own clients wrote last. A power loss may bring an older value back. */
   readonly #latest = new WeakMap<Disk, Map<number, number>>();
 
-  constructor(world: Judged) {
+  constructor(world: CheckedWorld) {
     this.#world = world;
   }
 

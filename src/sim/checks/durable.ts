@@ -11,13 +11,13 @@ import type { VolumeReport } from "../../volume/types.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
-import type { Bearers } from "./bearers.ts";
-import type { Judged } from "./survivors.ts";
+import type { InSyncWatch } from "./bearers.ts";
+import type { CheckedWorld } from "./survivors.ts";
 
 /**
  * Throws a `Violation` of P5 if the state on disk would not allow recovery from a power loss now.
  */
-export function checkDurable(world: Judged, bearers: Bearers): void {
+export function checkDurable(world: CheckedWorld, inSync: InSyncWatch): void {
   for (const volume of world.config.volumes) {
     const found: Replica[] = [];
     for (const machine of world.machines) {
@@ -26,19 +26,22 @@ export function checkDurable(world: Judged, bearers: Bearers): void {
       const metadata = reload(machine, volume, disk);
       const report = machine.agent?.volumes.get(volume.name)?.plane?.state;
       if (report !== undefined) compare(machine.name, volume.name, metadata, report);
-      found.push({ machine, disk, metadata, isRestored: bearers.isRestored(disk) });
+      found.push({ machine, disk, metadata, isRestored: inSync.isRestored(disk) });
     }
     const [one, other] = found;
-    if (world.survivors?.isApart(volume.name)) continue;
+    if (world.survivors?.hasSplitBrain(volume.name)) continue;
     if (one !== undefined && other !== undefined && world.options.power === "none") {
-      checkNamed(volume.name, one, other, world.history(volume.name).written);
+      checkDifferencesMarked(volume.name, one, other, world.history(volume.name).written);
     }
   }
 }
 
 function reload({ name }: Machine, volume: VolumeConfig, disk: Disk): Metadata {
   try {
-    return readMetadata(disk.afterPowerLoss(), { volume: volume.name, size: disk.place.wanted });
+    return readMetadata(disk.afterPowerLoss(), {
+      volume: volume.name,
+      size: disk.place.configuredSize,
+    });
   } catch (error) {
     throw new Violation(
       "P5",
@@ -82,7 +85,7 @@ interface Replica {
 /**
  * Checks that every block that differs is marked in the activity log or a bitmap of either replica.
  */
-function checkNamed(
+function checkDifferencesMarked(
   volume: string,
   one: Replica,
   other: Replica,
@@ -93,10 +96,12 @@ function checkNamed(
   // An old copy of a disk, which the superblocks' `mark` counters reveal, also gets a full resync.
   const ahead = (one.metadata.superblock.mark ?? 0) - (other.metadata.superblock.mark ?? 0);
   if (Math.abs(ahead) > 1) return;
-  if (isBackupFromBeforeBits(one, other) || isBackupFromBeforeBits(other, one)) return;
+  if (backupPredatesBitmap(one, other) || backupPredatesBitmap(other, one)) return;
   for (const block of blocks) {
     const [here, there] = [one.disk.cache[block], other.disk.cache[block]];
-    if (here === there || names(one.metadata, block) || names(other.metadata, block)) continue;
+    if (
+      here === there || isMarkedDirty(one.metadata, block) || isMarkedDirty(other.metadata, block)
+    ) continue;
     throw new Violation(
       "P5",
       `block ${block} of ${volume} is ${here} on ${one.machine.name} and ${there} on ` +
@@ -110,13 +115,13 @@ function checkNamed(
  * Whether a restored backup predates the other replica's bitmap. Its generation then causes a full
  * resync, even if the `mark` counters are too close to reveal it.
  */
-function isBackupFromBeforeBits({ isRestored, metadata }: Replica, other: Replica): boolean {
+function backupPredatesBitmap({ isRestored, metadata }: Replica, other: Replica): boolean {
   const { current, bitmap } = other.metadata.superblock.generations;
   return isRestored &&
     ![current, bitmap].includes(metadata.superblock.generations.current);
 }
 
-function names({ logExtents, bitmaps }: Metadata, block: number): boolean {
+function isMarkedDirty({ logExtents, bitmaps }: Metadata, block: number): boolean {
   return logExtents.includes(Math.floor(block / EXTENT_BLOCKS)) ||
     bitmaps.some((bitmap) => bitmap.has(block));
 }

@@ -8,17 +8,17 @@ import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { canonical } from "../../config/syntax/canonical.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
-import { names } from "../ground/configuration.ts";
+import { hasNode } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, groupRecordOf, hasMajority, isGoodReplica } from "./contact.ts";
 import type { PairWatch } from "./pair_watch.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
 import { attachedVolumes, primaryGroupName } from "../../config/constraints/shared.ts";
 import { ownerOf } from "./health.ts";
 
 /** A world whose liveness is judged. */
-export interface Watched extends Judged {
+export interface Watched extends CheckedWorld {
   readonly pair: PairWatch;
   readonly sharing: SharingWatch;
   /** The nodes whose services or disks have had a fault. */
@@ -50,7 +50,7 @@ export function mustLeave(world: Watched, group: GroupConfig, owner: Machine): s
   const cost = costOfChecks(owner, group);
   if (cost === 0 || clusterOf(world)?.maintenance || !hasMajority(world, owner)) return null;
   if (cost === Infinity) return "a required check fails";
-  const better = world.network.whole &&
+  const better = world.network.isIntact &&
     world.machines.find((machine) =>
       costOfChecks(machine, group) < cost && !isUnplugged(machine) && canDecide(world, machine) &&
       world.file.groups.every((each) => canServe(world, machine, each))
@@ -91,7 +91,7 @@ function isAgreedOn(world: Watched, { name, resources, candidates }: GroupConfig
     );
   const pushed = world.variants.find(({ hash }) => hash === clusterOf(world)?.config);
   return agrees(pushed ?? world.variants[0]!) &&
-    world.machines.filter((each) => names(world.file, each.name)).every(({ variant, lastRun }) =>
+    world.machines.filter((each) => hasNode(world.file, each.name)).every(({ variant, lastRun }) =>
       agrees(world.variants[variant]!) && (lastRun === null || agrees(lastRun.state.pushed))
     );
 }

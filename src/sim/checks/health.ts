@@ -1,13 +1,13 @@
 /** Checks whether a simulated cluster is healthy, using the state of all machines at once. */
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import type { GroupConfig, NodeConfig } from "../../config/types.ts";
-import { names } from "../ground/configuration.ts";
+import { hasNode } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { DataPlane } from "../machine/data_plane.ts";
 import type { Machine } from "../machine/machine.ts";
 import { membersOf, type Observed } from "./observed.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 
 /**
  * Returns the machine whose core reports the group as running and that really runs all of it, or
@@ -33,7 +33,7 @@ export function settledVariant(world: Observed): number {
   const { registers, machines, config, variants, options } = world;
   if (options.layout !== "") return variants.indexOf(world.file);
   const pushed = (registers.newest("cluster") as ClusterRecord | undefined)?.config;
-  const meant = machines.filter(({ name }) => names(config, name))
+  const meant = machines.filter(({ name }) => hasNode(config, name))
     .map(({ variant }) => variants[variant]!);
   const all = [...meant, ...variants.filter(({ hash }) => hash === pushed)];
   const swapped = all.find(({ nodes }) => !sameNodes(nodes, config.nodes));
@@ -49,35 +49,35 @@ function sameNodes(one: readonly NodeConfig[], other: readonly NodeConfig[]): bo
 
 /** Whether an edit has replaced this machine. Nobody starts it again. */
 export function isRetired({ options, config, file }: Observed, { name }: Machine): boolean {
-  return options.layout !== "" && names(config, name) && !names(file, name);
+  return options.layout !== "" && hasNode(config, name) && !hasNode(file, name);
 }
 
 /** Describes the first reason why the cluster is not healthy, or returns null. */
-export function complaint(world: Judged): string | null {
+export function healthProblem(world: CheckedWorld): string | null {
   for (const machine of world.machines) {
     if (machine.agent === null && !isRetired(world, machine)) return `${machine.name} is down`;
   }
   const cluster = world.registers.newest("cluster") as ClusterRecord | undefined;
   const settled = world.variants[settledVariant(world)]!;
-  const resting = cluster?.standby.find((node) => names(settled, node));
+  const resting = cluster?.standby.find((node) => hasNode(settled, node));
   if (resting !== undefined) return `${resting} is in standby mode`;
-  const changing = complaintAboutVoters(world, cluster);
+  const changing = voterProblem(world, cluster);
   if (changing !== null) return changing;
-  const apart = complaintAboutPair(world, cluster);
+  const apart = pairProblem(world, cluster);
   if (apart !== null) return apart;
   if (cluster?.maintenance) return "the cluster is in maintenance mode";
   for (const group of world.file.groups) {
-    const why = complaintAboutGroup(world, group);
+    const why = groupProblem(world, group);
     if (why !== null) return why;
   }
   for (const plane of planesOf(world)) {
     // Diverged replicas stay disconnected until an administrator resolves the split brain.
-    if (world.survivors?.isApart(plane.volume)) continue;
+    if (world.survivors?.hasSplitBrain(plane.volume)) continue;
     const { name } = plane.machine;
     const { role, disk, unclean, peers, size } = plane.state;
     if (disk !== "UpToDate") return `the replica of ${plane.volume} on ${name} is ${disk}`;
     if (unclean) return `the replica of ${plane.volume} on ${name} may be missing writes`;
-    const { wanted } = plane.disk.place;
+    const { configuredSize: wanted } = plane.disk.place;
     if (size !== wanted) {
       return `the replica of ${plane.volume} on ${name} has not grown to ${wanted} bytes`;
     }
@@ -90,7 +90,7 @@ export function complaint(world: Judged): string | null {
 }
 
 /** Checks that every node of the pushed configuration is a voter. */
-function complaintAboutVoters(world: Judged, cluster: ClusterRecord | undefined): string | null {
+function voterProblem(world: CheckedWorld, cluster: ClusterRecord | undefined): string | null {
   const pushed = world.variants.find(({ hash }) => hash === cluster?.config);
   const missing = pushed?.nodes.find(({ name }) =>
     !cluster!.voters.some(({ node }) => node === name)
@@ -102,14 +102,14 @@ function complaintAboutVoters(world: Judged, cluster: ClusterRecord | undefined)
  * Checks that neither node of a two-node cluster is solo, and that each could continue without the
  * other.
  */
-function complaintAboutPair(world: Judged, cluster: ClusterRecord | undefined): string | null {
+function pairProblem(world: CheckedWorld, cluster: ClusterRecord | undefined): string | null {
   if (world.options.mode === "majority") return null;
   if (cluster?.solo !== undefined) return `${cluster.solo} is running the cluster alone`;
   const behind = world.machines.find(({ agent }) => !agent!.state.pair.joint);
   return behind === undefined ? null : `${behind.name} has not synchronized with its peer`;
 }
 
-function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
+function groupProblem(world: CheckedWorld, group: GroupConfig): string | null {
   const { name, resources, togetherWith, neverWith } = group;
   for (const { agent, name: node } of world.machines) {
     if (agent?.state.groups.get(name)?.failures.ban) return `${name} failed on ${node}`;
@@ -134,7 +134,7 @@ function complaintAboutGroup(world: Judged, group: GroupConfig): string | null {
     const { volume } = resource;
     const role = owner.agent!.volumes.get(volume)?.plane?.state.role;
     if (role !== "Primary") return `${owner.name} runs ${name} but is not Primary for ${volume}`;
-    if (world.survivors?.isApart(volume)) continue;
+    if (world.survivors?.hasSplitBrain(volume)) continue;
     const members = membersOf(world, volume).length;
     const all = world.config.volumes.find((each) => each.name === volume)!.replicas.length;
     if (members !== all) return `${members} of ${all} replicas of ${volume} are in the in-sync set`;
@@ -174,18 +174,19 @@ function checkSame(volume: string, one: Disk, other: Disk): void {
 }
 
 /** Whether the cluster is healthy and no fault is active. */
-export function isUntroubled(world: Judged): boolean {
+export function isFaultFree(world: CheckedWorld): boolean {
   const { machines, network, now } = world;
   const { survivors, config: { volumes } } = world;
-  if (volumes.some(({ name }) => survivors?.isApart(name))) return false;
+  if (volumes.some(({ name }) => survivors?.hasSplitBrain(name))) return false;
   // Check both ends, because a Primary may not have noticed yet that its old connection is gone.
   const isApart = ({ state: { peers } }: DataPlane) =>
     peers.some(({ connection }) => connection !== "Connected");
   // A replica that is not open yet has not reported whether it lost writes in a power failure.
   const isOpen = ({ agent }: Machine) =>
     [...agent?.volumes.values() ?? []].every(({ plane }) => plane !== null);
-  return complaint(world) === null && machines.every(isOpen) && !planesOf(world).some(isApart) &&
-    network.whole &&
+  return healthProblem(world) === null && machines.every(isOpen) &&
+    !planesOf(world).some(isApart) &&
+    network.isIntact &&
     machines.every(({ disks, main, worker, fuse, voteDisk }) =>
       fuse < 0 && voteDisk.latency === null && main.heldUntil <= now && worker.heldUntil <= now &&
       [...disks.values()].every(({ failing, hangs, latency }) =>

@@ -51,7 +51,7 @@ export class History {
   readonly #acknowledged = new Map<number, Operation[]>();
   readonly #losses: number[] = [];
   readonly #promotions: { readonly at: number; readonly run: unknown }[] = [];
-  readonly #forgives: "nothing" | "power" | "failover";
+  readonly #permittedLoss: "nothing" | "power" | "failover";
   #value = 0;
   /** The largest size of the volume that any client has seen, in bytes. */
   size = 0;
@@ -62,8 +62,8 @@ export class History {
    * The argument says which events may lose unflushed writes: none, a power failure, or also every
    * failover.
    */
-  constructor(forgives: "nothing" | "power" | "failover") {
-    this.#forgives = forgives;
+  constructor(permittedLoss: "nothing" | "power" | "failover") {
+    this.#permittedLoss = permittedLoss;
   }
 
   /** A value that no write had before. */
@@ -93,7 +93,7 @@ export class History {
   }
 
   /** Returns the name of the machine that received the write of this value, if there was one. */
-  askedAt(value: number): string | undefined {
+  writtenOn(value: number): string | undefined {
     return this.#writes[value]?.where;
   }
 
@@ -128,7 +128,7 @@ export class History {
    * if the world permits losses.
    */
   checkHeld(block: number, value: number, where: string): void {
-    if (this.#forgives !== "nothing") return;
+    if (this.#permittedLoss !== "nothing") return;
     const missed = this.missed(block, value);
     if (missed !== null) throw this.lost(missed, value, where);
   }
@@ -173,13 +173,13 @@ export class History {
 
   /** Records that a replica that may have lost writes in a power failure is becoming Primary. */
   storageLost(now: number): void {
-    if (this.#forgives !== "nothing") this.#losses.push(now);
+    if (this.#permittedLoss !== "nothing") this.#losses.push(now);
   }
 
   /** A replica became Primary. */
   promoted(now: number, run: unknown): void {
     this.#promotions.push({ at: now, run });
-    if (this.#forgives === "failover") this.#losses.push(now);
+    if (this.#permittedLoss === "failover") this.#losses.push(now);
   }
 
   /** Throws a {@linkcode Violation} if no single disk could have produced this history. */
@@ -242,7 +242,7 @@ export class History {
    * then be lost.
    */
   #isStray({ began, run }: Operation): boolean {
-    if (this.#forgives !== "failover") return false;
+    if (this.#permittedLoss !== "failover") return false;
     const primary = this.#promotions.findLast(({ at }) => at <= began);
     return primary !== undefined && primary.run !== run;
   }
@@ -286,7 +286,7 @@ export class History {
         // If the flush began at the same instant as the write ended, their order is unknown.
         if (flush.began <= write.ended || flush.ended >= at) continue;
         // A flush on the new Primary does not cover a write that a deposed Primary acknowledged.
-        if (this.#forgives === "failover" && flush.run !== write.run) continue;
+        if (this.#permittedLoss === "failover" && flush.run !== write.run) continue;
         if (this.#segment(flush.ended) === segment) at = flush.ended;
       }
       if (at < Infinity) steps.push({ at, write });

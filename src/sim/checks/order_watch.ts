@@ -5,10 +5,10 @@
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { Violation } from "../ground/violation.ts";
 import type { GroupAgent, OrderObserver } from "../machine/group_shell.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 
 export class OrderWatch implements OrderObserver {
-  readonly #world: Judged;
+  readonly #world: CheckedWorld;
   /** The groups that an administrator has stopped and that their node has released. */
   readonly #resting = new Set<string>();
   /**
@@ -17,7 +17,7 @@ export class OrderWatch implements OrderObserver {
    */
   isCalm = false;
 
-  constructor(world: Judged) {
+  constructor(world: CheckedWorld) {
     this.#world = world;
   }
 

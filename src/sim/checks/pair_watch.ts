@@ -9,7 +9,7 @@ import { Violation } from "../ground/violation.ts";
 import type { Agent } from "../machine/agent.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, isClearCut, isGoodReplica } from "./contact.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 
 /** A planned stop that began while both nodes were in contact. */
 interface Departure {
@@ -18,7 +18,7 @@ interface Departure {
 }
 
 export class PairWatch {
-  readonly #world: Judged;
+  readonly #world: CheckedWorld;
   /** The agent processes that have at some point read every record together with their peer. */
   readonly #joint = new WeakSet<Agent>();
   #departure: Departure | null = null;
@@ -28,7 +28,7 @@ export class PairWatch {
    */
   #unsettledAt = 0;
 
-  constructor(world: Judged) {
+  constructor(world: CheckedWorld) {
     this.#world = world;
   }
 
@@ -40,7 +40,7 @@ export class PairWatch {
     if (world.options.mode === "majority" || machine.agent === null || peer === undefined) return;
     const isSettled = isClearCut(world);
     if (!isSettled || rule === "joint" || rule === "fence-failed") this.#unsettledAt = world.now;
-    if (!isSettled || !world.network.whole) this.#forgetDeparture();
+    if (!isSettled || !world.network.isIntact) this.#forgetDeparture();
     if (rule === "joint") this.#joint.add(machine.agent);
     if (rule === "shutdown") this.#departs(machine, peer);
     if (rule === "fence") this.#checkFence(machine, peer);
@@ -56,7 +56,7 @@ export class PairWatch {
   mayGoOnAlone(machine: Machine): boolean {
     const { leaver, heir } = this.#departure ?? {};
     const inherits = heir === machine.agent && leaver?.machine.agent === null &&
-      leaver.endedInOrder && this.#world.options.mode === "fencing";
+      leaver.exitedCleanly && this.#world.options.mode === "fencing";
     return inherits || this.isJoint(machine);
   }
 
@@ -65,7 +65,7 @@ export class PairWatch {
    * continue.
    */
   #forgetDeparture(): void {
-    if (!this.#departure?.leaver.endedInOrder) this.#departure = null;
+    if (!this.#departure?.leaver.exitedCleanly) this.#departure = null;
   }
 
   #departs(machine: Machine, peer: Machine): void {

@@ -4,16 +4,16 @@ import type { VolumeReport } from "../../volume/types.ts";
 import { Violation } from "../ground/violation.ts";
 import type { DataPlane } from "../machine/data_plane.ts";
 import type { OpenReplica, ReplicaObserver } from "../machine/plane_host.ts";
-import type { Bearers } from "./bearers.ts";
+import type { InSyncWatch } from "./bearers.ts";
 import { DivergenceWatch } from "./divergence_watch.ts";
 import { LineageWatch } from "./lineage_watch.ts";
 import { membersOf, recordOf } from "./observed.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
 
 export class ReplicaWatch implements ReplicaObserver {
-  readonly #world: Judged;
-  readonly #bearers: Bearers;
+  readonly #world: CheckedWorld;
+  readonly #inSync: InSyncWatch;
   readonly #sharing: SharingWatch;
   readonly #lineages = new LineageWatch();
   /** Null where it would be wrong: protocol A may lose writes, and copied disks bypass replication. */
@@ -26,10 +26,10 @@ export class ReplicaWatch implements ReplicaObserver {
    */
   #diskFailed = false;
 
-  constructor(world: Judged, bearers: Bearers, sharing: SharingWatch) {
+  constructor(world: CheckedWorld, inSync: InSyncWatch, sharing: SharingWatch) {
     this.#sharing = sharing;
     this.#world = world;
-    this.#bearers = bearers;
+    this.#inSync = inSync;
     const { lasting, protocol } = world.options;
     this.#divergence = lasting && protocol !== "A" ? new DivergenceWatch(world) : null;
   }
@@ -54,7 +54,7 @@ export class ReplicaWatch implements ReplicaObserver {
     this.#lineages.promoted(replica);
     if (survivors !== null) return survivors.promoted(replica, epoch);
     this.#checkPromoted(replica, epoch);
-    this.#bearers.promoted(replica, epoch);
+    this.#inSync.promoted(replica, epoch);
   }
 
   /** Checks the replicas after a write that started at `began` has been acknowledged. */
@@ -121,7 +121,7 @@ export class ReplicaWatch implements ReplicaObserver {
         const disk = disks.get(volume);
         if (disk?.replicaId !== id) continue;
         // The disk was restored from a backup while the acknowledgement was in flight.
-        if (this.#bearers.isRestored(disk, began)) continue;
+        if (this.#inSync.isRestored(disk, began)) continue;
         for (const each of blocks) history.checkHeld(each, disk.cache[each]!, `member ${name}`);
       }
     }

@@ -7,7 +7,7 @@
  * - V5: no mount is served after one of its acknowledged writes was lost.
  */
 import type { Mount, SharingObserver } from "../machine/mount.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 import { recordOf } from "./observed.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
 import { Violation } from "../ground/violation.ts";
@@ -26,13 +26,13 @@ export class SharingWatch implements SharingObserver {
   readonly mounts = new Set<Mount>();
   /** The mounts that another instance has declared dead. */
   readonly dead = new Set<Mount>();
-  readonly #world: Judged;
+  readonly #world: CheckedWorld;
   readonly #volumes = new Map<string, VolumeState>();
   /** When a Primary began that lacks an acknowledged write of the mount. */
   readonly #lostAt = new Map<Mount, number>();
   readonly #answeredAt = new Map<Mount, number>();
 
-  constructor(world: Judged) {
+  constructor(world: CheckedWorld) {
     this.#world = world;
   }
 

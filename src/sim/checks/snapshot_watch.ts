@@ -15,13 +15,13 @@ import type {
   StoringReplica,
 } from "../machine/plane_host.ts";
 import { type Change, type Image, StoreWatch } from "./store_watch.ts";
-import type { Judged } from "./survivors.ts";
+import type { CheckedWorld } from "./survivors.ts";
 import { tap, tapped, tappedWrites } from "./taps.ts";
 
 /** More milliseconds than this between two ticks mean that the thread was paused. */
 const LONGEST_TICK = 200;
 
-type Watched = Judged & { readonly replicas: ReplicaObserver };
+type Watched = CheckedWorld & { readonly replicas: ReplicaObserver };
 
 /** When the Primary received the order for a snapshot, and when it answered. */
 interface Order {

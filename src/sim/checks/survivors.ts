@@ -16,22 +16,22 @@ import type { Observed } from "./observed.ts";
 /**
  * The number of deadtimes for which two nodes may both keep serving after all faults have ended.
  */
-const PATIENCE = 3;
+const MAX_OVERLAP_DEADTIMES = 3;
 
 /** The observed world, together with the guarantees that apply to it. */
-export interface Judged extends Observed {
+export interface CheckedWorld extends Observed {
   /**
    * The checker of the weaker guarantees if a split brain is permitted, or null if all guarantees
    * apply.
    */
-  readonly survivors: Survivors | null;
+  readonly survivors: SplitBrainWatch | null;
 }
 
 /**
  * Checks a cluster whose records and data may diverge, in `survivor` mode or after a forced
  * promotion.
  */
-export class Survivors {
+export class SplitBrainWatch {
   readonly #world: Observed;
   /** For each group, the time since which two nodes have served it although no fault is active. */
   readonly #since = new Map<string, number>();
@@ -45,7 +45,7 @@ export class Survivors {
    */
   readonly #earlier = new Map<string, { readonly machine: string; readonly generation: string }>();
   /** The volumes that two nodes have served at the same time, so that reads may have been stale. */
-  readonly doubled = new Set<string>();
+  readonly servedTwice = new Set<string>();
   /** True after a forced promotion. Each lineage then counts its epochs separately. */
   forced = false;
   /**
@@ -54,7 +54,7 @@ export class Survivors {
    */
   decided = false;
   /** Volumes in which a write was acknowledged that the newer epoch does not hold. */
-  readonly parted = new Set<string>();
+  readonly diverged = new Set<string>();
 
   constructor(world: Observed) {
     this.#world = world;
@@ -69,7 +69,7 @@ export class Survivors {
     }
     const since = this.#since.get(group) ?? now;
     this.#since.set(group, since);
-    if (now - since <= PATIENCE * deadtime) return;
+    if (now - since <= MAX_OVERLAP_DEADTIMES * deadtime) return;
     throw new Violation("P3", `two nodes keep serving ${group} although they can reach each other`);
   }
 
@@ -99,21 +99,21 @@ export class Survivors {
     if (hadWritten || earlier?.machine !== name) return;
     const { current, history } = generationsOf(disk);
     if (![current, ...history].includes(earlier.generation)) return;
-    this.parted.delete(volume);
-    this.doubled.add(volume);
+    this.diverged.delete(volume);
+    this.servedTwice.add(volume);
   }
 
   /**
    * Whether the volume has ever had a split brain, in which case its reads and writes need not form
    * one history.
    */
-  wasApart(volume: string): boolean {
-    return this.parted.has(volume) || this.doubled.has(volume);
+  hadSplitBrain(volume: string): boolean {
+    return this.diverged.has(volume) || this.servedTwice.has(volume);
   }
 
   /** Whether the volume may have an unresolved split brain. */
-  isApart(volume: string): boolean {
-    return !this.decided && this.wasApart(volume);
+  hasSplitBrain(volume: string): boolean {
+    return !this.decided && this.hadSplitBrain(volume);
   }
 
   /**
@@ -122,7 +122,7 @@ export class Survivors {
    */
   reunited(group: string): void {
     const { resources } = this.#world.config.groups.find(({ name }) => name === group)!;
-    for (const each of resources) if (each.kind === "volume") this.doubled.add(each.volume);
+    for (const each of resources) if (each.kind === "volume") this.servedTwice.add(each.volume);
   }
 
   /** A replica became Primary. */
@@ -130,9 +130,9 @@ export class Survivors {
     const before = this.#newest.get(plane.volume);
     for (const { agent } of this.#world.machines) {
       const other = agent?.volumes.get(plane.volume)?.plane;
-      if (other && other !== plane && other.serving) this.doubled.add(plane.volume);
+      if (other && other !== plane && other.serving) this.servedTwice.add(plane.volume);
     }
-    if (this.#wasPassedOver(plane)) this.doubled.add(plane.volume);
+    if (this.#wasPassedOver(plane)) this.servedTwice.add(plane.volume);
     if (!this.forced && before?.epoch === epoch && before.machine !== plane.machine.name) {
       throw new Violation(
         "P2",
@@ -167,15 +167,15 @@ export class Survivors {
     const found = this.#world.machine(newest.machine).disks.get(volume)?.cache[block] ?? 0;
     if (found === value) return;
     // If the newer Primary has overwritten the block, it may have had this write before.
-    const since = this.#world.history(volume).askedAt(found) === newest.machine;
+    const since = this.#world.history(volume).writtenOn(found) === newest.machine;
     // Protocol A acknowledges a write before the peer has it, so a failover is allowed to lose
     // writes in flight.
     const inFlight = this.#world.options.protocol === "A" && membersFor(this.#world, plane) > 1;
-    if (!since && !inFlight && !this.parted.has(volume)) {
+    if (!since && !inFlight && !this.diverged.has(volume)) {
       const generation = generationsOf(plane.disk).current;
       this.#earlier.set(volume, { machine: machine.name, generation });
     }
-    (since || inFlight ? this.doubled : this.parted).add(volume);
+    (since || inFlight ? this.servedTwice : this.diverged).add(volume);
   }
 
   /**
@@ -184,7 +184,7 @@ export class Survivors {
   check(): void {
     // An `after_split_brain` policy counts as the administrator's decision.
     if (this.decided || discardsChanges(this.#world.options)) return;
-    for (const volume of this.parted) {
+    for (const volume of this.diverged) {
       const members = [...this.#world.registers.records()].flatMap((record) =>
         (record as GroupRecord).volumes?.[volume]?.upToDate ?? []
       );
@@ -198,7 +198,7 @@ export class Survivors {
 
   #isCalm(): boolean {
     const { network, machines, now } = this.#world;
-    return network.whole &&
+    return network.isIntact &&
       machines.every(({ main, worker, agent }) =>
         agent !== null && main.heldUntil <= now && worker.heldUntil <= now
       );

@@ -7,13 +7,13 @@ import { SeededRandom } from "../ground/seeded_random.ts";
 import { type FaultName, FAULTS, LATER_FAULTS } from "../ground/fault_kinds.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
-import { drawFaults, type Later } from "./drawn_faults.ts";
+import { drawFaults, type ScheduleFault } from "./drawn_faults.ts";
 import type { Injector } from "./injector.ts";
 
 /**
  * The logged events that mark critical moments, at which a fault is most likely to reveal a bug.
  */
-const MOMENTS = new Set([
+const CRITICAL_EVENTS = new Set([
   "take",
   "start",
   "promoted",
@@ -100,7 +100,7 @@ export class Adversaries {
 /** Generates random faults of the given kinds. */
 class Adversary {
   readonly #world: World;
-  readonly #chance: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #injector: Injector;
   /** The weights of the kinds that are enabled in this world. */
   readonly #weights: ReadonlyMap<FaultName, number>;
@@ -109,9 +109,9 @@ class Adversary {
   readonly #interval: number;
   #over = false;
 
-  constructor(world: World, chance: SeededRandom, injector: Injector, names: readonly FaultName[]) {
+  constructor(world: World, random: SeededRandom, injector: Injector, names: readonly FaultName[]) {
     this.#world = world;
-    this.#chance = chance;
+    this.#random = random;
     this.#injector = injector;
     const { weights, faultInterval } = world.options;
     const those = names.filter((name) => weights[name] > 0);
@@ -134,20 +134,20 @@ class Adversary {
   /** Randomly injects a fault just after a node has logged a critical event. */
   ambush(machine: Machine, rule: string): void {
     const { options, machines } = this.#world;
-    const chance = this.#chance;
+    const random = this.#random;
     if (this.#over) return;
-    if (rule === "take" && chance.is(options.ambush / 2)) this.#killVoter(machine);
-    if (!MOMENTS.has(rule) || !chance.is(options.ambush)) return;
+    if (rule === "take" && random.is(options.ambush / 2)) this.#killVoter(machine);
+    if (!CRITICAL_EVENTS.has(rule) || !random.is(options.ambush)) return;
     const allowed = AMBUSHES.filter((name) => this.#weights.has(name));
     if (allowed.length === 0) return;
     // Sometimes heal the network, so that a node presumed dead returns while its group is being
     // taken.
-    const returns = rule === "take" && this.#weights.has("heal") && chance.is(0.3);
-    const name = returns ? "heal" : chance.pick(allowed);
-    const target = chance.is(0.7) ? machine : chance.pick(machines);
+    const returns = rule === "take" && this.#weights.has("heal") && random.is(0.3);
+    const name = returns ? "heal" : random.pick(allowed);
+    const target = random.is(0.7) ? machine : random.pick(machines);
     // The delay is never zero, because faults are replayed by time and simultaneous events could
     // change their order.
-    const delay = chance.is(0.3) ? chance.between(1e-6, 1e-3) : chance.around(5);
+    const delay = random.is(0.3) ? random.between(1e-6, 1e-3) : random.around(5);
     this.#world.schedule.after(delay, () => {
       if (!this.#over && !this.#injector.waits) this.#inject(name, target);
     });
@@ -161,9 +161,9 @@ class Adversary {
     const { machines, options: { deadtime } } = this.#world;
     const others = machines.filter((each) => each !== taker);
     if (!this.#weights.has("kill") || others.length === 0) return;
-    const { name: node } = this.#chance.pick(others);
-    const down = deadtime * this.#chance.between(0, 0.2);
-    this.#world.schedule.after(this.#chance.around(20), () => {
+    const { name: node } = this.#random.pick(others);
+    const down = deadtime * this.#random.between(0, 0.2);
+    this.#world.schedule.after(this.#random.around(20), () => {
       if (!this.#over && !this.#injector.waits) {
         this.#injector.inject({ fault: "kill", node, down });
       }
@@ -176,28 +176,28 @@ class Adversary {
    */
   ambushAccept({ name: node }: Machine): void {
     const { ambush, deadtime } = this.#world.options;
-    const chance = this.#chance;
-    if (!this.#weights.has("fuse") || !chance.is(ambush / 10)) return;
-    const down = deadtime * chance.between(0, 2);
-    const fault = { fault: "fuse", node, effects: chance.below(6), power: false, down } as const;
-    this.#world.schedule.after(chance.between(1e-6, 1e-3), () => {
+    const random = this.#random;
+    if (!this.#weights.has("fuse") || !random.is(ambush / 10)) return;
+    const down = deadtime * random.between(0, 2);
+    const fault = { fault: "fuse", node, effects: random.below(6), power: false, down } as const;
+    this.#world.schedule.after(random.between(1e-6, 1e-3), () => {
       if (!this.#over && !this.#injector.waits) this.#injector.inject(fault);
     });
   }
 
   #next(): void {
-    this.#world.schedule.after(this.#chance.around(this.#interval), () => {
+    this.#world.schedule.after(this.#random.around(this.#interval), () => {
       if (this.#over) return;
       // The injector is waiting for a healthy cluster, which requires a cleanup of any failed
       // group.
       if (!this.#injector.waits) this.#inject(this.#draw());
-      else if (this.#chance.is(0.3)) this.#injector.inject({ fault: "pardon" });
+      else if (this.#random.is(0.3)) this.#injector.inject({ fault: "pardon" });
       this.#next();
     });
   }
 
   #draw(): FaultName {
-    let left = this.#chance.next() * this.#total;
+    let left = this.#random.next() * this.#total;
     for (const [name, weight] of this.#weights) {
       left -= weight;
       if (left < 0) return name;
@@ -205,12 +205,12 @@ class Adversary {
     return this.#weights.keys().next().value!;
   }
 
-  #inject(name: FaultName, machine = this.#chance.pick(this.#world.machines)): void {
-    const later: Later = (delay, fault) =>
+  #inject(name: FaultName, machine = this.#random.pick(this.#world.machines)): void {
+    const later: ScheduleFault = (delay, fault) =>
       this.#world.schedule.after(delay, () => {
         if (!this.#over) this.#injector.inject(fault);
       });
-    const faults = drawFaults(name, machine, this.#world, this.#chance, later);
+    const faults = drawFaults(name, machine, this.#world, this.#random, later);
     for (const fault of faults) this.#injector.inject(fault);
   }
 }

@@ -9,7 +9,7 @@
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
-import { CHECKS, names } from "../ground/configuration.ts";
+import { CHECKS, hasNode } from "../ground/configuration.ts";
 import type { FaultName } from "../ground/fault_kinds.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
@@ -17,9 +17,9 @@ import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
 
 /** The target of a fault, and the context for choosing its details. */
-interface Aim {
+interface FaultContext {
   readonly world: World;
-  readonly chance: SeededRandom;
+  readonly random: SeededRandom;
   readonly machine: Machine;
   readonly node: string;
   /** The name of a random machine, which may be the target itself. */
@@ -28,16 +28,16 @@ interface Aim {
   readonly volume: string | undefined;
   /** Returns a random duration in milliseconds. The bounds are multiples of deadtime. */
   readonly during: (least?: number, most?: number) => number;
-  readonly later: Later;
+  readonly later: ScheduleFault;
 }
 
 /**
  * Schedules a fault after a delay in milliseconds. It is skipped if the fault phase has ended by
  * then.
  */
-export type Later = (delay: number, fault: Fault) => void;
+export type ScheduleFault = (delay: number, fault: Fault) => void;
 
-type Draw<Target = Aim> = (aim: Target) => readonly Fault[];
+type Draw<Target = FaultContext> = (context: Target) => readonly Fault[];
 
 /**
  * Generates the concrete faults for a kind of fault. The list is empty if the kind does not apply.
@@ -46,34 +46,34 @@ export function drawFaults(
   name: FaultName,
   machine: Machine,
   world: World,
-  chance: SeededRandom,
-  later: Later,
+  random: SeededRandom,
+  later: ScheduleFault,
 ): readonly Fault[] {
   const { machines, options: { deadtime } } = world;
-  const other = chance.pick(machines).name;
-  const volume = [...machine.disks.keys()].at(chance.below(machine.disks.size));
-  const during = (least = 0.2, most = 6) => deadtime * chance.between(least, most);
-  return DRAWS[name]({ world, chance, machine, node: machine.name, other, volume, during, later });
+  const other = random.pick(machines).name;
+  const volume = [...machine.disks.keys()].at(random.below(machine.disks.size));
+  const during = (least = 0.2, most = 6) => deadtime * random.between(least, most);
+  return DRAWS[name]({ world, random, machine, node: machine.name, other, volume, during, later });
 }
 
 const DRAWS: Readonly<Record<FaultName, Draw>> = {
   kill: ({ node, during }) => [{ fault: "kill", node, down: during(0, 4) }],
   // The long delays model a new executable that is broken or hangs at startup.
-  restart: ({ node, chance }) => [
-    { fault: "restart", node, down: chance.between(0, chance.pick([1000, 1000, 3000, 8000])) },
+  restart: ({ node, random }) => [
+    { fault: "restart", node, down: random.between(0, random.pick([1000, 1000, 3000, 8000])) },
   ],
-  crashLoop: ({ node, chance, during, later }) => {
+  crashLoop: ({ node, random, during, later }) => {
     const kill = () => ({ fault: "kill", node, down: during(0, 0.4) } as const);
-    for (let left = chance.pick([0, 0, 1, 6]), at = 0; left > 0; left--) {
+    for (let left = random.pick([0, 0, 1, 6]), at = 0; left > 0; left--) {
       later(at += during(0.3, 1.2), kill());
     }
     return [kill()];
   },
-  fuse: ({ node, chance, during }) => [{
+  fuse: ({ node, random, during }) => [{
     fault: "fuse",
     node,
-    effects: chance.below(chance.pick([4, 30, 200])),
-    power: chance.is(0.5),
+    effects: random.below(random.pick([4, 30, 200])),
+    power: random.is(0.5),
     down: during(0, 4),
   }],
   power: ({ node, during }) => [{ fault: "power", node, down: during(0, 6) }],
@@ -81,8 +81,8 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
     world.machines.map(({ name }) => ({ fault: "power", node: name, down: during(0, 6) })),
   stopAll: ({ world, during }) =>
     world.machines.map(({ name }) => ({ fault: "kill", node: name, down: during(0, 4) })),
-  shutdown: ({ node, chance, during }) => [
-    { fault: "shutdown", node, down: during(0.5, 4), reboot: chance.is(0.3) },
+  shutdown: ({ node, random, during }) => [
+    { fault: "shutdown", node, down: during(0.5, 4), reboot: random.is(0.3) },
   ],
   pause: ({ node, during }) => [{ fault: "pause", node, threads: "both", for: during(0.01, 3) }],
   pauseMain: ({ node, during }) => [
@@ -91,23 +91,23 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   pauseWorker: ({ node, during }) => [
     { fault: "pause", node, threads: "worker", for: during(0.01, 3) },
   ],
-  freeze: ({ node, chance, during }) => [
-    { fault: "freeze", node, for: during(0.01, chance.pick([1, 4])) },
+  freeze: ({ node, random, during }) => [
+    { fault: "freeze", node, for: during(0.01, random.pick([1, 4])) },
   ],
-  wallJump: ({ node, chance }) => [
-    { fault: "wallJump", node, by: chance.between(-1, 1) * chance.pick([2e3, 1e8]) },
+  wallJump: ({ node, random }) => [
+    { fault: "wallJump", node, by: random.between(-1, 1) * random.pick([2e3, 1e8]) },
   ],
-  voterLoss: ({ node, chance, during }) => [{
+  voterLoss: ({ node, random, during }) => [{
     fault: "voterLoss",
     node,
-    rot: chance.is(0.5) ? chance.next() : null,
+    rot: random.is(0.5) ? random.next() : null,
     down: during(0, 3),
   }],
-  voterRestore: ({ node, chance, during }) => [
-    { fault: "voterRestore", node, share: chance.next(), down: during(0, 3) },
+  voterRestore: ({ node, random, during }) => [
+    { fault: "voterRestore", node, share: random.next(), down: during(0, 3) },
   ],
-  slowVotes: ({ node, world, chance, during }) => {
-    const most = world.options.deadtime * chance.pick([0.02, 0.1, 0.3, 0.7, 4]);
+  slowVotes: ({ node, world, random, during }) => {
+    const most = world.options.deadtime * random.pick([0.02, 0.1, 0.3, 0.7, 4]);
     return [{ fault: "slowVotes", node, latency: [most / 3, most], for: during(0.5, 20) }];
   },
 
@@ -115,43 +115,43 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   // The other voters still reach both nodes, and must choose between them.
   pairCut: ({ node, other, during }) =>
     other === node ? [] : [{ fault: "cut", routes: [`${node}-${other}`], for: during() }],
-  split: ({ world, chance, during }) => {
-    const sides = world.machines.map(({ name }) => ({ name, side: chance.is(0.5) }));
+  split: ({ world, random, during }) => {
+    const sides = world.machines.map(({ name }) => ({ name, side: random.is(0.5) }));
     const routes = sides.flatMap((one) =>
       sides.filter((two) => one.side && !two.side).map((two) => `${one.name}-${two.name}`)
     );
     return routes.length === 0 ? [] : [{ fault: "cut", routes, for: during() }];
   },
-  oneWay: (aim) => {
-    const { node, other, chance, during } = aim;
-    const to = chance.is(0.3) || other === node ? "*" : other;
-    const path = chance.is(0.5) ? "" : `/${drawPath(aim)}`;
+  oneWay: (context) => {
+    const { node, other, random, during } = context;
+    const to = random.is(0.3) || other === node ? "*" : other;
+    const path = random.is(0.5) ? "" : `/${drawPath(context)}`;
     return [{ fault: "cut", routes: [`${node}>${to}${path}`], for: during() }];
   },
-  linkCut: (aim) => {
-    const ends = drawEnds(aim);
-    const link = aim.chance.below(aim.world.network.places.links);
-    return [{ fault: "cut", routes: [`${ends}/${link}`], for: aim.during(0.2, 12) }];
+  linkCut: (context) => {
+    const ends = drawEnds(context);
+    const link = context.random.below(context.world.network.places.links);
+    return [{ fault: "cut", routes: [`${ends}/${link}`], for: context.during(0.2, 12) }];
   },
   replicationCut: ({ during }) => [{ fault: "cut", routes: ["*-*/r"], for: during(0.05, 6) }],
-  weather: (aim) => [{ ...drawWeather(aim), routes: ["*-*"], for: aim.during(1, 10) }],
-  linkWeather: (aim) => {
-    const { node, other, chance, during } = aim;
-    const sign = chance.is(0.5) ? "-" : ">";
+  weather: (context) => [{ ...drawWeather(context), routes: ["*-*"], for: context.during(1, 10) }],
+  linkWeather: (context) => {
+    const { node, other, random, during } = context;
+    const sign = random.is(0.5) ? "-" : ">";
     const to = other === node ? "*" : other;
-    const routes = [`${node}${sign}${to}/${drawPath(aim)}`];
-    return [{ ...drawWeather(aim), routes, for: during(1, 10) }];
+    const routes = [`${node}${sign}${to}/${drawPath(context)}`];
+    return [{ ...drawWeather(context), routes, for: during(1, 10) }];
   },
-  narrow: (aim) => {
-    const ends = drawEnds(aim);
-    const path = aim.chance.is(0.3) ? "" : `/${drawPath(aim)}`;
-    return [{ fault: "narrow", routes: [`${ends}${path}`], for: aim.during(0.5, 12) }];
+  narrow: (context) => {
+    const ends = drawEnds(context);
+    const path = context.random.is(0.3) ? "" : `/${drawPath(context)}`;
+    return [{ fault: "narrow", routes: [`${ends}${path}`], for: context.during(0.5, 12) }];
   },
   heal: () => [{ fault: "heal", routes: [] }],
 
   sessionReset: ofReplica(({ node, volume }) => [{ fault: "reset", node, volume }]),
-  slowDisk: ofReplica(({ node, volume, world, chance, during }) => {
-    const latency = [1, world.options.deadtime * chance.pick([0.01, 0.1, 1])] as const;
+  slowDisk: ofReplica(({ node, volume, world, random, during }) => {
+    const latency = [1, world.options.deadtime * random.pick([0.01, 0.1, 1])] as const;
     return [{ fault: "slowDisk", node, volume, latency, for: during() }];
   }),
   diskError: ofReplica(({ node, volume, during }) => [
@@ -166,23 +166,23 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   diskHang: ofReplica(({ node, volume, during }) => [
     { fault: "diskHang", node, volume, for: during(0.5, 12) },
   ]),
-  store: ofReplica(({ node, volume, chance, during }) => {
-    const how = chance.pick(["slow", "slow", "hung", "broken", "damaged", "absent"] as const);
+  store: ofReplica(({ node, volume, random, during }) => {
+    const how = random.pick(["slow", "slow", "hung", "broken", "damaged", "absent"] as const);
     // Small amounts are tolerable delays, and places in the header, the table and the first slots.
-    return [{ fault: "store", node, volume, how, amount: chance.next() ** 3, for: during(0.1, 3) }];
+    return [{ fault: "store", node, volume, how, amount: random.next() ** 3, for: during(0.1, 3) }];
   }),
-  diskLoss: ofReplica(({ node, volume, chance, during }) => [
-    { fault: "diskLoss", node, volume, seed: chance.below(2 ** 32), down: during(0, 3) },
+  diskLoss: ofReplica(({ node, volume, random, during }) => [
+    { fault: "diskLoss", node, volume, seed: random.below(2 ** 32), down: during(0, 3) },
   ]),
-  diskCopy: ofReplica(({ node, volume, chance, during }) => {
+  diskCopy: ofReplica(({ node, volume, random, during }) => {
     const steps = [during(0.2, 4), during(0.5, 4), during(0.2, 4)] as const;
-    const [clone, down] = [chance.is(0.5), during(0, 3)];
+    const [clone, down] = [random.is(0.5), during(0, 3)];
     return [{ fault: "diskCopy", node, volume, clone, down, steps }];
   }),
   // The backup must be more than two marks old to be recognized. Marks advance every 30 s while
   // clients write.
-  diskRestore: ofReplica(({ node, volume, chance, during, later }) => {
-    later(chance.between(62_000, 150_000), {
+  diskRestore: ofReplica(({ node, volume, random, during, later }) => {
+    later(random.between(62_000, 150_000), {
       fault: "diskRestore",
       node,
       volume,
@@ -191,57 +191,57 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
     return [{ fault: "diskBackup", node, volume }];
   }),
 
-  serviceDies: ({ node, machine, chance }) => {
+  serviceDies: ({ node, machine, random }) => {
     const groups = [...machine.agent?.groups ?? []];
     if (groups.length === 0) return [];
-    const [group, { services }] = chance.pick(groups);
-    return [{ fault: "serviceDies", node, group, service: chance.below(services.length) }];
+    const [group, { services }] = random.pick(groups);
+    return [{ fault: "serviceDies", node, group, service: random.below(services.length) }];
   },
-  serviceFails: ailment("fails"),
-  serviceHangs: ailment("hangs"),
-  serviceLies: ailment("lies"),
+  serviceFails: serviceFault("fails"),
+  serviceHangs: serviceFault("hangs"),
+  serviceLies: serviceFault("lies"),
 
-  move: ({ node, world, chance }) => {
-    const group = chance.pick(world.file.groups).name;
+  move: ({ node, world, random }) => {
+    const group = random.pick(world.file.groups).name;
     return [{ fault: "command", node, command: { type: "move", group } }];
   },
-  stopGroup: ({ node, other, world, chance, during, later }) => {
-    const group = chance.pick(world.file.groups).name;
-    later(during(0, chance.pick([0.1, 8])), {
+  stopGroup: ({ node, other, world, random, during, later }) => {
+    const group = random.pick(world.file.groups).name;
+    later(during(0, random.pick([0.1, 8])), {
       fault: "command",
       node: other,
       command: { type: "start", group },
     });
     return [{ fault: "command", node, command: { type: "stop", group } }];
   },
-  standby: ({ node, other, chance }) => [
-    { fault: "command", node, command: { type: "standby", node: other, on: chance.is(0.4) } },
+  standby: ({ node, other, random }) => [
+    { fault: "command", node, command: { type: "standby", node: other, on: random.is(0.4) } },
   ],
-  maintenance: ({ node, chance }) => [
-    { fault: "command", node, command: { type: "maintenance", on: chance.is(0.4) } },
+  maintenance: ({ node, random }) => [
+    { fault: "command", node, command: { type: "maintenance", on: random.is(0.4) } },
   ],
-  upgrade: ({ node, chance, during }) => [
-    { fault: "upgrade", node, newest: chance.pick([2, 3]), down: during(0.1, 2) },
+  upgrade: ({ node, random, during }) => [
+    { fault: "upgrade", node, newest: random.pick([2, 3]), down: during(0.1, 2) },
   ],
   configure,
   grow: ofReplica(grow),
 
-  reach: ({ node, world, chance, during }) => [
+  reach: ({ node, world, random, during }) => [
     {
       fault: "readings",
       node,
-      unreachable: 1 + chance.below(world.options.ping),
+      unreachable: 1 + random.below(world.options.ping),
       for: during(1, 12),
     },
   ],
-  check: ({ node, chance, during }) => [
-    { fault: "readings", node, failing: [chance.pick(CHECKS).name], for: during(0.1, 8) },
+  check: ({ node, random, during }) => [
+    { fault: "readings", node, failing: [random.pick(CHECKS).name], for: during(0.1, 8) },
   ],
   // One cable or a whole switch fails, with or without a loss of carrier.
-  cable: ({ node, world, chance, during }) => {
-    const nodes = chance.is(0.3) ? world.machines.map(({ name }) => name) : [node];
-    const keepsCarrier = chance.is(0.4);
-    const carriesReplication = chance.is(0.4) && world.config.volumes.length > 0;
+  cable: ({ node, world, random, during }) => {
+    const nodes = random.is(0.3) ? world.machines.map(({ name }) => name) : [node];
+    const keepsCarrier = random.is(0.4);
+    const carriesReplication = random.is(0.4) && world.config.volumes.length > 0;
     return nodes.flatMap((node): Fault[] => {
       const length = during(0.1, 8);
       const cut = (path: string): Fault => ({
@@ -263,35 +263,37 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   selfFence: ofOwner(({ node, group, during }) => [
     { fault: "selfFence", node, group, down: during(0.5, 4) },
   ]),
-  reinstallWitness: ({ world, chance, during }) => {
+  reinstallWitness: ({ world, random, during }) => {
     const witness = world.file.nodes.find(({ witness }) => witness);
     if (witness === undefined) return [];
-    const down = during(0, chance.pick([1, 10]));
+    const down = during(0, random.pick([1, 10]));
     return [{ fault: "voterLoss", node: witness.name, rot: null, down }];
   },
   forcePromotion,
 };
 
 /** Wraps a generator so that it produces nothing for a machine without replicas. */
-function ofReplica(draw: Draw<Aim & { readonly volume: string }>): Draw {
-  return ({ volume, ...aim }) => volume === undefined ? [] : draw({ ...aim, volume });
+function ofReplica(draw: Draw<FaultContext & { readonly volume: string }>): Draw {
+  return ({ volume, ...context }) => volume === undefined ? [] : draw({ ...context, volume });
 }
 
 /** Aims at the node that runs one of the groups, if any does. */
-function ofOwner(draw: Draw<Aim & { readonly group: string }>): Draw {
-  return (aim) => {
-    const group = aim.chance.pick(aim.world.file.groups).name;
-    const owner = ownerOf(aim.world, group);
-    return owner === null ? [] : draw({ ...aim, node: owner.name, group });
+function ofOwner(draw: Draw<FaultContext & { readonly group: string }>): Draw {
+  return (context) => {
+    const group = context.random.pick(context.world.file.groups).name;
+    const owner = ownerOf(context.world, group);
+    return owner === null ? [] : draw({ ...context, node: owner.name, group });
   };
 }
 
 /** A server loses the other nodes. An operator may force the quorum, and promotes its volumes in turn. */
-function forcePromotion({ world, machine, node, chance, during, later }: Aim): readonly Fault[] {
+function forcePromotion(
+  { world, machine, node, random, during, later }: FaultContext,
+): readonly Fault[] {
   if (machine.witness) return [];
   const withVolumes = world.file.groups.filter((each) => ownVolumes(each).length > 0);
   let at = during(1.2, 2);
-  if (withVolumes.length === 0 || chance.is(0.3)) {
+  if (withVolumes.length === 0 || random.is(0.3)) {
     later(at, { fault: "command", node, command: { type: "forceQuorum" } });
     at += during(0, 1);
   }
@@ -299,29 +301,29 @@ function forcePromotion({ world, machine, node, chance, during, later }: Aim): r
     later(at, { fault: "command", node, command: { type: "promote", group: group.name } });
     at += during(0, 1);
   }
-  if (chance.is(0.5)) return [{ fault: "cut", routes: [`${node}-*`], for: at + during(0, 4) }];
+  if (random.is(0.5)) return [{ fault: "cut", routes: [`${node}-*`], for: at + during(0, 4) }];
   return world.machines.filter(({ name }) => name !== node)
     .map(({ name }) => ({ fault: "kill", node: name, down: at + during(0, 6) }));
 }
 
-function ailment(how: "fails" | "hangs" | "lies"): Draw {
-  return ({ node, chance, during }) => [
-    { fault: "ail", node, how, share: chance.between(0.1, 0.9), for: during() },
+function serviceFault(how: "fails" | "hangs" | "lies"): Draw {
+  return ({ node, random, during }) => [
+    { fault: "ail", node, how, share: random.between(0.1, 0.9), for: during() },
   ];
 }
 
 /** An operator copies another file to the nodes, perhaps not to all, and then pushes it. */
-function configure({ world, chance, node, later }: Aim): readonly Fault[] {
+function configure({ world, random, node, later }: FaultContext): readonly Fault[] {
   const { machines, variants, options } = world;
   const settled = settledVariant(world);
   // Never return to an earlier set of nodes, because a removed voter can rejoin only with new
   // state.
   const variant = settled +
-    chance.below(settled === 0 ? variants.length : variants.length - settled);
+    random.below(settled === 0 ? variants.length : variants.length - settled);
   const command = { type: "push", hash: variants[variant]!.hash } as const;
-  later(options.deadtime * chance.between(0.1, 1), { fault: "command", node, command });
-  const those = machines.filter(({ name }) => names(variants[variant]!, name));
-  return those.filter(() => chance.is(0.95)).map(({ name }) => ({
+  later(options.deadtime * random.between(0.1, 1), { fault: "command", node, command });
+  const those = machines.filter(({ name }) => hasNode(variants[variant]!, name));
+  return those.filter(() => random.is(0.95)).map(({ name }) => ({
     fault: "file",
     node: name,
     variant,
@@ -333,36 +335,36 @@ function configure({ world, chance, node, later }: Aim): readonly Fault[] {
  * other.
  */
 function grow(
-  { world, chance, volume, later }: Aim & { readonly volume: string },
+  { world, random, volume, later }: FaultContext & { readonly volume: string },
 ): readonly Fault[] {
   const holders = world.machines.filter(({ disks }) => disks.has(volume));
-  const before = Math.max(...holders.map(({ disks }) => disks.get(volume)!.place.wanted));
-  const size = before + 4096 * chance.pick([64, 200, 1100]);
-  const [first, second] = chance.is(0.5) ? holders : holders.toReversed();
+  const before = Math.max(...holders.map(({ disks }) => disks.get(volume)!.place.configuredSize));
+  const size = before + 4096 * random.pick([64, 200, 1100]);
+  const [first, second] = random.is(0.5) ? holders : holders.toReversed();
   const last = { fault: "enlarge", node: second!.name, volume, size } as const;
-  later(world.options.deadtime * chance.pick([0.01, 0.1, 3]), last);
+  later(world.options.deadtime * random.pick([0.01, 0.1, 3]), last);
   return [{ ...last, node: first!.name }];
 }
 
 /** Returns a route pattern between the target and either one other machine or all of them. */
-function drawEnds({ node, other, chance }: Aim): string {
-  return chance.is(0.5) || other === node ? `${node}-*` : `${node}-${other}`;
+function drawEnds({ node, other, random }: FaultContext): string {
+  return random.is(0.5) || other === node ? `${node}-*` : `${node}-${other}`;
 }
 
 /** Picks a heartbeat link or the replication path. */
-function drawPath({ world, chance }: Aim): string {
+function drawPath({ world, random }: FaultContext): string {
   const { links } = world.network.places;
-  const path = chance.below(links + 1);
+  const path = random.below(links + 1);
   return path === links ? "r" : `${path}`;
 }
 
 function drawWeather(
-  { world: { options: { deadtime } }, chance }: Aim,
+  { world: { options: { deadtime } }, random }: FaultContext,
 ): Omit<Extract<Fault, { fault: "weather" }>, "routes" | "for"> {
   return {
     fault: "weather",
-    loss: chance.is(0.7) ? chance.between(0, 0.3) : 0,
-    duplication: chance.is(0.5) ? 0.2 : 0,
-    delay: [0.2, chance.pick([1, 20, deadtime / 10, deadtime])],
+    loss: random.is(0.7) ? random.between(0, 0.3) : 0,
+    duplication: random.is(0.5) ? 0.2 : 0,
+    delay: [0.2, random.pick([1, 20, deadtime / 10, deadtime])],
   };
 }

@@ -17,13 +17,13 @@ import {
 } from "../ground/layout.ts";
 import { EDIT_TIME } from "../ground/themes.ts";
 import type { World } from "../world.ts";
-import type { Later } from "./drawn_faults.ts";
+import type { ScheduleFault } from "./drawn_faults.ts";
 
 const GROUP_NAMES = ["web", "app", "www", "db"];
 
 /** What an edit chooses from. */
-interface Desk {
-  readonly chance: SeededRandom;
+interface EditContext {
+  readonly random: SeededRandom;
   readonly groups: readonly LaidGroup[];
   /** One of the groups, and another one if there is any. */
   readonly group: LaidGroup;
@@ -35,7 +35,7 @@ interface Desk {
 }
 
 /** Returns the edited groups, or null if the edit does not apply to this layout. */
-type Edit = (desk: Desk) => readonly LaidGroup[] | null;
+type Edit = (desk: EditContext) => readonly LaidGroup[] | null;
 
 const isVolume = (word: string) => VOLUMES.includes(word);
 const isAddress = (word: string) => word.startsWith("ip");
@@ -60,10 +60,10 @@ function taking(isOfKind: (word: string) => boolean, moves: boolean): Edit {
   };
 }
 
-const addGroup: Edit = ({ groups, name, volume, address, chance }) => {
+const addGroup: Edit = ({ groups, name, volume, address, random }) => {
   if (name === undefined || groups.length === 3) return null;
-  const resources = volume !== undefined && chance.is(0.3) ? [volume, address] : [address];
-  return [...groups, { name, prefer: chance.pick(["n1", "n2"]), resources }];
+  const resources = volume !== undefined && random.is(0.3) ? [volume, address] : [address];
+  return [...groups, { name, prefer: random.pick(["n1", "n2"]), resources }];
 };
 
 const renameGroup: Edit = ({ groups, group, name }) =>
@@ -92,22 +92,22 @@ const PLACEMENT_EDITS: readonly Edit[] = [
     const group = groups.at(-1)!;
     return changed(groups, group, { prefer: group.prefer === EVERYWHERE ? "n2" : EVERYWHERE });
   },
-  ({ groups, chance }) => {
+  ({ groups, random }) => {
     const group = groups.at(-1)!;
     const others = [undefined, ["n1"], ["n2"]].filter((nodes) => `${nodes}` !== `${group.nodes}`);
-    return changed(groups, group, { nodes: chance.pick(others) });
+    return changed(groups, group, { nodes: random.pick(others) });
   },
 ];
 
-function edited(layout: Layout, chance: SeededRandom, edits: readonly Edit[]): Layout {
+function edited(layout: Layout, random: SeededRandom, edits: readonly Edit[]): Layout {
   const { groups } = layout;
   const used = groups.flatMap(({ resources }) => resources);
   let host = 1;
   while (used.includes(`ip${host}`)) host++;
   for (;;) {
-    const group = chance.pick(groups);
-    const next = chance.pick(edits)({
-      chance,
+    const group = random.pick(groups);
+    const next = random.pick(edits)({
+      random,
       groups,
       group,
       other: groups.find((each) => each !== group),
@@ -121,26 +121,26 @@ function edited(layout: Layout, chance: SeededRandom, edits: readonly Edit[]): L
 }
 
 /** Plans all edits of a world, so that the last one begins shortly before its last faults. */
-export function planEdits(world: World, later: Later): void {
+export function planEdits(world: World, later: ScheduleFault): void {
   const { seed, edits, deadtime, duration, layout, spare, mode, theme } = world.options;
-  const chance = SeededRandom.named(seed, "edits");
+  const random = SeededRandom.named(seed, "edits");
   const choices = () =>
     theme === "instances"
       ? PLACEMENT_EDITS
-      : mode === "fencing" && chance.is(0.4)
+      : mode === "fencing" && random.is(0.4)
       ? [addGroup]
       : EDITS;
   let [before, current] = [parseLayout(layout), parseLayout(layout)];
   for (let left = edits; left > 0; left--) {
-    const rollsBack = left < edits && chance.is(0.4);
+    const rollsBack = left < edits && random.is(0.4);
     const next = {
-      ...(rollsBack ? before : edited(current, chance, choices())),
+      ...(rollsBack ? before : edited(current, random, choices())),
       // Replacing the witness is never rolled back, because a removed voter can rejoin only with
       // new state.
       spare: current.spare || (spare && left === 1),
     };
-    const at = duration - left * EDIT_TIME * deadtime + chance.between(0, deadtime);
-    planRollout(world, chance, current, next, (delay, fault) => later(at + delay, fault));
+    const at = duration - left * EDIT_TIME * deadtime + random.between(0, deadtime);
+    planRollout(world, random, current, next, (delay, fault) => later(at + delay, fault));
     [before, current] = [current, next];
   }
 }
@@ -148,18 +148,18 @@ export function planEdits(world: World, later: Later): void {
 /** Copies, pushes and restarts. One node may be away meanwhile, and the restarts may stop halfway. */
 function planRollout(
   world: World,
-  chance: SeededRandom,
+  random: SeededRandom,
   from: Layout,
   to: Layout,
-  later: Later,
+  later: ScheduleFault,
 ): void {
   const { config, options } = world;
-  const during = (least: number, most: number) => options.deadtime * chance.between(least, most);
+  const during = (least: number, most: number) => options.deadtime * random.between(least, most);
   const layout = formatLayout(to);
   const [before, file] = [formatLayout(from), layout].map((it) => fileOf(config, it, options));
   const all = file!.nodes.map(({ name }) => name);
-  const away = chance.is(options.mode === "fencing" ? 0.6 : 0.3) ? chance.pick(all) : null;
-  const nodes = all.filter((node) => node !== away || chance.is(0.3));
+  const away = random.is(options.mode === "fencing" ? 0.6 : 0.3) ? random.pick(all) : null;
+  const nodes = all.filter((node) => node !== away || random.is(0.3));
   if (away !== null) later(0, { fault: "shutdown", node: away, down: during(3, 5), reboot: false });
   if (to.spare && !from.spare) {
     later(during(0, 0.1), { fault: "kill", node: before!.nodes.at(-1)!.name, down: null });
@@ -173,8 +173,8 @@ function planRollout(
     command: { type: "push", hash: layout },
   });
   // The manual asks for the owner to go last. Reboots come in any order.
-  const order = chance.is(0.7) ? nodes.toReversed() : nodes;
-  const restarted = chance.is(0.65) ? order : order.slice(0, -1);
+  const order = random.is(0.7) ? nodes.toReversed() : nodes;
+  const restarted = random.is(0.65) ? order : order.slice(0, -1);
   for (const node of restarted) {
     const { restart, refused } = diffConfigs(before!, file!, node);
     if (restart.length + refused.length === 0) continue;

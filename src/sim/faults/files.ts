@@ -8,7 +8,7 @@ import type { GroupConfig } from "../../config/types.ts";
 import { groupRecordOf } from "../checks/contact.ts";
 import { planesOf } from "../checks/health.ts";
 import { recordOf } from "../checks/observed.ts";
-import { names } from "../ground/configuration.ts";
+import { hasNode } from "../ground/configuration.ts";
 import type { Agent } from "../machine/agent.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
@@ -32,7 +32,7 @@ export function restartForFile({ machines, file, options }: World): void {
   if (options.layout === "") return;
   for (const machine of machines) {
     const { agent, name } = machine;
-    if (agent === null || !names(file, name)) continue;
+    if (agent === null || !hasNode(file, name)) continue;
     const { restart, refused } = diffConfigs(agent.state.pushed, file, name);
     if (restart.length + refused.length === 0) continue;
     machine.onMain(() => agent.dispatch({ type: "shutdown" }));
@@ -71,9 +71,9 @@ export function chooseReplica(world: World, group: GroupConfig): Machine | undef
 export function settleSizes({ machines, config }: World): void {
   for (const { name } of config.volumes) {
     const holders = machines.filter(({ disks }) => disks.has(name));
-    const size = Math.max(...holders.map(({ disks }) => disks.get(name)!.place.wanted));
+    const size = Math.max(...holders.map(({ disks }) => disks.get(name)!.place.configuredSize));
     for (const machine of holders) {
-      if (machine.disks.get(name)!.place.wanted < size) machine.enlarge(name, size);
+      if (machine.disks.get(name)!.place.configuredSize < size) machine.enlarge(name, size);
     }
   }
 }

@@ -7,16 +7,16 @@ import { nearest } from "../../config/syntax/suggest.ts";
 import type { Config } from "../../config/types.ts";
 import { parseDuration } from "../../config/syntax/units.ts";
 import { EIO } from "../hardware/disk.ts";
-import { type Places, RouteError, routesOf } from "../hardware/routes.ts";
+import { RouteError, routesOf, type Topology } from "../hardware/routes.ts";
 import type { Duration, TimedFault } from "./faults.ts";
 
 /** An invalid fault argument. The message explains the correct syntax. */
-export class HappeningError extends Error {
-  override readonly name = "HappeningError";
+export class FaultOptionError extends Error {
+  override readonly name = "FaultOptionError";
 }
 
 /** The command-line options that request a fault, with the syntax of their arguments. */
-export const HAPPENINGS = {
+export const FAULT_OPTIONS = {
   crash: "NODE@TIME",
   power: "NODE@TIME",
   stop: "NODE@TIME",
@@ -34,14 +34,16 @@ export const HAPPENINGS = {
 } as const;
 
 /** The name of a command-line option that requests a fault. */
-export type Happening = keyof typeof HAPPENINGS;
+export type FaultOption = keyof typeof FAULT_OPTIONS;
 
-/** Parses the argument of a fault option. Throws a {@linkcode HappeningError}. */
-export function parseHappening(kind: Happening, text: string, config: Config): TimedFault {
+/** Parses the argument of a fault option. Throws a {@linkcode FaultOptionError}. */
+export function parseFaultOption(kind: FaultOption, text: string, config: Config): TimedFault {
   const where = `--${kind} ${text}`;
   const sign = text.lastIndexOf("@");
   if (sign <= 0) {
-    throw new HappeningError(`${where}: the time is missing. Use --${kind} ${HAPPENINGS[kind]}`);
+    throw new FaultOptionError(
+      `${where}: the time is missing. Use --${kind} ${FAULT_OPTIONS[kind]}`,
+    );
   }
   const what = text.slice(0, sign);
   const [start = "", length] = text.slice(sign + 1).split("+");
@@ -81,7 +83,7 @@ export function parseHappening(kind: Happening, text: string, config: Config): T
       const volumes = config.volumes.filter(({ replicas }) =>
         replicas.some((replica) => replica.node === name)
       ).map((volume) => volume.name);
-      if (volumes.length === 0) throw new HappeningError(`${where}: ${name} has no replica`);
+      if (volumes.length === 0) throw new FaultOptionError(`${where}: ${name} has no replica`);
       const volume = slash < 0
         ? volumes[0]!
         : known(where, "volume", what.slice(slash + 1), volumes);
@@ -105,13 +107,15 @@ export function parseHappening(kind: Happening, text: string, config: Config): T
 
 function milliseconds(where: string, text: string): number {
   const parsed = parseDuration(text);
-  if ("error" in parsed) throw new HappeningError(`${where}: ${parsed.error}`);
+  if ("error" in parsed) throw new FaultOptionError(`${where}: ${parsed.error}`);
   return parsed.value;
 }
 
 function needed(where: string, during: Duration): number {
   if (during !== null) return during;
-  throw new HappeningError(`${where}: the duration is missing. Use @TIME+TIME, for example @5s+3s`);
+  throw new FaultOptionError(
+    `${where}: the duration is missing. Use @TIME+TIME, for example @5s+3s`,
+  );
 }
 
 function known(where: string, noun: string, name: string, names: readonly string[]): string {
@@ -120,12 +124,12 @@ function known(where: string, noun: string, name: string, names: readonly string
   const hint = near !== undefined
     ? `Did you mean ${near}?`
     : `The configuration has: ${names.join(", ")}`;
-  throw new HappeningError(`${where}: there is no ${noun} named ${name}. ${hint}`);
+  throw new FaultOptionError(`${where}: there is no ${noun} named ${name}. ${hint}`);
 }
 
 function checkRoutes(where: string, pattern: string, config: Config): string {
   const links = Math.max(...config.nodes.map((node) => node.links.length));
-  const places: Places = {
+  const places: Topology = {
     nodes: config.nodes.map(({ name }) => name),
     links,
     paths: links + 1,
@@ -135,7 +139,7 @@ function checkRoutes(where: string, pattern: string, config: Config): string {
     routesOf(pattern, places);
     return pattern;
   } catch (error) {
-    if (error instanceof RouteError) throw new HappeningError(`${where}: ${error.message}`);
+    if (error instanceof RouteError) throw new FaultOptionError(`${where}: ${error.message}`);
     throw error;
   }
 }

@@ -5,9 +5,9 @@
  */
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import { complaint, isRetired, isUntroubled, settledVariant } from "../checks/health.ts";
-import { Survivors } from "../checks/survivors.ts";
-import { names } from "../ground/configuration.ts";
+import { healthProblem, isFaultFree, isRetired, settledVariant } from "../checks/health.ts";
+import { SplitBrainWatch } from "../checks/survivors.ts";
+import { hasNode } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import { restartInPlace } from "../machine/restart.ts";
 import { GOOD_READINGS } from "../machine/sensors.ts";
@@ -15,8 +15,8 @@ import type { World } from "../world.ts";
 import { describeFault, type Duration, type Fault, type TimedFault, type Undo } from "./faults.ts";
 import { chooseReplica, copyFile, refusalOfPush, restartForFile, settleSizes } from "./files.ts";
 import { harmHost, plugAll } from "./host_faults.ts";
-import { protocolInForce, startAll, startAllWhenStopped } from "./late_starts.ts";
-import { isFound, originalOf, othersRemember } from "./memories.ts";
+import { currentProtocol, startAll, startAllWhenStopped } from "./late_starts.ts";
+import { isRestoreDetectable, mayLoseVoterState, originalOf } from "./memories.ts";
 import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 import { harmStore } from "./store_faults.ts";
@@ -59,7 +59,7 @@ export class Injector {
   start(): void {
     const look = () => {
       if (this.#over) return;
-      if (this.#single && complaint(this.#world) === null) this.#single = false;
+      if (this.#single && healthProblem(this.#world) === null) this.#single = false;
       this.#after(this.#world.options.deadtime / 3, look);
     };
     look();
@@ -81,14 +81,14 @@ export class Injector {
     if (!this.#isPossible(fault)) return;
     this.done.push({ at: this.#world.now, ...fault });
     this.#world.say("sim", () => `... ${describeFault(fault)}`);
-    this.#do(fault);
+    this.#apply(fault);
   }
 
   /** Repairs all faults and ignores any further ones. */
   stop(): void {
     this.#over = true;
     const { machines, network, options, variants } = this.#world;
-    const inForce = protocolInForce(this.#world);
+    const protocol = currentProtocol(this.#world);
     this.#settled = settledVariant(this.#world);
     this.#world.say("sim", () => "=== all faults are repaired");
     network.heal();
@@ -99,9 +99,9 @@ export class Injector {
       machine.release();
       machine.voteDisk.latency = null;
       Object.assign(machine.ailment, { fails: 0, hangs: 0, lies: 0 });
-      const isNamed = names(variants[this.#settled]!, machine.name);
-      const isOld = isNamed && machine.isOlderThan(inForce);
-      machine.upgrade(isOld ? inForce : 1);
+      const isNamed = hasNode(variants[this.#settled]!, machine.name);
+      const isOld = isNamed && machine.isOlderThan(protocol);
+      machine.upgrade(isOld ? protocol : 1);
       if (isNamed && machine.variant !== this.#settled) machine.replaceFile(this.#settled);
       let failed = isOld;
       for (const [volume, disk] of machine.disks) {
@@ -116,8 +116,8 @@ export class Injector {
     // Start agents again later, because some are still shutting down.
     this.#after(3 * options.deadtime, () => startAll(this.#world));
     this.#after(8 * options.deadtime, () => startAllWhenStopped(this.#world));
-    this.#after(4 * options.deadtime, () => this.#pardon());
-    this.#after(REPAIR_TIME * options.deadtime, () => this.#pardon());
+    this.#after(4 * options.deadtime, () => this.#cleanUp());
+    this.#after(REPAIR_TIME * options.deadtime, () => this.#cleanUp());
   }
 
   #isPossible(fault: Fault): boolean {
@@ -131,13 +131,13 @@ export class Injector {
       case "voterLoss":
         // In a two-node cluster, only the peer still has the state, so no other fault may occur.
         if (this.#world.options.mode !== "majority") return up && this.#beginSingle();
-        return up && othersRemember(this.#world, fault.node);
+        return up && mayLoseVoterState(this.#world, fault.node);
       case "voterRestore":
-        if (!up || !isFound(this.#world, fault)) return false;
+        if (!up || !isRestoreDetectable(this.#world, fault)) return false;
         // A two-node cluster must be healthy, because the peer has no copy of what a solo node has
         // decided.
         return this.#world.options.mode === "majority"
-          ? othersRemember(this.#world, fault.node)
+          ? mayLoseVoterState(this.#world, fault.node)
           : this.#beginSingle();
       case "diskLoss":
         return up && this.#beginSingle();
@@ -146,7 +146,7 @@ export class Injector {
       case "diskCopy":
         return up && originalOf(this.#world, fault) !== undefined && this.#beginSingle();
       case "enlarge":
-        return this.#machineOf(fault).disks.get(fault.volume)!.place.wanted < fault.size;
+        return this.#machineOf(fault).disks.get(fault.volume)!.place.configuredSize < fault.size;
       case "command":
         // A confirmation that a node is off must be true, even when a minimized list of faults is
         // replayed.
@@ -157,7 +157,7 @@ export class Injector {
     }
   }
 
-  #do(fault: Fault): void {
+  #apply(fault: Fault): void {
     const [{ deadtime }, machine] = [this.#world.options, this.#machineOf(fault)];
     switch (fault.fault) {
       case "start":
@@ -193,14 +193,14 @@ export class Injector {
       case "slowDisk":
       case "diskError":
       case "diskHang":
-        return this.#ailDisk(machine, fault);
+        return this.#applyDiskFault(machine, fault);
       case "store":
         return harmStore(machine, fault, this.#undo);
       case "slowVotes":
         machine.voteDisk.latency = fault.latency;
         return this.#undo(fault.for, () => machine.voteDisk.latency = null);
       case "command":
-        return this.#ask(machine, fault.command);
+        return this.#sendCommand(machine, fault.command);
       case "file":
         return machine.replaceFile(fault.variant);
       case "enlarge":
@@ -209,7 +209,7 @@ export class Injector {
         machine.wallOffset += fault.by;
         return;
       case "pardon":
-        return this.#pardon();
+        return this.#cleanUp();
       case "edit":
         return copyFile(this.#world, fault);
       case "serviceDies":
@@ -236,7 +236,7 @@ export class Injector {
         machine.kill(fault.fault === "power");
         return this.#start(machine, fault.down);
       case "fuse":
-        return machine.light(fault.effects, () => {
+        return machine.scheduleCrash(fault.effects, () => {
           this.#start(machine, fault.down);
           return fault.power && this.#takePower();
         });
@@ -260,11 +260,11 @@ export class Injector {
   /** Switches to the weaker guarantees for a group, because a forced command may lose its data. */
   #forced(group: string): void {
     const world = this.#world;
-    world.survivors ??= new Survivors(world);
+    world.survivors ??= new SplitBrainWatch(world);
     world.survivors.forced = true;
     const { resources } = world.file.groups.find(({ name }) => name === group)!;
     for (const each of resources) {
-      if (each.kind === "volume") world.survivors.doubled.add(each.volume);
+      if (each.kind === "volume") world.survivors.servedTwice.add(each.volume);
     }
   }
 
@@ -273,7 +273,7 @@ export class Injector {
    * healthy.
    */
   #beginSingle(): boolean {
-    if (!isUntroubled(this.#world)) return false;
+    if (!isFaultFree(this.#world)) return false;
     this.#single = true;
     return true;
   }
@@ -286,7 +286,7 @@ export class Injector {
     const { power } = this.#world.options;
     if (power === "none") return false;
     if (power === "many") return true;
-    if (!isUntroubled(this.#world)) return false;
+    if (!isFaultFree(this.#world)) return false;
     this.#single = true;
     return true;
   }
@@ -317,7 +317,7 @@ export class Injector {
     again();
   }
 
-  #ailDisk(
+  #applyDiskFault(
     machine: Machine,
     fault: Extract<Fault, { fault: "slowDisk" | "diskError" | "diskHang" }>,
   ): void {
@@ -347,23 +347,25 @@ export class Injector {
    * Acts as an administrator who ends maintenance and standby modes, pushes the final configuration
    * and cleans up all groups.
    */
-  #pardon(): void {
+  #cleanUp(): void {
     const { machines, file, variants, options } = this.#world;
     const settled = variants[this.#settled]!;
-    const those = machines.filter(({ name }) => names(settled, name));
+    const those = machines.filter(({ name }) => hasNode(settled, name));
     const first = those.find(({ agent }) => agent !== null && !agent.over);
     if (first === undefined) return;
-    this.#ask(first, { type: "maintenance", on: false, force: true });
+    this.#sendCommand(first, { type: "maintenance", on: false, force: true });
     if (those.every(({ variant }) => variant === this.#settled)) {
-      this.#ask(first, { type: "push", hash: settled.hash });
+      this.#sendCommand(first, { type: "push", hash: settled.hash });
     }
-    for (const { name } of those) this.#ask(first, { type: "standby", node: name, on: false });
+    for (const { name } of those) {
+      this.#sendCommand(first, { type: "standby", node: name, on: false });
+    }
     for (const group of file.groups) {
       const { name } = group;
       const chosen = chooseReplica(this.#world, group);
-      if (chosen !== undefined) this.#ask(chosen, { type: "promote", group: name });
-      this.#ask(first, { type: "cleanup", group: name });
-      if (options.weights.stopGroup > 0) this.#ask(first, { type: "start", group: name });
+      if (chosen !== undefined) this.#sendCommand(chosen, { type: "promote", group: name });
+      this.#sendCommand(first, { type: "cleanup", group: name });
+      if (options.weights.stopGroup > 0) this.#sendCommand(first, { type: "start", group: name });
       this.#promoteAnother(name);
     }
   }
@@ -379,10 +381,10 @@ export class Injector {
     // yet.
     if (owner?.incarnation !== 0) return;
     const another = machines.find(({ name, disks }) => name !== owner.node && disks.size > 0);
-    if (another !== undefined) this.#ask(another, { type: "promote", group });
+    if (another !== undefined) this.#sendCommand(another, { type: "promote", group });
   }
 
-  #ask(machine: Machine, command: OperatorCommand): void {
+  #sendCommand(machine: Machine, command: OperatorCommand): void {
     const { agent } = machine;
     if (agent === null) return;
     if (command.type === "promote") this.#forced(command.group);

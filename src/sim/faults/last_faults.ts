@@ -9,7 +9,7 @@ import { ownerOf } from "../checks/health.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
 import { EIO } from "../hardware/disk.ts";
 import type { World } from "../world.ts";
-import type { Later } from "./drawn_faults.ts";
+import type { ScheduleFault } from "./drawn_faults.ts";
 import type { Fault } from "./faults.ts";
 import { CHECKS } from "../ground/configuration.ts";
 
@@ -18,7 +18,7 @@ export const LAST_FAULTS_TIME = 8;
 
 interface Scene {
   readonly world: World;
-  readonly chance: SeededRandom;
+  readonly random: SeededRandom;
   readonly group: string;
   /** The server that runs the group, or would, and another one. */
   readonly owner: string;
@@ -33,10 +33,10 @@ const nothing: Step = () => null;
 const command = (command: OperatorCommand): Fault => ({ fault: "command", command });
 const cut = (...routes: string[]): Fault => ({ fault: "cut", routes, for: null });
 
-const failDisk: Step = ({ world, chance, node }) => {
+const failDisk: Step = ({ world, random, node }) => {
   const { volumes } = world.file;
   if (volumes.length === 0) return null;
-  return { fault: "diskError", node, volume: chance.pick(volumes).name, errno: EIO, for: null };
+  return { fault: "diskError", node, volume: random.pick(volumes).name, errno: EIO, for: null };
 };
 
 const cutReplication: Step = ({ world }) => world.config.volumes.length > 0 ? cut("*-*/r") : null;
@@ -67,8 +67,8 @@ interface Operation {
 const HANDOVER: readonly Rule[] = ["stop", "stop", "released", "take", "start"];
 
 const RESTART: Operation = {
-  begin: ({ world, chance, node }) => {
-    const down = world.options.deadtime * chance.between(0.3, 1);
+  begin: ({ world, random, node }) => {
+    const down = world.options.deadtime * random.between(0.3, 1);
     return { fault: "shutdown", node, down, reboot: false };
   },
   moments: ["peer-restarted", "solo-over", "solo-over", "joint", "grow", "start"],
@@ -88,12 +88,12 @@ const OPERATIONS: readonly Operation[] = [
 ];
 
 /** Each direction between any two nodes may be cut. */
-const cutSomeWays: Step = ({ world, chance }) => {
+const cutSomeWays: Step = ({ world, random }) => {
   const nodes = world.file.nodes.map(({ name }) => name);
   const ways = nodes.flatMap((from) => nodes.flatMap((to) => from === to ? [] : `${from}>${to}`));
-  const first = chance.pick(ways);
-  const second = chance.pick(ways.filter((way) => way !== first));
-  const routes = [first, second, ...ways.filter(() => chance.is(0.08))];
+  const first = random.pick(ways);
+  const second = random.pick(ways.filter((way) => way !== first));
+  const routes = [first, second, ...ways.filter(() => random.is(0.08))];
   return cut(...new Set(routes));
 };
 
@@ -120,14 +120,14 @@ const FAILURES: readonly Step[] = [
   cutSomeWays,
 ];
 
-const failChecks: Step = ({ chance, node }) => {
-  const failing = new Set([chance.pick(CHECKS).name, chance.pick(CHECKS).name]);
+const failChecks: Step = ({ random, node }) => {
+  const failing = new Set([random.pick(CHECKS).name, random.pick(CHECKS).name]);
   return { fault: "readings", node, failing: [...failing], for: null };
 };
 
-const failStore: Step = ({ chance, node }) => {
-  const how = chance.pick(["slow", "hung", "broken"] as const);
-  return { fault: "store", node, volume: "data", how, amount: chance.next(), for: null };
+const failStore: Step = ({ random, node }) => {
+  const how = random.pick(["slow", "hung", "broken"] as const);
+  return { fault: "store", node, volume: "data", how, amount: random.next(), for: null };
 };
 
 /** By theme: the failures that end half of its worlds. */
@@ -150,37 +150,37 @@ const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
 };
 
 /** Begins the three steps now. */
-export function drawLastFaults(world: World, later: Later): void {
+export function drawLastFaults(world: World, later: ScheduleFault): void {
   const { schedule, options: { seed, theme, deadtime } } = world;
-  const chance = SeededRandom.named(seed, `last faults of ${theme}`);
+  const random = SeededRandom.named(seed, `last faults of ${theme}`);
   const take = (step: Step, delay = 0) => {
-    const fault = step(sceneOf(world, chance));
+    const fault = step(sceneOf(world, random));
     // Add a tiny delay, because faults are replayed by time and simultaneous events could change
     // their order.
-    if (fault !== null) later(delay + chance.between(1e-6, 1e-3), fault);
+    if (fault !== null) later(delay + random.between(1e-6, 1e-3), fault);
   };
-  take(world.options.checks && chance.is(0.5) ? failChecks : chance.pick(WEAKENINGS));
-  if (world.options.storeSlots > 0 && chance.is(0.3)) take(failStore);
-  const { begin, moments } = chance.pick(OPERATIONS);
-  const moment = moments.length > 0 && chance.is(0.8) ? chance.pick(moments) : null;
-  const failure = chance.pick((chance.is(0.5) && TYPICAL_FAILURES[theme]) || FAILURES);
+  take(world.options.checks && random.is(0.5) ? failChecks : random.pick(WEAKENINGS));
+  if (world.options.storeSlots > 0 && random.is(0.3)) take(failStore);
+  const { begin, moments } = random.pick(OPERATIONS);
+  const moment = moments.length > 0 && random.is(0.8) ? random.pick(moments) : null;
+  const failure = random.pick((random.is(0.5) && TYPICAL_FAILURES[theme]) || FAILURES);
   let isDone = false;
   const fail = (delay: number) => {
     if (!isDone) take(failure, delay);
     isDone = true;
   };
-  schedule.after(deadtime * chance.between(2, 3), () => {
+  schedule.after(deadtime * random.between(2, 3), () => {
     take(begin);
     // A vote takes a few milliseconds.
     world.onNote = (_, { rule }) =>
-      rule === moment ? fail(chance.around(chance.pick([2, 2, 30]))) : undefined;
-    schedule.after(deadtime * (moment === null ? chance.between(0, 3) : 4), () => fail(0));
+      rule === moment ? fail(random.around(random.pick([2, 2, 30]))) : undefined;
+    schedule.after(deadtime * (moment === null ? random.between(0, 3) : 4), () => fail(0));
   });
 }
 
-function sceneOf(world: World, chance: SeededRandom): Scene {
+function sceneOf(world: World, random: SeededRandom): Scene {
   const group = world.file.groups[0]!.name;
   const owner = ownerOf(world, group)?.name ?? "n1";
   const standby = owner === "n1" ? "n2" : "n1";
-  return { world, chance, group, owner, standby, node: chance.pick([owner, standby]) };
+  return { world, random, group, owner, standby, node: random.pick([owner, standby]) };
 }

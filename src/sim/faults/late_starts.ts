@@ -5,18 +5,18 @@ import { isRetired } from "../checks/health.ts";
 import type { World } from "../world.ts";
 
 /** The cluster's current protocol version, which every agent must support. */
-export function protocolInForce({ registers }: World): number {
+export function currentProtocol({ registers }: World): number {
   return protocolOf((registers.newest("cluster") ?? null) as ClusterRecord | null);
 }
 
 /** Starts every agent that is down. */
 export function startAll(world: World): void {
-  const inForce = protocolInForce(world);
+  const protocol = currentProtocol(world);
   for (const machine of world.machines) {
     if (isRetired(world, machine)) continue;
     // The cluster may have raised its protocol version before a push added this machine.
-    if (machine.isOlderThan(inForce)) {
-      machine.upgrade(inForce);
+    if (machine.isOlderThan(protocol)) {
+      machine.upgrade(protocol);
       if (machine.agent !== null) machine.kill(false);
     }
     if (machine.agent === null) machine.startAfter(1);

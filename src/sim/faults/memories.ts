@@ -7,13 +7,13 @@ import { createAcceptor } from "../../cluster/register/acceptor.ts";
 import { votesOf } from "../../cluster/voters/seen_votes.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { isRetired } from "../checks/health.ts";
-import { earlier } from "../hardware/damaged_logs.ts";
+import { truncatedLog } from "../hardware/damaged_logs.ts";
 import { type Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
 
 /** Whether this voter may lose its state, which requires that all other voters have theirs. */
-export function othersRemember(world: World, node: string): boolean {
+export function mayLoseVoterState(world: World, node: string): boolean {
   const { machines, registers, config } = world;
   const cluster = registers.newest("cluster") as ClusterRecord | undefined;
   const names = ["cluster", ...config.groups.map(({ name }) => `group:${name}`)];
@@ -42,12 +42,12 @@ export function othersRemember(world: World, node: string): boolean {
 }
 
 /** Whether every other voter has seen votes that a backup lacks. */
-export function isFound(
+export function isRestoreDetectable(
   { machines }: World,
   { node, share }: Extract<Fault, { fault: "voterRestore" }>,
 ): boolean {
   const { voterLog, voterId, name } = machines.find((machine) => machine.name === node)!;
-  const acceptor = createAcceptor(earlier(voterLog, share), voterId, 0);
+  const acceptor = createAcceptor(truncatedLog(voterLog, share), voterId, 0);
   const votes = votesOf(acceptor);
   return machines.every(({ name: other, seenVotes }) => {
     const seen = seenVotes[name];

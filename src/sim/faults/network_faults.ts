@@ -19,7 +19,7 @@ export function disturb(
     case "weather": {
       const { loss, duplication, delay } = fault;
       const weather = { loss, duplication, delay };
-      network.setWeather(routes, weather);
+      network.setConditions(routes, weather);
       return undo(fault.for, () => network.clear(routes, weather));
     }
     case "heal":

@@ -12,7 +12,7 @@ import type { Injector } from "./injector.ts";
 const INTERVAL = 12;
 
 /** Resolves every split brain by discarding the Secondary's data. */
-export function giveUpOneSide(world: World): void {
+export function resolveSplitBrains(world: World): void {
   for (const { agent, name } of world.machines) {
     for (const shell of agent?.volumes.values() ?? []) {
       const state = shell.plane?.state;
@@ -28,7 +28,7 @@ export function giveUpOneSide(world: World): void {
  * data of a different volume, so that the group cannot start until a diverged volume has been
  * resynced.
  */
-export function giveUpWhatHoldsUp(world: World): void {
+export function resolveBlockingSplitBrains(world: World): void {
   const { machines, survivors } = world;
   const copied = machines.flatMap(({ agent }) =>
     [...agent?.state.groups.values() ?? []].flatMap(({ volumeSubset: part }) => part ?? [])
@@ -36,21 +36,21 @@ export function giveUpWhatHoldsUp(world: World): void {
   if (survivors === null) return;
   // Once the decision is made, keep discarding, because the replicas may connect and detect the
   // split brain only later.
-  if (!survivors.decided && !copied.some((volume) => survivors.wasApart(volume))) return;
+  if (!survivors.decided && !copied.some((volume) => survivors.hadSplitBrain(volume))) return;
   survivors.decided = true;
-  giveUpOneSide(world);
+  resolveSplitBrains(world);
 }
 
 /** An operator who confirms that machines are off, and forces promotions. */
-export class Person {
+export class Administrator {
   readonly #world: World;
-  readonly #chance: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #injector: Injector;
   #over = false;
 
-  constructor(world: World, chance: SeededRandom, injector: Injector) {
+  constructor(world: World, random: SeededRandom, injector: Injector) {
     this.#world = world;
-    this.#chance = chance;
+    this.#random = random;
     this.#injector = injector;
   }
 
@@ -58,10 +58,10 @@ export class Person {
     const { operator, promotes, deadtime } = this.#world.options;
     if (operator === 0 && promotes === 0) return;
     const later = () =>
-      this.#world.schedule.after(this.#chance.around(INTERVAL * deadtime), () => {
+      this.#world.schedule.after(this.#random.around(INTERVAL * deadtime), () => {
         if (this.#over) return;
-        if (this.#chance.is(operator)) this.#stateOff();
-        if (this.#chance.is(promotes)) this.#promote();
+        if (this.#random.is(operator)) this.#confirmOff();
+        if (this.#random.is(promotes)) this.#promote();
         later();
       });
     later();
@@ -71,7 +71,7 @@ export class Person {
     this.#over = true;
   }
 
-  #stateOff(): void {
+  #confirmOff(): void {
     const { machines } = this.#world;
     const down = machines.filter(({ agent }) => agent === null);
     const up = machines.find(({ agent }) => agent !== null);
@@ -84,10 +84,10 @@ export class Person {
     const { machines, config: { groups } } = this.#world;
     const up = machines.filter(({ agent, disks }) => agent !== null && disks.size > 0);
     if (up.length === 0) return;
-    const group = this.#chance.pick(
+    const group = this.#random.pick(
       groups.filter(({ resources }) => resources.some(({ kind }) => kind === "volume")),
     ).name;
     const command = { type: "promote", group } as const;
-    this.#injector.inject({ fault: "command", node: this.#chance.pick(up).name, command });
+    this.#injector.inject({ fault: "command", node: this.#random.pick(up).name, command });
   }
 }

@@ -9,7 +9,7 @@ import { adoptCopy, copyOf, createReplica } from "../hardware/replica.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
-import { originalOf, othersRemember } from "./memories.ts";
+import { mayLoseVoterState, originalOf } from "./memories.ts";
 
 type DiskCopy = Extract<Fault, { fault: "diskCopy" }>;
 
@@ -40,7 +40,7 @@ function replaceDisk(machine: Machine, volume: string, seed: number, down: numbe
   world.say(machine.name, () => `--- the disk of ${volume} is replaced`);
   machine.kill(false);
   const disk = createReplica(
-    { ...config, size: before.place.wanted },
+    { ...config, size: before.place.configuredSize },
     machine.name,
     ++machine.diskCount,
     true,
@@ -56,8 +56,8 @@ function replaceDisk(machine: Machine, volume: string, seed: number, down: numbe
 function backUp(machine: Machine, volume: string): void {
   const disk = machine.disks.get(volume)!;
   const { world: { options: { seed } }, backups, name } = machine;
-  const chance = SeededRandom.named(seed, `backup ${backups.size} of ${volume} on ${name}`);
-  backups.set(volume, copyOf(disk, disk.replicaId, chance));
+  const random = SeededRandom.named(seed, `backup ${backups.size} of ${volume} on ${name}`);
+  backups.set(volume, copyOf(disk, disk.replicaId, random));
 }
 
 /** Whether a backup exists whose generation or `mark` counter reveals that it is outdated. */
@@ -65,7 +65,7 @@ export function isOutdated({ disks, backups }: Machine, volume: string): boolean
   const backup = backups.get(volume);
   const disk = disks.get(volume);
   if (backup === undefined || backup.replicaId !== disk?.replicaId) return false;
-  if (backup.place.wanted !== disk.place.wanted) return false;
+  if (backup.place.configuredSize !== disk.place.configuredSize) return false;
   const [then, now] = [backup, disk].map(({ metadata }) => newestSuperblock(metadata).superblock!);
   return then!.generations.current !== now!.generations.current ||
     (now!.mark ?? 0) - (then!.mark ?? Infinity) > 1;
@@ -76,7 +76,7 @@ function restoreDisk(world: World, machine: Machine, volume: string, down: numbe
   world.say(machine.name, () => `--- the disk of ${volume} is restored from a backup`);
   machine.kill(false);
   machine.disks.set(volume, machine.backups.get(volume)!);
-  world.bearers.restored(machine.backups.get(volume)!);
+  world.inSync.restored(machine.backups.get(volume)!);
   machine.backups.delete(volume);
   machine.startAfter(down);
 }
@@ -103,17 +103,17 @@ function startCopy(
   const { name } = machine;
   world.say(name, () => `--- the disk of ${volume} is replaced by a copy of ${original.name}'s`);
   if (machine.agent !== null) machine.kill(false);
-  const chance = SeededRandom.named(world.options.seed, `copy ${++machine.diskCount} on ${name}`);
-  const copy = copyOf(original.disks.get(volume)!, `copy-${name}`, chance);
+  const random = SeededRandom.named(world.options.seed, `copy ${++machine.diskCount} on ${name}`);
+  const copy = copyOf(original.disks.get(volume)!, `copy-${name}`, random);
   machine.disks.set(volume, copy);
-  const isOneOfMany = world.options.mode === "majority" && othersRemember(world, name);
+  const isOneOfMany = world.options.mode === "majority" && mayLoseVoterState(world, name);
   if (clone && isOneOfMany) machine.cloneVoter(original);
   machine.startAfter(1);
   world.schedule.after(steps[0] + steps[1] + steps[2], () => {
     world.say(name, () => `--- the copy of ${volume} becomes an independent replica`);
     if (machine.agent !== null) machine.kill(false);
     const config = world.config.volumes.find((each) => each.name === volume)!;
-    machine.disks.set(volume, adoptCopy(config, name, ++machine.diskCount, copy, chance));
+    machine.disks.set(volume, adoptCopy(config, name, ++machine.diskCount, copy, random));
     machine.startAfter(1);
   });
 }

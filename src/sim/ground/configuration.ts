@@ -77,7 +77,11 @@ function simulatedGroups(
   if (options.layout !== "") {
     const { groups } = parseLayout(options.layout);
     const everywhere = groups.filter(({ prefer }) => prefer === EVERYWHERE).map(({ name }) => name);
-    const all = tied(groups.map((group) => simulatedGroup(group, options)), options, plain);
+    const all = applyConstraints(
+      groups.map((group) => simulatedGroup(group, options)),
+      options,
+      plain,
+    );
     const candidates = runnerNames.slice(0, options.replicas);
     const placement = { candidates, prefer: ["n1"], failback: options.failback };
     return withPrimaryGroups(withInstances(all, new Set(everywhere)), () => placement);
@@ -87,7 +91,7 @@ function simulatedGroups(
     plain(name, volumeNames.filter((_, index) => groupOf(index) === name))
   );
   if (runnerNames.length > 2) groups.push(plain("aux"));
-  return tied(groups, options, plain);
+  return applyConstraints(groups, options, plain);
 }
 
 function simulatedGroup(
@@ -162,7 +166,7 @@ function withSpare(nodes: readonly NodeConfig[], options: Options): NodeConfig[]
   return [...nodes.slice(0, -1), simulatedNode(`w${options.witnesses + 1}`, true, options)];
 }
 
-function tied(
+function applyConstraints(
   groups: readonly GroupConfig[],
   { ties }: Options,
   make: (name: string) => GroupConfig,
@@ -237,7 +241,7 @@ export function variantsOf(config: Config, options: Options): Config[] {
 }
 
 /** Whether a configuration names a node. */
-export function names({ nodes }: Config, name: string): boolean {
+export function hasNode({ nodes }: Config, name: string): boolean {
   return nodes.some((node) => node.name === name);
 }
 

@@ -21,7 +21,7 @@ export interface Environment {
   /** The simulated time in milliseconds. */
   readonly now: number;
   /** The shared random stream, which is used for latencies and similar details. */
-  readonly chance: SeededRandom;
+  readonly random: SeededRandom;
   readonly options: Options;
   readonly config: Config;
   /** The configuration, and others that an operator may put in its place. */

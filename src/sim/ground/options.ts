@@ -132,7 +132,7 @@ export interface Options {
  * The options of a world without faults. They are also the defaults for options that a world file
  * omits.
  */
-export const PLAIN: Options = {
+export const DEFAULT_OPTIONS: Options = {
   seed: 1,
   duration: 120_000,
   keepalive: 1000,
@@ -194,12 +194,12 @@ export const PLAIN: Options = {
 /** Derives the options of a world from a seed. */
 export function drawOptions(seed: number, duration: number): Options {
   const options = withGuards(drawWithoutGuards(seed, duration));
-  return SeededRandom.named(seed, "tied groups").is(0.06) ? withTies(options) : options;
+  return SeededRandom.named(seed, "tied groups").is(0.06) ? withConstraints(options) : options;
 }
 
 /** Adds random ordering and colocation constraints to a world. */
-export function withTies(options: Options): Options {
-  const chance = SeededRandom.named(options.seed, "ties");
+export function withConstraints(options: Options): Options {
+  const random = SeededRandom.named(options.seed, "ties");
   const hasFiles = options.volumes > 1 && !options.together;
   const ties = [
     "app:after:web",
@@ -207,10 +207,10 @@ export function withTies(options: Options): Options {
     "batch:neverWith:web",
     "batch:after:app",
     ...(hasFiles ? ["web:after:files", "files:togetherWith:web"] : []),
-  ].filter(() => chance.is(0.6)).join();
+  ].filter(() => random.is(0.6)).join();
   // Halve the duration, because the additional groups double the cost of the simulation.
   const duration = options.duration / 2;
-  return { ...options, duration, ties, newGroup: /app|batch/.test(ties) && chance.is(0.25) };
+  return { ...options, duration, ties, newGroup: /app|batch/.test(ties) && random.is(0.25) };
 }
 
 /**
@@ -220,12 +220,12 @@ export function withTies(options: Options): Options {
 function withGuards(options: Options): Options {
   const { seed, weights } = options;
   if (weights.restart + weights.crashLoop === 0) return options;
-  const chance = SeededRandom.named(seed, "guards");
-  const scale = chance.is(0.5) ? 250 / options.keepalive : 1;
+  const random = SeededRandom.named(seed, "guards");
+  const scale = random.is(0.5) ? 250 / options.keepalive : 1;
   return {
     ...options,
     guards: true,
-    releasedWitnesses: chance.is(0.25),
+    releasedWitnesses: random.is(0.25),
     weights: { ...weights, restart: 3 * weights.restart, crashLoop: 2 * weights.crashLoop },
     duration: scale * options.duration,
     keepalive: scale * options.keepalive,
@@ -236,17 +236,17 @@ function withGuards(options: Options): Options {
 }
 
 function drawWithoutGuards(seed: number, duration: number): Options {
-  const chance = SeededRandom.named(seed, "options");
-  const keepalive = chance.pick([1000, 2000, 2000]);
-  const deadtime = keepalive * chance.pick([4, 5, 5, 8]);
-  const power = chance.pick(["none", "none", "single", "many"] as const);
-  const protocol = chance.is(0.85) ? "C" : chance.pick(["A", "B"] as const);
-  const big = chance.is(0.04);
+  const random = SeededRandom.named(seed, "options");
+  const keepalive = random.pick([1000, 2000, 2000]);
+  const deadtime = keepalive * random.pick([4, 5, 5, 8]);
+  const power = random.pick(["none", "none", "single", "many"] as const);
+  const protocol = random.is(0.85) ? "C" : random.pick(["A", "B"] as const);
+  const big = random.is(0.04);
   const weights = Object.fromEntries(
     FAULTS.map((name) => {
       if (THEMED_FAULTS.some((each) => each === name)) return [name, 0];
       const isLater = LATER_FAULTS.includes(name);
-      const [draw, share] = isLater ? [SeededRandom.named(seed, name), 0.15] : [chance, 0.45];
+      const [draw, share] = isLater ? [SeededRandom.named(seed, name), 0.15] : [random, 0.45];
       return [name, draw.is(share) ? draw.between(0.2, 1) : 0];
     }),
   ) as Record<FaultName, number>;
@@ -261,70 +261,70 @@ function drawWithoutGuards(seed: number, duration: number): Options {
   if (weights.voterLoss > 0) weights.wallJump = 0;
   weights.blackout *= 0.3;
   const hanging = SeededRandom.named(seed, "hanging disks");
-  const together = chance.is(0.5);
-  const volumes = chance.is(0.15) ? 2 : 1;
-  const large = chance.is(0.03);
+  const together = random.is(0.5);
+  const volumes = random.is(0.15) ? 2 : 1;
+  const large = random.is(0.03);
   return ofMode(seed, {
-    ...PLAIN,
+    ...DEFAULT_OPTIONS,
     seed,
     duration,
     keepalive,
     deadtime,
-    runners: large ? 2 + chance.below(6) : chance.is(0.1) ? 3 : 2,
-    witnesses: large ? 1 + chance.below(8) : chance.is(0.1) ? 3 : 1,
+    runners: large ? 2 + random.below(6) : random.is(0.1) ? 3 : 2,
+    witnesses: large ? 1 + random.below(8) : random.is(0.1) ? 3 : 1,
     spare: false,
-    links: chance.pick([1, 1, 2, 2, 3]),
+    links: random.pick([1, 1, 2, 2, 3]),
     volumes,
     together,
-    blocks: big ? 14 * 1024 : chance.pick([32, 64, 64, 1100]),
+    blocks: big ? 14 * 1024 : random.pick([32, 64, 64, 1100]),
     protocol,
     metaDisk: weights.grow > 0 && SeededRandom.named(seed, "metadata").is(0.5)
       ? "internal"
       : "/nowhere",
-    volatileCache: power !== "none" || chance.is(0.5),
-    soleBoot: chance.is(0.2),
+    volatileCache: power !== "none" || random.is(0.5),
+    soleBoot: random.is(0.2),
     lateDisks: SeededRandom.named(seed, "late disks").is(0.3) ? 0.2 : 0,
     lateFrames: SeededRandom.named(seed, "late frames").is(0.3) ? 0.5 : 0,
-    onIoError: chance.is(0.7) ? "detach" : "hand-over",
+    onIoError: random.is(0.7) ? "detach" : "hand-over",
     diskTimeout: weights.diskHang > 0 ? hanging.pick([0, 0.5, 1, 3]) : 0,
-    afterPowerLoss: power === "many" && chance.is(0.2) ? "go" : "wait",
-    failback: chance.is(0.3) ? "now" : "never",
-    drift: chance.is(0.6) ? 0.1 : chance.is(0.5) ? 0.01 : 0,
+    afterPowerLoss: power === "many" && random.is(0.2) ? "go" : "wait",
+    failback: random.is(0.3) ? "now" : "never",
+    drift: random.is(0.6) ? 0.1 : random.is(0.5) ? 0.01 : 0,
     power,
-    faultInterval: deadtime * chance.pick([0.3, 1, 1, 2, 4]),
-    ambush: chance.pick([0, 0, 0.05, 0.2, 0.5]),
+    faultInterval: deadtime * random.pick([0.3, 1, 1, 2, 4]),
+    ambush: random.pick([0, 0, 0.05, 0.2, 0.5]),
     weights,
-    clients: 1 + chance.below(3),
-    depth: chance.pick([1, 1, 2, 4]),
-    think: deadtime * chance.pick([0.05, 0.1, 0.2, 0.5]),
+    clients: 1 + random.below(3),
+    depth: random.pick([1, 1, 2, 4]),
+    think: deadtime * random.pick([0.05, 0.1, 0.2, 0.5]),
     patience: hanging.pick([3, 3, 3, 1, 0.2]),
-    hotBlocks: chance.pick([1, 2, 4, 8, 16]),
+    hotBlocks: random.pick([1, 2, 4, 8, 16]),
     // The codecs cannot encode the other protocol versions that simulated upgrades use.
-    codecs: chance.is(0.03) && weights.upgrade === 0,
-    writes: chance.pick([0.5, 0.5, 0.05]),
+    codecs: random.is(0.03) && weights.upgrade === 0,
+    writes: random.pick([0.5, 0.5, 0.05]),
   });
 }
 
 /** Chooses the quorum mode. The modes `fencing` and `survivor` reduce the cluster to two nodes. */
 function ofMode(seed: number, options: Options): Options {
-  const chance = SeededRandom.named(seed, "mode");
-  const mode: QuorumMode = chance.is(0.12) ? "fencing" : chance.is(0.07) ? "survivor" : "majority";
+  const random = SeededRandom.named(seed, "mode");
+  const mode: QuorumMode = random.is(0.12) ? "fencing" : random.is(0.07) ? "survivor" : "majority";
   // Limit forced promotions to worlds with one group, because several groups could each need one in
   // the same era.
-  const promotes = chance.is(0.04) && (options.volumes === 1 || options.together)
-    ? chance.pick([0.1, 0.4])
+  const promotes = random.is(0.04) && (options.volumes === 1 || options.together)
+    ? random.pick([0.1, 0.4])
     : 0;
   if (mode === "majority") {
     if (promotes > 0) return { ...options, promotes, runners: 2 };
     // An agent ignores a voter that its configuration omits. While a witness is being replaced, no
     // other voter may therefore lose its state.
     const { weights } = options;
-    const spare = weights.configure > 0 && weights.voterLoss === 0 && chance.is(0.7);
+    const spare = weights.configure > 0 && weights.voterLoss === 0 && random.is(0.7);
     const whole = { ...weights, voterRestore: 0, diskCopy: 0 };
     return { ...options, spare, weights: spare ? whole : weights };
   }
-  const fenceTrouble = chance.pick([0, 0.2, 0.5]);
-  const operator = chance.pick([0, 0, 0.3]);
+  const fenceTrouble = random.pick([0, 0.2, 0.5]);
+  const operator = random.pick([0, 0, 0.3]);
   const pair: Options = {
     ...options,
     mode,

@@ -5,7 +5,7 @@
  */
 import { SeededRandom } from "./seeded_random.ts";
 import type { FaultName } from "./fault_kinds.ts";
-import { drawOptions, type Options, PLAIN } from "./options.ts";
+import { DEFAULT_OPTIONS, drawOptions, type Options } from "./options.ts";
 
 /** Every {@linkcode Theme}. */
 export const THEMES = [
@@ -63,150 +63,150 @@ const NO_VOLUME = "web@n1=job1,ip1";
 /** Fencing cuts the power, so power failures can occur at any time. */
 const FENCING = { mode: "fencing", witnesses: 0, power: "many" } as const;
 
-const SKETCHES: Readonly<Record<Theme, (chance: SeededRandom) => Sketch>> = {
-  era: (chance) => ({
-    layout: chance.pick([WEB, NO_VOLUME, WEB_AND_APP[1]!, TWO_VOLUMES, ...TWO_GROUPS]),
-    ...(chance.is(0.15) && FENCING),
+const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
+  era: (random) => ({
+    layout: random.pick([WEB, NO_VOLUME, WEB_AND_APP[1]!, TWO_VOLUMES, ...TWO_GROUPS]),
+    ...(random.is(0.15) && FENCING),
     always: ["forcePromotion"],
     sometimes: [...OUTAGES, "slowVotes", "voterRestore", "reinstallWitness"],
   }),
-  pair: (chance) => ({
-    layout: chance.pick([WEB, NO_VOLUME, ...WEB_AND_APP]),
-    ...(chance.is(0.8)
-      ? { ...FENCING, fenceTrouble: chance.pick([0, 0, 0, 0.4]), edits: chance.is(0.3) ? 1 : 0 }
-      : survivors(chance)),
-    operator: chance.pick([0, 0, 0.5]),
+  pair: (random) => ({
+    layout: random.pick([WEB, NO_VOLUME, ...WEB_AND_APP]),
+    ...(random.is(0.8)
+      ? { ...FENCING, fenceTrouble: random.pick([0, 0, 0, 0.4]), edits: random.is(0.3) ? 1 : 0 }
+      : survivors(random)),
+    operator: random.pick([0, 0, 0.5]),
     sometimes: [...OUTAGES, "move", "replicationCut", "groupFails"],
   }),
-  push: (chance) => ({
-    layout: chance.pick([WEB, WEB, TWO_VOLUMES, ...WEB_AND_APP]),
-    ...(chance.is(0.2) ? FENCING : { spare: chance.is(0.2) }),
-    edits: chance.pick([1, 2, 2]),
-    always: chance.is(0.4) ? ["reinstallWitness"] : [],
+  push: (random) => ({
+    layout: random.pick([WEB, WEB, TWO_VOLUMES, ...WEB_AND_APP]),
+    ...(random.is(0.2) ? FENCING : { spare: random.is(0.2) }),
+    edits: random.pick([1, 2, 2]),
+    always: random.is(0.4) ? ["reinstallWitness"] : [],
     sometimes: ["kill", "isolate", "pairCut", "move"],
   }),
-  ties: (chance) => ({
-    layout: `${chance.pick([WEB, NO_VOLUME, NO_VOLUME])};app@n1=job2,ip2`,
-    ties: chance.pick([
+  ties: (random) => ({
+    layout: `${random.pick([WEB, NO_VOLUME, NO_VOLUME])};app@n1=job2,ip2`,
+    ties: random.pick([
       "app:togetherWith:web",
       "app:togetherWith:web,app:after:web",
       "app:after:web,batch:neverWith:web",
       "app:togetherWith:web,batch:after:app",
     ]),
-    runners: chance.pick([2, 2, 2, 3]),
-    guards: chance.is(0.3),
+    runners: random.pick([2, 2, 2, 3]),
+    guards: random.is(0.3),
     sometimes: [...OUTAGES, "move", "standby", "stopGroup", "groupFails", "restart"],
   }),
-  placement: (chance) => ({
-    layout: chance.pick([WEB, NO_VOLUME]),
+  placement: (random) => ({
+    layout: random.pick([WEB, NO_VOLUME]),
     failback: "now",
-    failbackAfter: chance.pick([0, 3]),
-    ping: chance.pick([0, 2]),
-    replicas: chance.is(0.15) ? 1 : 2,
+    failbackAfter: random.pick([0, 3]),
+    ping: random.pick([0, 2]),
+    replicas: random.is(0.15) ? 1 : 2,
     power: "many",
     sometimes: [...OUTAGES, "move", "reach", "unfit", "unready", "groupFails", "selfFence"],
   }),
-  checks: (chance) => ({
-    layout: chance.pick([WEB, WEB, NO_VOLUME]),
+  checks: (random) => ({
+    layout: random.pick([WEB, WEB, NO_VOLUME]),
     checks: true,
-    ...(chance.is(0.2) ? FENCING : { runners: chance.pick([2, 2, 3]), guards: chance.is(0.3) }),
-    ties: chance.pick(["", "", "", "app:togetherWith:web"]),
-    failback: chance.pick(["never", "now"] as const),
-    ping: chance.pick([0, 2]),
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]), guards: random.is(0.3) }),
+    ties: random.pick(["", "", "", "app:togetherWith:web"]),
+    failback: random.pick(["never", "now"] as const),
+    ping: random.pick([0, 2]),
     always: ["check"],
     sometimes: [...OUTAGES, "move", "reach", "standby", "restart", "replicationCut"],
   }),
-  cables: (chance) => ({
-    layout: chance.pick([WEB, WEB, NO_VOLUME]),
+  cables: (random) => ({
+    layout: random.pick([WEB, WEB, NO_VOLUME]),
     links: 2,
-    clientLink: chance.is(0.75),
-    ...(chance.is(0.2) ? FENCING : { runners: chance.pick([2, 2, 3]), guards: chance.is(0.3) }),
-    ties: chance.pick(["", "", "app:togetherWith:web", "batch:neverWith:web"]),
-    failback: chance.pick(["never", "now"] as const),
+    clientLink: random.is(0.75),
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 2, 3]), guards: random.is(0.3) }),
+    ties: random.pick(["", "", "app:togetherWith:web", "batch:neverWith:web"]),
+    failback: random.pick(["never", "now"] as const),
     always: ["cable"],
     sometimes: [...OUTAGES, "move", "standby", "restart", "pause", "maintenance"],
   }),
-  instances: (chance) => ({
-    layout: `${chance.pick([WEB, NO_VOLUME])};proxy@${chance.pick(["*", "*", "n2"])}=job2`,
-    ...(chance.is(0.2) ? FENCING : { runners: chance.pick([2, 3]) }),
-    ...(chance.is(0.6)
-      ? { edits: chance.pick([1, 2]), sometimes: ["kill", "isolate", "pairCut", "move"] }
+  instances: (random) => ({
+    layout: `${random.pick([WEB, NO_VOLUME])};proxy@${random.pick(["*", "*", "n2"])}=job2`,
+    ...(random.is(0.2) ? FENCING : { runners: random.pick([2, 3]) }),
+    ...(random.is(0.6)
+      ? { edits: random.pick([1, 2]), sometimes: ["kill", "isolate", "pairCut", "move"] }
       : {
-        ties: chance.pick(["", "web:after:proxy", "proxy:after:web"]),
+        ties: random.pick(["", "web:after:proxy", "proxy:after:web"]),
         sometimes: [...OUTAGES, "standby", "stopGroup", "maintenance", "groupFails"],
       }),
   }),
-  shared: (chance) => ({
-    layout: chance.pick([WEB, "web@*=data,job1", "web@*=data,job1", "web@*=data,logs,job1"]),
+  shared: (random) => ({
+    layout: random.pick([WEB, "web@*=data,job1", "web@*=data,job1", "web@*=data,logs,job1"]),
     shared: true,
-    power: chance.pick(["none", "many"] as const),
-    ...(chance.is(0.15) ? FENCING : { runners: 3, witnesses: chance.is(0.15) ? 2 : 0 }),
-    guards: chance.is(0.5),
+    power: random.pick(["none", "many"] as const),
+    ...(random.is(0.15) ? FENCING : { runners: 3, witnesses: random.is(0.15) ? 2 : 0 }),
+    guards: random.is(0.5),
     hotBlocks: 8,
     always: ["move"],
     sometimes: [...OUTAGES, ...STALLS, "power", "restart", "standby", "stopGroup", "maintenance"],
   }),
   // The volume has six chunks and a part of a seventh.
-  snapshots: (chance) => ({
+  snapshots: (random) => ({
     layout: WEB,
     blocks: 100,
     hotBlocks: 24,
-    depth: chance.pick([2, 6]),
+    depth: random.pick([2, 6]),
     writes: 0.8,
-    storeSlots: chance.pick([4, 12, 48, 48]),
-    codecs: chance.is(0.1),
-    ...(chance.is(0.2) ? splitBrains(chance) : storageFaults(chance)),
+    storeSlots: random.pick([4, 12, 48, 48]),
+    codecs: random.is(0.1),
+    ...(random.is(0.2) ? splitBrains(random) : storageFaults(random)),
   }),
   // The activity log has 12 slots, and the volume 20 extents.
-  log: (chance) => ({
+  log: (random) => ({
     layout: WEB,
     blocks: 20 * 1024,
     hotBlocks: 200,
     clients: 2,
     depth: 4,
     writes: 0.9,
-    power: chance.pick(["none", "none", "many"] as const),
+    power: random.pick(["none", "none", "many"] as const),
     always: ["fuse"],
     sometimes: ["kill", "power", "replicationCut", "sessionReset", "slowDisk", "move"],
   }),
-  volumes: (chance) => ({
-    layout: chance.pick([TWO_VOLUMES, TWO_VOLUMES, TWO_VOLUMES, ...TWO_GROUPS]),
-    slowStart: chance.pick([0, 2, 2]),
+  volumes: (random) => ({
+    layout: random.pick([TWO_VOLUMES, TWO_VOLUMES, TWO_VOLUMES, ...TWO_GROUPS]),
+    slowStart: random.pick([0, 2, 2]),
     sometimes: [...OUTAGES, "move", "replicationCut", "sessionReset", "maintenance", "standby"],
   }),
 };
 
 /** The replicas diverge, and one of them is discarded in the end. */
-function splitBrains(chance: SeededRandom): Sketch {
+function splitBrains(random: SeededRandom): Sketch {
   const sometimes: FaultName[] = [...OUTAGES, "store"];
-  if (chance.is(0.5)) return { always: ["forcePromotion"], sometimes };
+  if (random.is(0.5)) return { always: ["forcePromotion"], sometimes };
   return { mode: "survivor", witnesses: 0, always: ["isolate"], sometimes };
 }
 
 /** Crashes, and the faults of stores, disks and replication. */
-function storageFaults(chance: SeededRandom): Sketch {
-  const shared = chance.is(0.15);
+function storageFaults(random: SeededRandom): Sketch {
+  const shared = random.is(0.15);
   // A Primary whose clock stood still may take a snapshot of the past, as it may answer a read.
   const stalls = STALLS.filter((name) => name !== "freeze");
   const disks: FaultName[] = shared ? [] : ["diskFull", "diskUnreadable", "diskLoss", "grow"];
   return {
     shared,
-    protocol: shared ? "C" : chance.pick(["A", "B", "C", "C", "C"] as const),
-    power: chance.pick(["none", "many", "many"] as const),
-    guards: chance.is(0.3),
-    metaDisk: chance.pick(["internal", PLAIN.metaDisk]),
-    faultInterval: chance.pick([2000, 5000]),
-    always: chance.is(0.7) ? ["fuse", "store"] : ["fuse"],
+    protocol: shared ? "C" : random.pick(["A", "B", "C", "C", "C"] as const),
+    power: random.pick(["none", "many", "many"] as const),
+    guards: random.is(0.3),
+    metaDisk: random.pick(["internal", DEFAULT_OPTIONS.metaDisk]),
+    faultInterval: random.pick([2000, 5000]),
+    always: random.is(0.7) ? ["fuse", "store"] : ["fuse"],
     sometimes: [...OUTAGES, ...stalls, ...disks, "power", "blackout", "move", "restart"],
   };
 }
 
-function survivors(chance: SeededRandom): Partial<Options> {
+function survivors(random: SeededRandom): Partial<Options> {
   return {
     mode: "survivor",
     witnesses: 0,
-    bootAlone: chance.is(0.3),
-    afterSplitBrain: chance.pick(
+    bootAlone: random.is(0.3),
+    afterSplitBrain: random.pick(
       [
         "disconnect",
         "discard-zero-changes",
@@ -219,19 +219,19 @@ function survivors(chance: SeededRandom): Partial<Options> {
 
 /** Draws a world of a theme. */
 export function drawThemed(theme: Theme, seed: number): Options {
-  const chance = SeededRandom.named(seed, `theme ${theme}`);
-  const { always = [], sometimes, ...sketch } = SKETCHES[theme](chance);
+  const random = SeededRandom.named(seed, `theme ${theme}`);
+  const { always = [], sometimes, ...sketch } = SKETCHES[theme](random);
   const { edits = 0, layout = "" } = sketch;
-  const [keepalive, deadtime] = [500, chance.pick([2000, 2000, 2500])];
-  const weights = { ...PLAIN.weights };
+  const [keepalive, deadtime] = [500, random.pick([2000, 2000, 2500])];
+  const weights = { ...DEFAULT_OPTIONS.weights };
   // In some worlds the last faults meet a cluster to which nothing else has happened.
-  const share = chance.pick([0, 0.3, 0.6]);
-  for (const name of sometimes) weights[name] = chance.is(share) ? chance.between(0.2, 1) : 0;
+  const share = random.pick([0, 0.3, 0.6]);
+  for (const name of sometimes) weights[name] = random.is(share) ? random.between(0.2, 1) : 0;
   for (const name of always) weights[name] = 2;
   const isCalm = Object.values(weights).every((weight) => weight === 0);
   const trouble = edits > 0 ? edits * EDIT_TIME : isCalm ? 0 : TROUBLE;
   return {
-    ...PLAIN,
+    ...DEFAULT_OPTIONS,
     seed,
     keepalive,
     deadtime,
@@ -239,12 +239,12 @@ export function drawThemed(theme: Theme, seed: number): Options {
     theme,
     lasting: true,
     volumes: edits > 0 || layout.includes("logs") ? 2 : layout.includes("data") ? 1 : 0,
-    links: chance.pick([1, 1, 2]),
-    drift: chance.pick([0, 0.1]),
-    onIoError: chance.is(0.8) ? "detach" : "hand-over",
-    failureTimeout: chance.pick([5, 60]),
-    faultInterval: deadtime * chance.pick([2, 4]),
-    ambush: chance.pick([0, 0.05, 0.2]),
+    links: random.pick([1, 1, 2]),
+    drift: random.pick([0, 0.1]),
+    onIoError: random.is(0.8) ? "detach" : "hand-over",
+    failureTimeout: random.pick([5, 60]),
+    faultInterval: deadtime * random.pick([2, 4]),
+    ambush: random.pick([0, 0.05, 0.2]),
     weights,
     clients: 1,
     think: deadtime / 4,

@@ -5,7 +5,7 @@ export class Violation extends Error {
   override readonly name = "Violation";
 
   /** The first argument is the short name of the guarantee, such as `P3`. */
-  constructor(readonly promise: string, message: string, cause?: unknown) {
-    super(`${promise}: ${message}`, cause === undefined ? undefined : { cause });
+  constructor(readonly guarantee: string, message: string, cause?: unknown) {
+    super(`${guarantee}: ${message}`, cause === undefined ? undefined : { cause });
   }
 }

@@ -3,7 +3,7 @@ import type { VoterLogRecord } from "../../protocol/messages.ts";
 import { appendRecord, readLog, writeLog } from "../../wire/voter_log.ts";
 
 /** Returns the content of a backup that was taken after this fraction of the records. */
-export function earlier(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
+export function truncatedLog(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
   return records.slice(0, Math.ceil(share * records.length));
 }
 
@@ -11,7 +11,7 @@ export function earlier(records: readonly VoterLogRecord[], share: number): Vote
  * Encodes a fully acknowledged log, flips one bit at this fraction of its length, and returns the
  * records that recovery reads.
  */
-export function rotted(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
+export function corruptedLog(records: readonly VoterLogRecord[], share: number): VoterLogRecord[] {
   const { bytes: header, state: begun } = writeLog(1, []);
   const parts = [header];
   let state = begun;

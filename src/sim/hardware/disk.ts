@@ -25,7 +25,7 @@ interface Interrupted {
   /** Applies a random part of the write. */
   crash(power: boolean): void;
   /** Applies a random part of a metadata write to a copy of the region. */
-  tear?(region: Uint8Array, chance: SeededRandom): void;
+  tear?(region: Uint8Array, random: SeededRandom): void;
 }
 
 /** Completes an operation. If it `failed`, it may still have been partly applied. */
@@ -48,10 +48,10 @@ export class Disk {
   #kept: Uint32Array;
   #writes = 0;
   readonly #volatile: boolean;
-  readonly #chance: SeededRandom;
-  readonly #underWay = new Set<Interrupted>();
+  readonly #random: SeededRandom;
+  readonly #inFlight = new Set<Interrupted>();
   /** The seed for `afterPowerLoss`, which must not consume the simulation's random numbers. */
-  #looks = 1;
+  #probeSeed = 1;
   /** The errno with which operations fail, or 0. ENOSPC affects only writes. */
   failing = 0;
   /** Only reads fail. */
@@ -69,7 +69,7 @@ export class Disk {
     blocks: number,
     place: MetadataPlace,
     volatileCache: boolean,
-    chance: SeededRandom,
+    random: SeededRandom,
   ) {
     this.cache = new Int32Array(blocks);
     this.stable = new Int32Array(blocks);
@@ -77,7 +77,7 @@ export class Disk {
     this.#written = new Uint32Array(blocks);
     this.#kept = new Uint32Array(blocks);
     this.#volatile = volatileCache;
-    this.#chance = chance;
+    this.#random = random;
   }
 
   /** Copies as much of another disk's data as fits. */
@@ -146,7 +146,7 @@ export class Disk {
 
   /** How long the next operation takes. */
   delay(): number {
-    return this.#chance.between(this.latency[0], this.latency[1]);
+    return this.#random.between(this.latency[0], this.latency[1]);
   }
 
   /** Begins to write `values` from block `first` on; the returned function completes it. */
@@ -154,7 +154,7 @@ export class Disk {
     const apply = (partly: boolean) => {
       const write = ++this.#writes;
       for (let i = 0; i < values.length; i++) {
-        if (partly && this.#chance.is(0.5)) continue;
+        if (partly && this.#random.is(0.5)) continue;
         this.cache[first + i] = values[i]!;
         this.place.overwrite(first + i);
         this.#written[first + i] = write;
@@ -163,12 +163,12 @@ export class Disk {
     };
     const entry: Interrupted = {
       crash: () => {
-        if (this.#chance.is(0.5)) apply(values.length > 1);
+        if (this.#random.is(0.5)) apply(values.length > 1);
       },
     };
-    this.#underWay.add(entry);
+    this.#inFlight.add(entry);
     return (failed = false) => {
-      this.#underWay.delete(entry);
+      this.#inFlight.delete(entry);
       if (failed) entry.crash(false);
       else apply(false);
     };
@@ -203,7 +203,7 @@ export class Disk {
    */
   forget(may: (block: number) => boolean): void {
     for (let block = 0; block < this.cache.length; block++) {
-      if (this.#written[block] === this.#kept[block] || !may(block) || this.#chance.is(0.3)) {
+      if (this.#written[block] === this.#kept[block] || !may(block) || this.#random.is(0.3)) {
         continue;
       }
       this.cache[block] = this.stable[block]!;
@@ -220,23 +220,23 @@ export class Disk {
   beginMetadata(offset: number, bytes: Uint8Array): Complete {
     const copy = bytes.slice();
     const begin = this.place.at(offset);
-    const tear = (region: Uint8Array, chance: SeededRandom) => {
+    const tear = (region: Uint8Array, random: SeededRandom) => {
       for (let at = 0; at < copy.length; at += SECTOR) {
-        if (chance.is(0.5)) region.set(copy.subarray(at, at + SECTOR), begin + at);
+        if (random.is(0.5)) region.set(copy.subarray(at, at + SECTOR), begin + at);
       }
     };
     const entry: Interrupted = {
       crash: (power) => {
         // If only the process is killed, the write is atomic. A power failure can tear it at sector
         // boundaries.
-        if (power) tear(this.place.bytes, this.#chance);
-        else if (this.#chance.is(0.5)) this.place.bytes.set(copy, begin);
+        if (power) tear(this.place.bytes, this.#random);
+        else if (this.#random.is(0.5)) this.place.bytes.set(copy, begin);
       },
       tear,
     };
-    this.#underWay.add(entry);
+    this.#inFlight.add(entry);
     return (failed = false) => {
-      this.#underWay.delete(entry);
+      this.#inFlight.delete(entry);
       if (failed) entry.crash(true);
       else this.place.bytes.set(copy, begin);
     };
@@ -245,21 +245,21 @@ export class Disk {
   /** Returns a copy of the metadata as a power failure at this moment could leave it. */
   afterPowerLoss(): Uint8Array {
     const bytes = this.place.bytes.slice();
-    const chance = new SeededRandom(this.#looks++);
-    for (const entry of this.#underWay) entry.tear?.(bytes, chance);
+    const random = new SeededRandom(this.#probeSeed++);
+    for (const entry of this.#inFlight) entry.tear?.(bytes, random);
     return this.place.find(bytes);
   }
 
   /** The agent was killed or the power was lost. */
   crash(power: boolean): void {
-    const entries = [...this.#underWay];
-    this.#underWay.clear();
+    const entries = [...this.#inFlight];
+    this.#inFlight.clear();
     for (const entry of entries) entry.crash(power);
-    this.store?.crash(power, this.#chance);
+    this.store?.crash(power, this.#random);
     if (!power) return;
     for (let block = 0; block < this.cache.length; block++) {
       const value = this.cache[block]!;
-      if (value !== this.stable[block] && this.#chance.is(0.6)) {
+      if (value !== this.stable[block] && this.#random.is(0.6)) {
         this.cache[block] = this.stable[block]!;
         this.#written[block] = this.#kept[block]!;
       } else {

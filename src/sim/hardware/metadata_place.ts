@@ -19,7 +19,7 @@ export class MetadataPlace {
   /** The offset in `bytes` at which the region began when it was opened. */
   #start = 0;
   /** The volume's size in this node's configuration, in bytes. */
-  wanted: number;
+  configuredSize: number;
   /**
    * The size that the replica last reported and, in the next field, the size to which it was
    * growing. The node stores both.
@@ -31,7 +31,7 @@ export class MetadataPlace {
     this.bytes = region;
     this.#volume = volume;
     this.#end = internal ? size : null;
-    this.wanted = size;
+    this.configuredSize = size;
     this.last = size;
     this.#next = size;
   }
@@ -41,10 +41,10 @@ export class MetadataPlace {
     const copy = new MetadataPlace(
       this.bytes.slice(),
       this.#volume,
-      this.#end ?? this.wanted,
+      this.#end ?? this.configuredSize,
       this.internal,
     );
-    copy.wanted = this.wanted;
+    copy.configuredSize = this.configuredSize;
     copy.last = this.last;
     copy.#next = this.#next;
     return copy;
@@ -60,8 +60,8 @@ export class MetadataPlace {
     const end = this.#end;
     if (end === null) return bytes;
     const read = (offset: number) => bytes.subarray(offset - end, offset - end + LOG_OFFSET);
-    const found = locateRegion(this.#volume, [this.wanted, this.last, this.#next], read);
-    return bytes.subarray((found ?? internalMetadataOffset(this.wanted)) - end);
+    const found = locateRegion(this.#volume, [this.configuredSize, this.last, this.#next], read);
+    return bytes.subarray((found ?? internalMetadataOffset(this.configuredSize)) - end);
   }
 
   /** Locates the region for a new agent, whose write offsets are relative to this position. */

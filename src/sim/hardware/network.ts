@@ -13,7 +13,7 @@ import type { Config, VolumeConfig } from "../../config/types.ts";
 import { openFrame, sealFrame } from "../../wire/frame.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { Environment } from "../ground/environment.ts";
-import { type Places, type Route, routesOf } from "./routes.ts";
+import { type Route, routesOf, type Topology } from "./routes.ts";
 
 /** A machine, as the network knows it. */
 export interface Endpoint {
@@ -32,7 +32,7 @@ export interface NetworkWorld extends Environment {
 }
 
 /** The loss, duplication and delay of a route. */
-export interface Weather {
+export interface RouteConditions {
   readonly loss: number;
   readonly duplication: number;
   /** The minimum and maximum delay, in milliseconds. */
@@ -40,18 +40,18 @@ export interface Weather {
 }
 
 /** The conditions of a healthy route. */
-const FINE: Weather = { loss: 0, duplication: 0, delay: [0.2, 1] };
+const HEALTHY: RouteConditions = { loss: 0, duplication: 0, delay: [0.2, 1] };
 const KEY = new Uint8Array(32).fill(7);
 const KEYS = new Map([[1, KEY]]);
 
 /** All links and replication paths between simulated machines. */
 export class Network {
   readonly #world: NetworkWorld;
-  readonly #chance: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #machines: number;
   /** How many links each machine has. */
   readonly #own: readonly number[];
-  readonly places: Places;
+  readonly places: Topology;
   /** The index of the path that carries each volume's replication. */
   readonly #replication: ReadonlyMap<string, number>;
   /** The number of active cuts on each route. */
@@ -59,8 +59,8 @@ export class Network {
   /** Holds 1 for each route that drops long packets. */
   readonly #narrow: Uint8Array;
   /** The current conditions of each route. */
-  readonly #weather: Weather[];
-  readonly #fine: Weather;
+  readonly #conditions: RouteConditions[];
+  readonly #fine: RouteConditions;
   /**
    * Drops all replication frames that carry data. Heartbeats still pass, because they can be
    * fragmented.
@@ -68,10 +68,10 @@ export class Network {
   narrowReplication = false;
 
   /** @param fine the conditions of routes without a fault */
-  constructor(world: NetworkWorld, chance: SeededRandom, fine: Weather = FINE) {
+  constructor(world: NetworkWorld, random: SeededRandom, fine: RouteConditions = HEALTHY) {
     this.#fine = fine;
     this.#world = world;
-    this.#chance = chance;
+    this.#random = random;
     const { nodes, config: { volumes } } = world;
     this.#machines = nodes.length;
     this.#own = nodes.map(({ links }) => links.length);
@@ -89,7 +89,7 @@ export class Network {
     const count = this.#machines * this.#machines * this.places.paths;
     this.#cuts = new Uint8Array(count);
     this.#narrow = new Uint8Array(count);
-    this.#weather = new Array<Weather>(count).fill(fine);
+    this.#conditions = new Array<RouteConditions>(count).fill(fine);
   }
 
   /** Path that a volume is replicated on. */
@@ -127,15 +127,15 @@ export class Network {
     for (const route of routes) this.#narrow[this.#place(route)] = on ? 1 : 0;
   }
 
-  setWeather(routes: readonly Route[], weather: Weather): void {
-    for (const route of routes) this.#weather[this.#place(route)] = weather;
+  setConditions(routes: readonly Route[], weather: RouteConditions): void {
+    for (const route of routes) this.#conditions[this.#place(route)] = weather;
   }
 
   /** Restores normal conditions on these routes, except where a later fault has changed them. */
-  clear(routes: readonly Route[], weather: Weather): void {
+  clear(routes: readonly Route[], weather: RouteConditions): void {
     for (const route of routes) {
       const place = this.#place(route);
-      if (this.#weather[place] === weather) this.#weather[place] = this.#fine;
+      if (this.#conditions[place] === weather) this.#conditions[place] = this.#fine;
     }
   }
 
@@ -143,19 +143,19 @@ export class Network {
   heal(): void {
     this.#cuts.fill(0);
     this.#narrow.fill(0);
-    this.#weather.fill(this.#fine);
+    this.#conditions.fill(this.#fine);
   }
 
   /** True if no route is cut or drops packets. */
-  get whole(): boolean {
+  get isIntact(): boolean {
     return this.#cuts.every((cuts) => cuts === 0) && this.#narrow.every((narrow) => narrow === 0) &&
-      this.#weather.every(({ loss }) => loss === 0);
+      this.#conditions.every(({ loss }) => loss === 0);
   }
 
   /** Whether every route either works well or is cut. */
   get isSteady(): boolean {
     return this.#narrow.every((narrow) => narrow === 0) &&
-      this.#weather.every((weather) => weather === this.#fine);
+      this.#conditions.every((weather) => weather === this.#fine);
   }
 
   /** Whether a packet would pass now. `isLong` means that it needs the full MTU. */
@@ -167,9 +167,9 @@ export class Network {
 
   /** How long a packet takes. */
   delay(from: Endpoint, to: Endpoint, path: number): number {
-    const [least, most] = this.#weather[this.#at(from.index, to.index, path)]!.delay;
+    const [least, most] = this.#conditions[this.#at(from.index, to.index, path)]!.delay;
     // Most delays are short, and the occasional long one reorders packets.
-    const share = this.#chance.next();
+    const share = this.#random.next();
     return least + (most - least) * share * share;
   }
 
@@ -188,10 +188,10 @@ export class Network {
     // Heartbeats count as long, because they list every group and replica.
     const isLong = frame.body.type === "HEARTBEAT";
     if (this.#cuts[place] !== 0 || (isLong && this.#narrow[place] === 1)) return;
-    const { loss, duplication } = this.#weather[place]!;
-    const copies = duplication > 0 && this.#chance.is(duplication) ? 2 : 1;
+    const { loss, duplication } = this.#conditions[place]!;
+    const copies = duplication > 0 && this.#random.is(duplication) ? 2 : 1;
     for (let copy = 0; copy < copies; copy++) {
-      if (loss > 0 && this.#chance.is(loss)) continue;
+      if (loss > 0 && this.#random.is(loss)) continue;
       this.#world.schedule.after(this.delay(from, to, link), () => to.receive(link, frame));
     }
   }

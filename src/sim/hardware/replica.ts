@@ -25,7 +25,7 @@ export function createReplica(
   nth: number,
   used: boolean,
   volatileCache: boolean,
-  chance: SeededRandom,
+  random: SeededRandom,
   copied = false,
 ): Disk {
   const blocks = size / 4096;
@@ -46,7 +46,7 @@ export function createReplica(
   for (const { offset, bytes } of formatMetadata(init)) region.set(bytes, offset);
   const internal = replicas.some((each) => each.node === node && each.metaDisk === "internal");
   const place = new MetadataPlace(region, name, size, internal);
-  const disk = new Disk(replicaId, blocks, place, volatileCache, chance);
+  const disk = new Disk(replicaId, blocks, place, volatileCache, random);
   if (used) {
     disk.cache.fill(GARBAGE);
     disk.stable.fill(GARBAGE);
@@ -58,9 +58,9 @@ export function createReplica(
  * Copies a replica's disk. The checkers know the copy as `id`, although its metadata keeps the
  * original's ID.
  */
-export function copyOf(original: Disk, id: string, chance: SeededRandom): Disk {
+export function copyOf(original: Disk, id: string, random: SeededRandom): Disk {
   const { cache, place, volatileCache } = original;
-  const copy = new Disk(id, cache.length, place.copy(), volatileCache, chance);
+  const copy = new Disk(id, cache.length, place.copy(), volatileCache, random);
   copy.copy(original);
   return copy;
 }
@@ -71,16 +71,16 @@ export function adoptCopy(
   node: string,
   nth: number,
   copy: Disk,
-  chance: SeededRandom,
+  random: SeededRandom,
 ): Disk {
-  const { volatileCache, place: { wanted } } = copy;
+  const { volatileCache, place: { configuredSize: wanted } } = copy;
   const made = createReplica(
     { ...config, size: wanted },
     node,
     nth,
     true,
     volatileCache,
-    chance,
+    random,
     true,
   );
   made.copy(copy);

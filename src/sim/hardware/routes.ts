@@ -12,7 +12,7 @@ export interface Route {
 }
 
 /** The nodes and paths that a route pattern can refer to. */
-export interface Places {
+export interface Topology {
   readonly nodes: readonly string[];
   readonly links: number;
   /** The number of links, plus one if replication has a separate path. */
@@ -27,7 +27,7 @@ export class RouteError extends Error {
 }
 
 /** All routes that a pattern names. Throws a {@linkcode RouteError}. */
-export function routesOf(pattern: string, places: Places): Route[] {
+export function routesOf(pattern: string, places: Topology): Route[] {
   const slash = pattern.lastIndexOf("/");
   const ends = slash < 0 ? pattern : pattern.slice(0, slash);
   const paths = pathsOf(pattern, slash < 0 ? "*" : pattern.slice(slash + 1), places);
@@ -44,7 +44,7 @@ export function routesOf(pattern: string, places: Places): Route[] {
   return routes;
 }
 
-function pathsOf(pattern: string, text: string, places: Places): number[] {
+function pathsOf(pattern: string, text: string, places: Topology): number[] {
   if (text === "*") return Array.from({ length: places.paths }, (_, path) => path);
   if (text === "r") return [...places.replication];
   const link = Number(text);
@@ -60,7 +60,7 @@ function pathsOf(pattern: string, text: string, places: Places): number[] {
 function endsOf(
   pattern: string,
   text: string,
-  { nodes }: Places,
+  { nodes }: Topology,
 ): { from: number; to: number; both: boolean } {
   const index = (name: string) => name === "*" ? -1 : nodes.indexOf(name);
   for (let at = 1; at < text.length - 1; at++) {

@@ -65,11 +65,11 @@ export class StoreDisk {
   }
 
   /** The agent has ended, or the power was lost. */
-  crash(power: boolean, chance: Pick<SeededRandom, "is">): void {
+  crash(power: boolean, random: Pick<SeededRandom, "is">): void {
     for (const { offset, data } of this.#writing) {
-      const share = chance.is(0.5) ? 0.5 : chance.is(0.5) ? 1 : 0;
+      const share = random.is(0.5) ? 0.5 : random.is(0.5) ? 1 : 0;
       for (let at = offset; at < offset + data.length; at += SECTOR) {
-        if (!chance.is(share)) continue;
+        if (!random.is(share)) continue;
         if (!this.#unflushed.has(at)) this.#unflushed.set(at, this.bytes.slice(at, at + SECTOR));
         this.bytes.set(data.subarray(at - offset, at - offset + SECTOR), at);
       }
@@ -77,7 +77,7 @@ export class StoreDisk {
     this.#writing.clear();
     this.#stalled = [];
     if (!power) return;
-    for (const [at, durable] of this.#unflushed) if (chance.is(0.5)) this.bytes.set(durable, at);
+    for (const [at, durable] of this.#unflushed) if (random.is(0.5)) this.bytes.set(durable, at);
     this.#unflushed.clear();
   }
 

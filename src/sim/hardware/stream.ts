@@ -94,7 +94,7 @@ export class End {
   /** Closes this end. With `silently`, as in a power failure, the peer is not notified. */
   close(why: string, silently = false): void {
     if (!this.open) return;
-    const abrupt = silently || this.#world.chance.is(0.3);
+    const abrupt = silently || this.#world.random.is(0.3);
     if (abrupt) this.#peer!.#lose();
     if (!silently) this.send({ closed: why });
     this.open = false;
@@ -105,19 +105,19 @@ export class End {
    * Breaks the connection and loses some packets in flight. Each end is notified after a random
    * delay up to the given limit, but one of them may not be notified at all.
    */
-  reset(patience: number): void {
+  reset(maxDelay: number): void {
     let silent = 0;
     for (const end of [this, this.#peer!]) {
       end.#lose();
-      if (this.#world.chance.is(0.2) && ++silent === 1) continue;
-      this.#world.schedule.after(this.#world.chance.between(0, patience), () => {
+      if (this.#world.random.is(0.2) && ++silent === 1) continue;
+      this.#world.schedule.after(this.#world.random.between(0, maxDelay), () => {
         end.#arrive({ closed: "connection reset" });
       });
     }
   }
 
   #lose(): void {
-    this.#drop(this.#world.chance.below(this.#incoming.length + 1));
+    this.#drop(this.#world.random.below(this.#incoming.length + 1));
   }
 
   /** Drops all packets in flight except the first `kept`. */

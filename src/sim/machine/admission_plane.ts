@@ -40,7 +40,7 @@ export class AdmissionPlane implements Listener {
     };
     this.admission = new Admission({
       acquire: (length) =>
-        world.chance.is(0.02) ? -1 : this.#buffers.hold(new Int32Array(length / BLOCK_BYTES)),
+        world.random.is(0.02) ? -1 : this.#buffers.hold(new Int32Array(length / BLOCK_BYTES)),
       release: this.#buffers.release,
       note: (note) => world.note(name, note),
       sendData: (end, header, buffer) => send(end, this.#buffers.frame(header, buffer)),
@@ -80,7 +80,7 @@ export class AdmissionPlane implements Listener {
   /** Breaks all connections. Some relays notice that only by the silence. */
   reset(): void {
     for (const end of this.#ends) {
-      end.close("connection reset", this.machine.world.chance.is(0.3));
+      end.close("connection reset", this.machine.world.random.is(0.3));
       this.admission.disconnected(end);
     }
   }

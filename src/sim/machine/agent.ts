@@ -44,7 +44,7 @@ export class Agent {
   /** The simulated time of the core's last step. */
   steppedAt = -Infinity;
   /** The core has completed its shutdown. */
-  endedInOrder = false;
+  exitedCleanly = false;
   #commands = 0;
   readonly #showRegisters: ShowRegisters;
   readonly #answers = new Map<number, (error: string | null) => void>();
@@ -59,7 +59,7 @@ export class Agent {
       incarnation,
       voterId: machine.voterId,
       now: machine.now,
-      seed: world.chance.below(2 ** 32),
+      seed: world.random.below(2 ** 32),
       log: machine.voterLog,
       seenVotes: machine.seenVotes,
       files: machine.knownFiles,
@@ -152,7 +152,7 @@ export class Agent {
     this.#over = true;
     // Any prefix of the votes that were being written may have reached the disk.
     if (this.#votes.length > 0) {
-      const written = this.machine.voteDisk.chance.below(this.#votes.length + 1);
+      const written = this.machine.voteDisk.random.below(this.#votes.length + 1);
       for (const record of this.#votes.slice(0, written)) this.#durable(record);
     }
     for (const volume of this.volumes.values()) volume.crashed(power);
@@ -172,7 +172,7 @@ export class Agent {
     const due = Math.min(wakeAt(this.state), this.#queue.dueAt, this.#effects.dueAt);
     const asked = Math.max(0, due - machine.now);
     // Add up to 1 ms, because real timers fire slightly late.
-    const wait = Math.min(asked, period) / rate + world.chance.between(0, 1);
+    const wait = Math.min(asked, period) / rate + world.random.between(0, 1);
     const at = world.now + wait;
     if (at >= this.#wakeAt) return;
     this.#wakeAt = at;
@@ -190,11 +190,11 @@ export class Agent {
    */
   #persist(records: readonly VoterLogRecord[]): void {
     const { machine } = this;
-    const { world, voteDisk: { latency, chance } } = machine;
+    const { world, voteDisk: { latency, random } } = machine;
     if (latency === null) {
       for (const record of records) {
         // If the agent is about to be killed, the record may or may not reach the disk.
-        if (machine.fuse === 0 && world.chance.is(0.5)) this.#durable(record);
+        if (machine.fuse === 0 && world.random.is(0.5)) this.#durable(record);
         machine.effect();
         this.#durable(record);
       }
@@ -202,7 +202,7 @@ export class Agent {
       return;
     }
     this.#votes = records;
-    world.schedule.after(chance.between(...latency), () => {
+    world.schedule.after(random.between(...latency), () => {
       if (machine.agent !== this) return;
       this.#votes = [];
       for (const record of records) this.#durable(record);
@@ -341,7 +341,7 @@ export class Agent {
   }
 
   #close(): void {
-    this.endedInOrder = true;
+    this.exitedCleanly = true;
     this.#over = true;
     for (const attachment of this.attachments.values()) attachment.ended(false);
     let open = this.volumes.size;

@@ -59,7 +59,7 @@ export interface AgentHost extends GroupHost, PlaneHost {
   readonly voterLog: VoterLogRecord[];
   readonly voteDisk: {
     readonly latency: readonly [number, number] | null;
-    readonly chance: SeededRandom;
+    readonly random: SeededRandom;
   };
   seenVotes: Readonly<Record<string, SeenVotes>>;
   /** What its agents remember of configuration files. */

@@ -2,7 +2,7 @@
 import type { Action } from "../../resource/runner/runner_types.ts";
 import type { RelayNews, RelayOrder } from "../../attachment/relay_types.ts";
 import { End, type EndHolder, type Packet } from "../hardware/stream.ts";
-import type { Abort, Part, Result } from "./part.ts";
+import type { Abort, Result, SimulatedResource } from "./part.ts";
 import type { PlaneHost } from "./plane_host.ts";
 import type { VolumeAgent } from "./volume_shell.ts";
 import { Relay } from "../../attachment/relay.ts";
@@ -17,7 +17,7 @@ import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 const BETWEEN_THREADS = 0.3;
 
 /** One run's attachment to one shared volume. */
-export class AttachmentShell implements EndHolder, Part {
+export class AttachmentShell implements EndHolder, SimulatedResource {
   readonly machine: PlaneHost;
   readonly volume: string;
   readonly group: string;

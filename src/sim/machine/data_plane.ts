@@ -48,7 +48,7 @@ export class DataPlane implements VolumeIo, Listener {
   readonly #requests = new Map<number, { request: ClientRequest; buffer: number }>();
   #nextRequest = 0;
   /** True once the volume has sent its first report. */
-  #told = false;
+  #hasReported = false;
   /** The numbers of disk operations that have started and completed. */
   #begun = 0;
   #ended = 0;
@@ -72,7 +72,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#volume = openWithStore(this, this.#buffers, {
       name: config.name,
       node: machine.name,
-      size: this.#disk.place.wanted,
+      size: this.#disk.place.configuredSize,
       internalMetadata: this.#disk.place.internal,
       protocol: config.protocol,
       soleBoot: config.soleBoot,
@@ -88,8 +88,8 @@ export class DataPlane implements VolumeIo, Listener {
       bootId: machine.bootId,
       volatileCache: this.#disk.volatileCache,
       cacheLost: this.#disk.lostCache,
-      freshStorage: `${machine.name}-${world.chance.below(2 ** 32)}`,
-      sessionSeed: world.chance.below(2 ** 31),
+      freshStorage: `${machine.name}-${world.random.below(2 ** 32)}`,
+      sessionSeed: world.random.below(2 ** 31),
       now: machine.now,
     });
     this.#tickLater();
@@ -159,8 +159,8 @@ export class DataPlane implements VolumeIo, Listener {
   }
 
   /** Breaks the connection, if there is one. */
-  resetConnection(patience: number): void {
-    this.#end?.reset(patience);
+  resetConnection(maxDelay: number): void {
+    this.#end?.reset(maxDelay);
     if (this.attachments) this.turn(() => this.attachments!.reset());
   }
 
@@ -394,7 +394,7 @@ export class DataPlane implements VolumeIo, Listener {
   // Buffer management.
 
   acquire(length: number): number {
-    if (this.machine.world.chance.is(0.02)) {
+    if (this.machine.world.random.is(0.02)) {
       this.machine.world.schedule.after(1, () => this.turn(() => this.#volume.bufferFree()));
       return -1;
     }
@@ -438,9 +438,9 @@ export class DataPlane implements VolumeIo, Listener {
   report(report: VolumeReport): void {
     if (report.role !== "Primary") this.serving = false;
     if (report.cacheLost) this.#disk.lostCache = true;
-    else if (!this.#told && report.disk !== "Diskless") this.#disk.lostCache = false;
+    else if (!this.#hasReported && report.disk !== "Diskless") this.#disk.lostCache = false;
     if (report.disk !== "Diskless") this.#disk.place.last = report.size;
-    this.#told = true;
+    this.#hasReported = true;
     this.attachments?.admission.follow(report);
     this.#shell.reported(report);
   }

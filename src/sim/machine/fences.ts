@@ -16,7 +16,7 @@ export interface FenceWorld extends Environment {
 /** The fence devices of a simulated pair. */
 export class Fences implements FenceDevices {
   readonly #world: FenceWorld;
-  readonly #chance: SeededRandom;
+  readonly #random: SeededRandom;
   /** Once this is set, every fencing request succeeds. */
   repaired = false;
   /** Machines that are down until everything is repaired. A reset by power does not start them. */
@@ -24,20 +24,20 @@ export class Fences implements FenceDevices {
 
   constructor(world: FenceWorld) {
     this.#world = world;
-    this.#chance = SeededRandom.named(world.options.seed, "fences");
+    this.#random = SeededRandom.named(world.options.seed, "fences");
   }
 
   fence(agent: Fencer, node: string, attempt: number): void {
     const { schedule, options: { deadtime, fenceTrouble } } = this.#world;
-    const chance = this.#chance;
-    const trouble = !this.repaired && chance.is(fenceTrouble)
-      ? chance.pick(["fails", "slow", "lost"] as const)
+    const random = this.#random;
+    const trouble = !this.repaired && random.is(fenceTrouble)
+      ? random.pick(["fails", "slow", "lost"] as const)
       : null;
     const done = trouble !== "fails";
     const confirmed = trouble === null || trouble === "slow";
-    const off = deadtime * chance.between(0.02, 0.3);
+    const off = deadtime * random.between(0.02, 0.3);
     const most = trouble === "slow" ? 8 : 0.2;
-    const answer = off + deadtime * chance.between(0, this.repaired ? 0.1 : most);
+    const answer = off + deadtime * random.between(0, this.repaired ? 0.1 : most);
     if (done) schedule.after(off, () => this.#switchOff(node));
     schedule.after(answer, () => {
       const { machine } = agent;
@@ -52,7 +52,7 @@ export class Fences implements FenceDevices {
     const { deadtime } = this.#world.options;
     if (machine.agent !== null) machine.kill(true);
     machine.guards.clear();
-    this.#world.schedule.after(deadtime * this.#chance.between(0.1, 4), () => {
+    this.#world.schedule.after(deadtime * this.#random.between(0.1, 4), () => {
       if (machine.agent === null && !this.lost.has(node)) machine.start();
     });
   }

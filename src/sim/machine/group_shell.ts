@@ -21,7 +21,7 @@ import { Guest } from "./guests.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";
 import type { Core } from "./host.ts";
-import type { Abort, Part, Result } from "./part.ts";
+import type { Abort, Result, SimulatedResource } from "./part.ts";
 import { Service, type ServiceHost } from "./service.ts";
 import type { VolumeShell } from "./volume_shell.ts";
 import type { AttachmentShell } from "./attachment_shell.ts";
@@ -68,7 +68,7 @@ export class GroupShell {
   readonly #agent: GroupAgent;
   #config: GroupConfig;
   readonly #runner: Runner;
-  #parts: Part[] = [];
+  #parts: SimulatedResource[] = [];
   readonly #running = new Map<number, Abort>();
   readonly #queue: RunnerEvent[] = [];
   #taking = false;
@@ -86,7 +86,7 @@ export class GroupShell {
    */
   life: "down" | "up" | "stopping" = "down";
   /** What replaces the resources once those that differ have stopped. */
-  #next: { readonly config: GroupConfig; readonly parts: Part[] } | null = null;
+  #next: { readonly config: GroupConfig; readonly parts: SimulatedResource[] } | null = null;
   /** The lease is lost, so the guard has frozen the processes or killed them. */
   #frozen = false;
   services: Service[] = [];
@@ -102,8 +102,8 @@ export class GroupShell {
     this.#runner = new Runner(this.#forRunner(config));
   }
 
-  #partsFrom({ resources }: GroupConfig, from: number): Part[] {
-    return resources.map((resource, index): Part => {
+  #partsFrom({ resources }: GroupConfig, from: number): SimulatedResource[] {
+    return resources.map((resource, index): SimulatedResource => {
       if (index < from) return this.#parts[index]!;
       if (resource.kind === "volume") {
         return { run: (action, finish) => this.#volume(resource.volume, action, finish) };
@@ -115,7 +115,7 @@ export class GroupShell {
     });
   }
 
-  #guest(died: (reason: string) => void): Part {
+  #guest(died: (reason: string) => void): SimulatedResource {
     const [{ machine }, { name }] = [this.#agent, this.#config];
     const guest = machine.world.guests.get(name) ?? new Guest(name);
     machine.world.guests.set(name, guest);
@@ -124,7 +124,7 @@ export class GroupShell {
     return guest.partOn(machine, died);
   }
 
-  #use(config: GroupConfig, parts: Part[]): void {
+  #use(config: GroupConfig, parts: SimulatedResource[]): void {
     this.#config = config;
     this.#parts = parts;
     this.services = parts.filter((part) => part instanceof Service);
@@ -370,7 +370,7 @@ export class GroupShell {
         volume.demote(action === "forcedStop", (clean) => finish({ unclean: !clean }));
         break;
       case "monitor": {
-        const ill = volume.illness();
+        const ill = volume.healthProblem();
         finish(ill === null ? {} : { failure: ill });
       }
     }

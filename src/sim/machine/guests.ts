@@ -8,7 +8,7 @@
 import type { MigrationEffect } from "../../protocol/migration.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Core, Host } from "./host.ts";
-import type { Part } from "./part.ts";
+import type { SimulatedResource } from "./part.ts";
 
 /** What a guest needs of its machine. */
 export interface GuestHost extends Host {
@@ -66,7 +66,7 @@ export class Guest {
   }
 
   /** The `vm` resource of one agent. */
-  partOn(host: GuestHost, died: (reason: string) => void): Part {
+  partOn(host: GuestHost, died: (reason: string) => void): SimulatedResource {
     return {
       run: (action, finish) => {
         this.#later(host, () => {

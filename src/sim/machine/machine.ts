@@ -7,16 +7,16 @@ import type { Frame, ProtocolRange, SeenVotes, VoterLogRecord } from "../../prot
 import { copiedVoter } from "../../cluster/voters/copied_voter.ts";
 import type { Config } from "../../config/types.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
-import { beforeNewGroup, names } from "../ground/configuration.ts";
+import { beforeNewGroup, hasNode } from "../ground/configuration.ts";
 import { Violation } from "../ground/violation.ts";
-import { earlier, rotted } from "../hardware/damaged_logs.ts";
+import { corruptedLog, truncatedLog } from "../hardware/damaged_logs.ts";
 import type { Disk } from "../hardware/disk.ts";
 import { Agent } from "./agent.ts";
 import type { AgentHost, AgentWorld } from "./agent_host.ts";
 import { receiveAsReleased } from "./first_release.ts";
 import { Guards, type GuardWorld } from "./guards.ts";
 import { Sensors } from "./sensors.ts";
-import type { Ailment } from "./service.ts";
+import type { ServiceFaults } from "./service.ts";
 import { Thread } from "./thread.ts";
 
 /** What a machine needs of its world. */
@@ -61,7 +61,7 @@ export class Machine {
    * The disk that stores votes. Its latency is a range in milliseconds, or null if writes are
    * instantaneous.
    */
-  readonly voteDisk: { latency: readonly [number, number] | null; readonly chance: SeededRandom };
+  readonly voteDisk: { latency: readonly [number, number] | null; readonly random: SeededRandom };
   /** The persistent record of how many votes each other voter was seen to have cast. */
   seenVotes: Readonly<Record<string, SeenVotes>> = {};
   knownFiles: AgentHost["knownFiles"] = { ran: [], reservations: [] };
@@ -92,7 +92,7 @@ export class Machine {
   /** The most recent agent process, even if it has ended. */
   lastRun: Agent | null = null;
   /** The current fault rates of this machine's services. */
-  readonly ailment: Ailment = { fails: 0, hangs: 0, lies: 0 };
+  readonly ailment: ServiceFaults = { fails: 0, hangs: 0, lies: 0 };
   readonly main = new Thread();
   readonly worker = new Thread();
   /** The number of effects until the agent is killed, or -1 if no crash is scheduled. */
@@ -108,10 +108,10 @@ export class Machine {
     this.rate = rate;
     this.#offset = 5000 * (index + 1);
     this.disks = disks;
-    const chance = SeededRandom.named(world.options.seed, `votes of ${node.name}`);
-    this.voteDisk = { latency: null, chance };
+    const random = SeededRandom.named(world.options.seed, `votes of ${node.name}`);
+    this.voteDisk = { latency: null, random };
     this.diskCount = disks.size;
-    this.variant = world.variants.findIndex((each) => names(each, node.name));
+    this.variant = world.variants.findIndex((each) => hasNode(each, node.name));
   }
 
   /** This machine's clock, milliseconds. */
@@ -201,7 +201,7 @@ export class Machine {
 
   /** Erases the voter's disk or, if `rot` is given, flips one bit at that fraction of its log. */
   loseVoter(rot: number | null): void {
-    this.voterLog = rot === null ? [] : rotted(this.voterLog, rot);
+    this.voterLog = rot === null ? [] : corruptedLog(this.voterLog, rot);
     if (rot === null) this.incarnation = 0;
   }
 
@@ -212,7 +212,7 @@ export class Machine {
 
   /** Restores the voter's log from a backup that has this fraction of its records. */
   restoreVoter(share: number): void {
-    this.voterLog = earlier(this.voterLog, share);
+    this.voterLog = truncatedLog(this.voterLog, share);
     this.restored = true;
   }
 
@@ -260,7 +260,7 @@ export class Machine {
 
   /** Increases the configured size of a volume, and notifies the agent immediately. */
   enlarge(volume: string, size: number): void {
-    this.disks.get(volume)!.place.wanted = size;
+    this.disks.get(volume)!.place.configuredSize = size;
     const shell = this.agent?.volumes.get(volume);
     this.onMain(() => shell?.order({ type: "resize", size }));
   }
@@ -288,7 +288,7 @@ export class Machine {
    * Schedules a crash after this number of effects. At that moment, `blown` is called and returns
    * whether the power fails too.
    */
-  light(effects: number, blown: () => boolean): void {
+  scheduleCrash(effects: number, blown: () => boolean): void {
     this.fuse = effects;
     this.#blown = blown;
   }

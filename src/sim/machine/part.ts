@@ -8,7 +8,7 @@ export interface Result {
 }
 
 /** One resource of a simulated group. Each operation calls `finish` once. */
-export interface Part {
+export interface SimulatedResource {
   /** Starts an operation, and returns a function that aborts it. */
   run(action: Action, finish: (result: Result) => void): Abort;
 }

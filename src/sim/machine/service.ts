@@ -5,10 +5,10 @@
 
 import type { Action } from "../../resource/runner/runner_types.ts";
 import type { Host } from "./host.ts";
-import type { Abort, Part, Result } from "./part.ts";
+import type { Abort, Result, SimulatedResource } from "./part.ts";
 
 /** The current fault rates of a machine's services. */
-export interface Ailment {
+export interface ServiceFaults {
   /** Probability that a start, stop or monitor fails. */
   fails: number;
   /** The probability that an operation hangs until it is aborted. */
@@ -19,11 +19,11 @@ export interface Ailment {
 
 /** What a service needs of its machine. */
 export interface ServiceHost extends Host {
-  readonly ailment: Ailment;
+  readonly ailment: ServiceFaults;
 }
 
 /** One simulated service or address. */
-export class Service implements Part {
+export class Service implements SimulatedResource {
   readonly #machine: ServiceHost;
   readonly #id: string;
   readonly #isAddress: boolean;
@@ -72,36 +72,36 @@ export class Service implements Part {
 
   run(action: Action, finish: (result: Result) => void): Abort {
     const { world, ailment } = this.#machine;
-    const { chance } = world;
+    const { random } = world;
     let over = false;
     const end = (result: Result) => {
       if (over) return;
       over = true;
       finish(result);
     };
-    const hangs = action !== "forcedStop" && chance.is(ailment.hangs);
+    const hangs = action !== "forcedStop" && random.is(ailment.hangs);
     // The agent manages addresses itself, so no script can report a false result for them.
-    const lies = !this.#isAddress && action !== "forcedStop" && chance.is(ailment.lies);
-    const fails = action !== "forcedStop" && chance.is(ailment.fails);
+    const lies = !this.#isAddress && action !== "forcedStop" && random.is(ailment.lies);
+    const fails = action !== "forcedStop" && random.is(ailment.fails);
     if (action === "start") this.#suspended = false;
     if (!hangs) {
       const { slowStart, deadtime } = world.options;
       const slow = action === "start" && !this.#isAddress ? slowStart * deadtime : 0;
-      this.#later(chance.between(1, 30 + slow), () => {
+      this.#later(random.between(1, 30 + slow), () => {
         if (over) return;
         if (lies) return end({});
-        if (action === "start") this.#up = !fails || chance.is(0.5);
-        else if (action !== "monitor" && (!fails || chance.is(0.5))) this.#up = false;
+        if (action === "start") this.#up = !fails || random.is(0.5);
+        else if (action !== "monitor" && (!fails || random.is(0.5))) this.#up = false;
         if (fails) end({ failure: `${this.#id} refuses to ${action}` });
         else if (action === "monitor" && !this.#up) end({ failure: `${this.#id} is not running` });
         else end({});
       });
     } else if (action === "start") {
-      this.#later(chance.between(1, 30), () => {
-        if (!over) this.#up = chance.is(0.5);
+      this.#later(random.between(1, 30), () => {
+        if (!over) this.#up = random.is(0.5);
       });
     }
-    return (reason) => this.#later(chance.between(1, 20), () => end({ failure: reason }));
+    return (reason) => this.#later(random.between(1, 20), () => end({ failure: reason }));
   }
 
   #later(delay: number, action: () => void): void {

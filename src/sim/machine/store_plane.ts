@@ -28,14 +28,14 @@ export function openWithStore(plane: Plane, buffers: Buffers, init: VolumeInit):
 }
 
 function storeIo(plane: Plane, buffers: Buffers, store: StoreDisk): StoreIo {
-  const { disk, machine, machine: { world: { schedule, chance, options } } } = plane;
+  const { disk, machine, machine: { world: { schedule, random, options } } } = plane;
   const model = SeededRandom.named(options.seed, `store of ${plane.volume} on ${machine.name}`);
   // A crash rarely falls between the operations of a fast store.
   const slowest = model.pick([0.5, 10, 60]);
   return store.open({
     beforeResync: model.is(0.85),
     later(complete) {
-      schedule.after(store.latency + chance.between(0.05, slowest), () =>
+      schedule.after(store.latency + random.between(0.05, slowest), () =>
         plane.turn(() => {
           machine.effect();
           complete();
@@ -48,7 +48,7 @@ function storeIo(plane: Plane, buffers: Buffers, store: StoreDisk): StoreIo {
         done(errno === 0 ? values : values.fill(GARBAGE), errno);
       };
       // Some reads are overtaken by a copy to the store and by the write that waited for it.
-      const delay = disk.delay() + (chance.is(0.1) ? chance.between(0, 100) : 0);
+      const delay = disk.delay() + (random.is(0.1) ? random.between(0, 100) : 0);
       schedule.after(delay, () => disk.end(() => plane.turn(complete)));
     },
     retain: (buffer) => buffers.hold(buffers.held(buffer)),

@@ -50,8 +50,8 @@ export class VolumeShell implements MainThread {
     const { machine, state } = this.agent;
     const { options: { seed, deadtime, lateDisks } } = machine.world;
     const run = `${machine.name} ${state.self.incarnation} opens ${this.config.name}`;
-    const chance = SeededRandom.named(seed, run);
-    const wait = chance.is(lateDisks) ? chance.between(0, deadtime) : 0;
+    const random = SeededRandom.named(seed, run);
+    const wait = random.is(lateDisks) ? random.between(0, deadtime) : 0;
     this.#ordersUntil = machine.world.now + wait;
     this.#later("orders", () => {
       const plane = new DataPlane(this, machine, this.#disk);
@@ -113,7 +113,7 @@ export class VolumeShell implements MainThread {
   }
 
   /** Returns why the volume fails its health check, or null if it is healthy. */
-  illness(): string | null {
+  healthProblem(): string | null {
     if (this.#report?.role !== "Primary") return "it is not Primary";
     const { disk, throughPeer } = this.#report;
     return disk === "Diskless" && !throughPeer ? "its disk failed" : null;
@@ -180,9 +180,9 @@ export class VolumeShell implements MainThread {
    */
   #later(way: "orders" | "messages", action: () => void): void {
     const { machine } = this.agent;
-    const { schedule, chance, now } = machine.world;
+    const { schedule, random, now } = machine.world;
     const at = Math.max(
-      now + chance.between(0, BETWEEN_THREADS),
+      now + random.between(0, BETWEEN_THREADS),
       way === "orders" ? this.#ordersUntil : this.#messagesUntil,
     );
     if (way === "orders") this.#ordersUntil = at;

@@ -2,7 +2,7 @@
 import { sleep } from "../../../src/os/process/timers.ts";
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
-import { MachineRoom } from "./machine_room.ts";
+import { NodeSandbox } from "./machine_room.ts";
 import { type NodeName, NODES, otherNode, type Site } from "./site.ts";
 
 const PROGRAM = "/usr/libexec/heartbeat/heartbeat";
@@ -25,21 +25,21 @@ export function heartbeat(keepalive: number, deadtime: number): Contender {
 }
 
 class Heartbeat implements Cluster {
-  readonly #room: MachineRoom;
+  readonly #sandbox: NodeSandbox;
   readonly #site: Site;
   readonly #keepalive: number;
   readonly #deadtime: number;
 
   constructor(site: Site, directory: string, keepalive: number, deadtime: number) {
     this.#site = site;
-    this.#room = new MachineRoom(site, directory, OWN);
+    this.#sandbox = new NodeSandbox(site, directory, OWN);
     this.#keepalive = keepalive;
     this.#deadtime = deadtime;
   }
 
   start(node: NodeName): Promise<void> {
-    this.#room.furnish(node);
-    const directory = `${this.#room.root(node)}/etc/ha.d`;
+    this.#sandbox.createDirectories(node);
+    const directory = `${this.#sandbox.root(node)}/etc/ha.d`;
     const { virtualAddress, nic } = this.#site;
     const lines = [
       "logfile /var/log/ha-log",
@@ -58,7 +58,7 @@ class Heartbeat implements Cluster {
     Deno.writeTextFileSync(`${directory}/haresources`, `node-a ${resource}\n`);
     Deno.writeTextFileSync(`${directory}/authkeys`, "auth 1\n1 sha1 secret\n");
     Deno.chmodSync(`${directory}/authkeys`, 0o600);
-    this.#room.run(node, [PROGRAM]);
+    this.#sandbox.run(node, [PROGRAM]);
     return Promise.resolve();
   }
 
@@ -79,7 +79,7 @@ class Heartbeat implements Cluster {
   }
 
   async handOver(active: NodeName): Promise<void> {
-    await this.#room.ask(active, "heartbeat", ["/usr/share/heartbeat/hb_standby", "all"]);
+    await this.#sandbox.ask(active, "heartbeat", ["/usr/share/heartbeat/hb_standby", "all"]);
   }
 
   rejoin(): Promise<void> {
@@ -88,16 +88,16 @@ class Heartbeat implements Cluster {
   }
 
   async upgrade(node: NodeName): Promise<void> {
-    await this.#room.stop(node, "heartbeat");
+    await this.#sandbox.stop(node, "heartbeat");
     await this.start(node);
   }
 
   agents(node: NodeName): Promise<number[]> {
-    return this.#room.processes(node);
+    return this.#sandbox.processes(node);
   }
 
   async #status(node: NodeName, ...what: string[]): Promise<string | null> {
-    const said = await this.#room.ask(node, "heartbeat", ["cl_status", ...what]);
+    const said = await this.#sandbox.ask(node, "heartbeat", ["cl_status", ...what]);
     return said?.trim() ?? null;
   }
 }

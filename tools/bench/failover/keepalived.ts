@@ -5,7 +5,7 @@
 import { sleep } from "../../../src/os/process/timers.ts";
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
-import { MachineRoom } from "./machine_room.ts";
+import { NodeSandbox } from "./machine_room.ts";
 import type { NodeName, Site } from "./site.ts";
 
 /** keepalived that advertises every so many milliseconds. */
@@ -25,11 +25,11 @@ export function keepalived(advertisement: number): Contender {
 }
 
 class Keepalived implements Cluster {
-  readonly #room: MachineRoom;
+  readonly #sandbox: NodeSandbox;
   readonly #configuration: string;
 
   constructor(site: Site, directory: string, advertisement: number) {
-    this.#room = new MachineRoom(site, directory, ["/etc/keepalived", "/var/log"]);
+    this.#sandbox = new NodeSandbox(site, directory, ["/etc/keepalived", "/var/log"]);
     this.#configuration = `
 global_defs {
   vrrp_version 3
@@ -49,10 +49,10 @@ vrrp_instance V {
   }
 
   start(node: NodeName): Promise<void> {
-    this.#room.furnish(node);
-    const file = `${this.#room.root(node)}/etc/keepalived/keepalived.conf`;
+    this.#sandbox.createDirectories(node);
+    const file = `${this.#sandbox.root(node)}/etc/keepalived/keepalived.conf`;
     Deno.writeTextFileSync(file, this.#configuration);
-    this.#room.run(node, ["keepalived", "-n", "-l", "-f", "/etc/keepalived/keepalived.conf"]);
+    this.#sandbox.run(node, ["keepalived", "-n", "-l", "-f", "/etc/keepalived/keepalived.conf"]);
     return Promise.resolve();
   }
 
@@ -61,7 +61,7 @@ vrrp_instance V {
   }
 
   ready(_active: NodeName, standby: NodeName): Promise<boolean> {
-    return Promise.resolve(this.#room.log(standby).includes("Entering BACKUP STATE"));
+    return Promise.resolve(this.#sandbox.log(standby).includes("Entering BACKUP STATE"));
   }
 
   /** What `systemctl stop keepalived` does. */
@@ -83,6 +83,6 @@ vrrp_instance V {
   }
 
   agents(node: NodeName): Promise<number[]> {
-    return this.#room.processes(node, ["keepalived"]);
+    return this.#sandbox.processes(node, ["keepalived"]);
   }
 }

@@ -26,7 +26,7 @@ ulimit -l unlimited 2>/dev/null || true
 exec "$@"`;
 
 /** The isolated environments of a contender's two nodes. */
-export class MachineRoom {
+export class NodeSandbox {
   readonly #site: Site;
   readonly #directory: string;
   readonly #own: readonly string[];
@@ -44,7 +44,7 @@ export class MachineRoom {
   }
 
   /** Creates the node's private copies of the system directories. */
-  furnish(node: NodeName): void {
+  createDirectories(node: NodeName): void {
     for (const path of this.#own) {
       const target = `${this.root(node)}${path}`;
       Deno.mkdirSync(target, { recursive: true });

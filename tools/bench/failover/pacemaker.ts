@@ -5,7 +5,7 @@
 import { sleep } from "../../../src/os/process/timers.ts";
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
-import { MachineRoom } from "./machine_room.ts";
+import { NodeSandbox } from "./machine_room.ts";
 import { type NodeName, NODES, type Site } from "./site.ts";
 
 const OWN = [
@@ -42,26 +42,26 @@ export function pacemaker(token: number): Contender {
 }
 
 class Pacemaker implements Cluster {
-  readonly #room: MachineRoom;
+  readonly #sandbox: NodeSandbox;
   readonly #site: Site;
   readonly #token: number;
-  readonly #furnished = new Set<NodeName>();
+  readonly #configured = new Set<NodeName>();
 
   constructor(site: Site, directory: string, token: number) {
     this.#site = site;
-    this.#room = new MachineRoom(site, directory, OWN);
+    this.#sandbox = new NodeSandbox(site, directory, OWN);
     this.#token = token;
   }
 
   start(node: NodeName): Promise<void> {
-    if (!this.#furnished.has(node)) this.#furnish(node);
-    this.#room.run(node, ["sh", "-c", START]);
+    if (!this.#configured.has(node)) this.#configure(node);
+    this.#sandbox.run(node, ["sh", "-c", START]);
     return Promise.resolve();
   }
 
   async startRest(): Promise<void> {
     const { virtualAddress, nic } = this.#site;
-    const file = `${this.#room.root("b")}/var/log/site.crm`;
+    const file = `${this.#sandbox.root("b")}/var/log/site.crm`;
     Deno.writeTextFileSync(
       file,
       `property stonith-enabled=false no-quorum-policy=ignore
@@ -101,12 +101,12 @@ op monitor interval=10s
    * move the resources.
    */
   async upgrade(node: NodeName): Promise<void> {
-    for (const name of ["pacemakerd", "corosync"]) await this.#room.stop(node, name);
+    for (const name of ["pacemakerd", "corosync"]) await this.#sandbox.stop(node, name);
     await this.start(node);
   }
 
   agents(node: NodeName): Promise<number[]> {
-    return this.#room.processes(node);
+    return this.#sandbox.processes(node);
   }
 
   async #monitor(node: NodeName): Promise<string> {
@@ -114,13 +114,13 @@ op monitor interval=10s
   }
 
   #ask(node: NodeName, command: readonly string[]): Promise<string | null> {
-    return this.#room.ask(node, "corosync", command);
+    return this.#sandbox.ask(node, "corosync", command);
   }
 
-  #furnish(node: NodeName): void {
-    this.#furnished.add(node);
-    this.#room.furnish(node);
-    const root = this.#room.root(node);
+  #configure(node: NodeName): void {
+    this.#configured.add(node);
+    this.#sandbox.createDirectories(node);
+    const root = this.#sandbox.root(node);
     for (const name of ["crmsh", "corosync", "pacemaker"]) {
       Deno.mkdirSync(`${root}/var/log/${name}`, { recursive: true });
     }

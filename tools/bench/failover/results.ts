@@ -1,6 +1,6 @@
 /** The results of the benchmark: raw figures for the output file, and medians for display. */
 import { formatTable } from "../../../src/cli/base/output.ts";
-import type { AgentEnd, Idle, Measured, Ordeal } from "./trial.ts";
+import type { AgentEnd, Disruption, Idle, Measured } from "./trial.ts";
 
 /** The results of one contender with one deadtime. */
 export interface Row {
@@ -8,8 +8,8 @@ export interface Row {
   readonly deadtime: number;
   readonly crash: Measured[];
   readonly graceful: Measured[];
-  readonly partition: Ordeal[];
-  readonly pause: Ordeal[];
+  readonly partition: Disruption[];
+  readonly pause: Disruption[];
   killed?: AgentEnd[];
   upgraded?: AgentEnd[];
   idle?: Idle;

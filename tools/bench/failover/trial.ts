@@ -7,14 +7,14 @@ import { type NodeName, NODES, otherNode, type Site } from "./site.ts";
 import { AddressWatch } from "./watch.ts";
 
 /** The timeout for any change of the cluster's state, in milliseconds. */
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 /** How long the client keeps probing after a failover, in milliseconds. */
 const AFTERMATH = 600;
 /**
  * The shortest gap that counts as an outage, in milliseconds. A hypervisor can take a core away for
  * 10 or 20 ms. Time in which the client itself was not scheduled is subtracted first.
  */
-const OUTAGE_LEAST = 25;
+const MIN_OUTAGE_MS = 25;
 
 /** The result of one crash or switchover. */
 export interface Measured {
@@ -25,7 +25,7 @@ export interface Measured {
 }
 
 /** The result of a partition or a pause. */
-export interface Ordeal {
+export interface Disruption {
   /**
    * The total outage during the fault and, in the next field, in the 10 s after it, in
    * milliseconds.
@@ -128,17 +128,17 @@ export class Trial {
   }
 
   /** Both nodes reach the client but not each other. */
-  partition(milliseconds: number): Promise<Ordeal> {
-    return this.#ordeal(milliseconds, () => this.#site.isolate(true), () => {
+  partition(milliseconds: number): Promise<Disruption> {
+    return this.#disrupt(milliseconds, () => this.#site.isolate(true), () => {
       return this.#site.isolate(false);
     });
   }
 
   /** SIGSTOP for the agent of the active node. */
-  async pause(milliseconds: number): Promise<Ordeal> {
+  async pause(milliseconds: number): Promise<Disruption> {
     const agents = await this.#cluster.agents(this.#active);
     const signal = (which: Deno.Signal) => Promise.resolve(signalAll(agents, which));
-    return await this.#ordeal(milliseconds, () => signal("SIGSTOP"), () => signal("SIGCONT"));
+    return await this.#disrupt(milliseconds, () => signal("SIGSTOP"), () => signal("SIGCONT"));
   }
 
   /** Measures memory and processor usage over an idle period. */
@@ -175,12 +175,12 @@ export class Trial {
   }
 
   /** Runs an action that moves the address, and measures the outage. */
-  async #measure(blow: () => Promise<void>): Promise<Measured> {
+  async #measure(action: () => Promise<void>): Promise<Measured> {
     const from = this.#active;
     await this.#probe.start();
     // Wait a random time, so that the action can fall anywhere between two heartbeats.
     await sleep(400 + Math.random() * this.contender.deadtime);
-    await Promise.all([blow(), this.#moved(from)]);
+    await Promise.all([action(), this.#moved(from)]);
     await sleep(AFTERMATH);
     const report = await this.#probe.stop();
     this.#active = otherNode(from);
@@ -192,12 +192,12 @@ export class Trial {
     return { outage, noise: report.latestProbe };
   }
 
-  async #endAgent(blow: () => Promise<void>): Promise<AgentEnd> {
+  async #endAgent(action: () => Promise<void>): Promise<AgentEnd> {
     await this.#probe.start();
     await sleep(400 + Math.random() * this.contender.deadtime);
-    await blow();
+    await action();
     await sleep(4000 + 2 * this.contender.deadtime);
-    const dark = darkness(await this.#probe.stop());
+    const dark = totalOutage(await this.#probe.stop());
     let copies = 0;
     for (const node of NODES) {
       const serves = this.contender.movesService &&
@@ -209,7 +209,7 @@ export class Trial {
 
   /** Waits until the other node has the address. */
   async #moved(from: NodeName): Promise<void> {
-    const deadline = performance.now() + PATIENCE;
+    const deadline = performance.now() + TIMEOUT_MS;
     while (!await this.#site.holds(otherNode(from))) {
       if (performance.now() > deadline) {
         throw new Error(`${this.contender.name}: the address did not leave node ${from}`);
@@ -219,7 +219,7 @@ export class Trial {
   }
 
   async #settled(): Promise<void> {
-    const deadline = performance.now() + PATIENCE;
+    const deadline = performance.now() + TIMEOUT_MS;
     for (;;) {
       for (const active of [this.#active, otherNode(this.#active)]) {
         const held = await this.#site.holds(active) && !await this.#site.holds(otherNode(active));
@@ -236,11 +236,11 @@ export class Trial {
     }
   }
 
-  async #ordeal(
+  async #disrupt(
     milliseconds: number,
     begin: () => Promise<void>,
     end: () => Promise<void>,
-  ): Promise<Ordeal> {
+  ): Promise<Disruption> {
     const watch = await AddressWatch.begin(this.#site);
     await this.#probe.start();
     await sleep(500);
@@ -254,8 +254,8 @@ export class Trial {
     const { bothMs } = await watch.end();
     await this.#settled();
     return {
-      dark: darkness(during),
-      darkAfter: darkness(after),
+      dark: totalOutage(during),
+      darkAfter: totalOutage(after),
       both: bothMs,
       switches: during.runs.length + after.runs.length - 2,
     };
@@ -272,9 +272,9 @@ export class Trial {
 }
 
 /** The total outage in milliseconds, including one that is still in progress. */
-function darkness({ gaps, silentAtEnd }: ProbeReport): number {
+function totalOutage({ gaps, silentAtEnd }: ProbeReport): number {
   const silences = [...gaps.map(({ ms, late }) => ms - late), silentAtEnd];
-  return silences.filter((ms) => ms >= OUTAGE_LEAST).reduce((sum, ms) => sum + ms, 0);
+  return silences.filter((ms) => ms >= MIN_OUTAGE_MS).reduce((sum, ms) => sum + ms, 0);
 }
 
 function signalAll(agents: readonly number[], which: Deno.Signal): void {

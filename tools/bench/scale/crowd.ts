@@ -61,7 +61,7 @@ function configuration(
 }
 
 /** A cluster of one shape that runs one executable. */
-export class Crowd implements AsyncDisposable {
+export class LargeCluster implements AsyncDisposable {
   readonly #directory = Deno.makeTempDirSync({ prefix: "bsc-scale-" });
   /** In memory, as the default runtime directory is. The benchmark has its own /run. */
   readonly #runtime = Deno.makeTempDirSync({ dir: "/run" });

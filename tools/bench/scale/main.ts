@@ -14,7 +14,7 @@ import { pause } from "../../../src/os/process/timers.ts";
 import { ROOT } from "../../source_tree.ts";
 import { output } from "../processes.ts";
 import { inNamespaces, runWith } from "../run.ts";
-import { Crowd, type Shape } from "./crowd.ts";
+import { LargeCluster, type Shape } from "./crowd.ts";
 
 const USAGE = "deno task bench:scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
   "A size is a number of groups, followed by v if each group has a volume, or by s if\n" +
@@ -76,7 +76,7 @@ async function secondsOf(work: () => Promise<unknown>): Promise<number> {
 }
 
 /** Yields the figures in the order of the columns. */
-async function* figuresOf(crowd: Crowd, idle: number): AsyncGenerator<number> {
+async function* figuresOf(crowd: LargeCluster, idle: number): AsyncGenerator<number> {
   crowd.start();
   yield await secondsOf(() => crowd.runsOn("node1", 2));
   await pause(idle);
@@ -103,7 +103,7 @@ async function measure(size: string, executable: string, idle: number): Promise<
     hasVolumes: size.endsWith("v"),
     hasScripts: size.endsWith("s"),
   };
-  await using crowd = new Crowd(executable, shape);
+  await using crowd = new LargeCluster(executable, shape);
   await crowd.prepare();
   const cells: string[] = [];
   try {
