@@ -47,7 +47,7 @@ import { checkIdentical, healthProblem, planesOf } from "./checks/health.ts";
 import { History } from "./checks/history.ts";
 import { checkUnderLastingFaults } from "./checks/lasting.ts";
 import { RegisterWatch } from "./checks/register_watch.ts";
-import { SplitBrainWatch } from "./checks/survivors.ts";
+import { SplitBrainWatch } from "./checks/split_brain_watch.ts";
 import { Client } from "./client.ts";
 import { endWorld } from "./ending.ts";
 import { Adversaries } from "./faults/adversary.ts";
@@ -56,7 +56,11 @@ import { planEdits } from "./faults/editor.ts";
 import type { TimedFault } from "./faults/faults.ts";
 import { Injector, REPAIR_TIME } from "./faults/injector.ts";
 import { drawLastFaults, LAST_FAULTS_TIME } from "./faults/last_faults.ts";
-import { Administrator, resolveBlockingSplitBrains, resolveSplitBrains } from "./faults/person.ts";
+import {
+  Administrator,
+  resolveBlockingSplitBrains,
+  resolveSplitBrains,
+} from "./faults/administrator.ts";
 import { SeededRandom } from "./ground/seeded_random.ts";
 import { simulatedConfig } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";

@@ -1,7 +1,7 @@
 /** The state that all parts of a simulated world share: time, randomness, machines and checkers. */
 import type { Note } from "../protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
-import { InSyncWatch } from "./checks/bearers.ts";
+import { InSyncWatch } from "./checks/in_sync_watch.ts";
 import { ConsensusWatch } from "./checks/consensus_watch.ts";
 import type { History } from "./checks/history.ts";
 import { OrderWatch } from "./checks/order_watch.ts";
@@ -11,7 +11,7 @@ import type { RegisterWatch } from "./checks/register_watch.ts";
 import { ReplicaWatch } from "./checks/replica_watch.ts";
 import { checkResourcesRunOnce } from "./checks/resource_watch.ts";
 import type { Guest } from "./machine/guests.ts";
-import type { SplitBrainWatch } from "./checks/survivors.ts";
+import type { SplitBrainWatch } from "./checks/split_brain_watch.ts";
 import { SeededRandom } from "./ground/seeded_random.ts";
 import { fileOf, variantsOf } from "./ground/configuration.ts";
 import type { Options } from "./ground/options.ts";

@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { errorMessage } from "../base/errors.ts";
 import { errnoText } from "../os/errno.ts";
 import { sleep } from "../os/process/timers.ts";
-import { BackgroundWrite } from "../os/process/write_aside.ts";
+import { BackgroundWrite } from "../os/process/background_write.ts";
 
 /** The maximum amount of data that is buffered while the disk is stalled. */
 const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;

@@ -11,7 +11,7 @@ import { Client } from "../../src/sim/client.ts";
 import { History } from "../../src/sim/checks/history.ts";
 import { DEFAULT_OPTIONS } from "../../src/sim/ground/options.ts";
 import { RegisterWatch } from "../../src/sim/checks/register_watch.ts";
-import { SplitBrainWatch } from "../../src/sim/checks/survivors.ts";
+import { SplitBrainWatch } from "../../src/sim/checks/split_brain_watch.ts";
 import { World as Simulated } from "../../src/sim/world.ts";
 import { Conditions, ScriptedFences, ScriptedNetwork, type Wire } from "./devices.ts";
 import { Node, withAddresses } from "./node.ts";

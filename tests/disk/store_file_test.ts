@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createStore } from "../../src/disk/store_file.ts";
-import { closeInBackground, openInBackground } from "../../src/os/disk/open_aside.ts";
+import { closeInBackground, openInBackground } from "../../src/os/disk/background_open.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 
 Deno.test("creating a store destroys nothing unless it is forced", async () => {

@@ -6,7 +6,7 @@ import {
   type FaultOption,
   FaultOptionError,
   parseFaultOption,
-} from "../../src/sim/faults/happenings.ts";
+} from "../../src/sim/faults/fault_options.ts";
 import { type EndState, type Entry, whatIf } from "../../src/sim/what_if.ts";
 
 const ANNOTATED = new URL("../../config/bascule.toml", import.meta.url).pathname;

@@ -12,7 +12,7 @@ import { AGENTS, MAIN } from "./failover/agents.ts";
 import type { HostName, Site } from "./failover/site.ts";
 import { atSite, LoadedCluster } from "./loaded_cluster.ts";
 import { runWith } from "./run.ts";
-import { watchStalls } from "./standstill.ts";
+import { watchStalls } from "./stalls.ts";
 
 const USAGE = "deno task bench:memory [--seconds N] [--size SIZE] [--directory DIR]";
 /**

@@ -13,7 +13,7 @@ import {
   type FaultOption,
   FaultOptionError,
   parseFaultOption,
-} from "../../sim/faults/happenings.ts";
+} from "../../sim/faults/fault_options.ts";
 import { type Entry, MAX_BLOCKS, type Outage, whatIf } from "../../sim/what_if.ts";
 import { formatFacts, formatSeconds } from "../../base/format.ts";
 import { CommandError, EXIT } from "../base/exit.ts";

@@ -9,7 +9,7 @@
  * @module
  */
 import type { ConnectionEnds } from "../../os/net/sockets.ts";
-import { sendTickleAck } from "../../os/net/tcp_prompt.ts";
+import { sendTickleAck } from "../../os/net/tickle_ack.ts";
 
 /** The interval for checking whether this node holds the address yet, in milliseconds. */
 const LOOK = 100;

@@ -30,7 +30,7 @@ import {
 } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import { closeInBackground, openInBackground } from "../../os/disk/open_aside.ts";
+import { closeInBackground, openInBackground } from "../../os/disk/background_open.ts";
 import type { EngineName } from "../../os/io/engine.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { every } from "../../os/process/periodic.ts";

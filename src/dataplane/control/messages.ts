@@ -18,7 +18,7 @@ import type {
   VerifySettings,
 } from "../../config/types.ts";
 import type { HeaderStyle, NbdExport } from "../../nbd/mod.ts";
-import type { OpenedDisk } from "../../os/disk/open_aside.ts";
+import type { OpenedDisk } from "../../os/disk/background_open.ts";
 import type { EngineName } from "../../os/io/engine.ts";
 import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";

@@ -1,8 +1,8 @@
 /** Carries out the operations of the snapshot layer, without ever waiting for the store. */
 import { randomBytes } from "node:crypto";
-import type { OpenedDisk } from "../../os/disk/open_aside.ts";
+import type { OpenedDisk } from "../../os/disk/background_open.ts";
 import { ERRNO } from "../../os/errno.ts";
-import { BackgroundDisk, type DiskCalls } from "../../os/io/disk_aside.ts";
+import { BackgroundDisk, type DiskCalls } from "../../os/io/background_disk.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { Slab } from "../../os/memory.ts";
 import { type Done, MEMORY_BYTES, type StoreIo } from "../../snapshot/types.ts";

@@ -7,7 +7,7 @@
 import { Buffer } from "node:buffer";
 import { ERRNO } from "../errno.ts";
 import { libc, negErrno } from "../libc.ts";
-import { BackgroundWrite } from "./write_aside.ts";
+import { BackgroundWrite } from "./background_write.ts";
 
 const POLLOUT = 4;
 const SEEK_CUR = 1;

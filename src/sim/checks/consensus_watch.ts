@@ -1,10 +1,10 @@
 /** Forwards the actions of proposers and voters to the relevant checkers. */
 import type { Message, VoterLogRecord } from "../../protocol/messages.ts";
 import type { ConsensusObserver, ShowRegisters } from "../machine/agent_host.ts";
-import type { InSyncWatch } from "./bearers.ts";
+import type { InSyncWatch } from "./in_sync_watch.ts";
 import type { OrderWatch } from "./order_watch.ts";
 import { type RegisterClients, RegisterObserver } from "./register_clients.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 
 export class ConsensusWatch implements ConsensusObserver {
   readonly #world: CheckedWorld;

@@ -6,7 +6,7 @@
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
-import { type CheckedWorld, discardsChanges } from "./survivors.ts";
+import { type CheckedWorld, discardsChanges } from "./split_brain_watch.ts";
 
 export class DivergenceWatch {
   readonly #world: CheckedWorld;

@@ -11,8 +11,8 @@ import type { VolumeReport } from "../../volume/types.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
-import type { InSyncWatch } from "./bearers.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { InSyncWatch } from "./in_sync_watch.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 
 /**
  * Throws a `Violation` of P5 if the state on disk would not allow recovery from a power loss now.

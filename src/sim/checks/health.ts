@@ -7,7 +7,7 @@ import type { Disk } from "../hardware/disk.ts";
 import type { DataPlane } from "../machine/data_plane.ts";
 import type { Machine } from "../machine/machine.ts";
 import { membersOf, type Observed } from "./observed.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 
 /**
  * Returns the machine whose core reports the group as running and that really runs all of it, or

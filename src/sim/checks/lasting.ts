@@ -8,7 +8,7 @@ import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { Violation } from "../ground/violation.ts";
 import { areInContact, clusterOf, hasMajority, isClearCut } from "./contact.ts";
-import { ableToRun, mustLeave, type Watched } from "./duty.ts";
+import { ableToRun, mustLeave, type Watched } from "./required_groups.ts";
 import { isRetired, ownerOf } from "./health.ts";
 import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
 

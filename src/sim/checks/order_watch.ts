@@ -5,7 +5,7 @@
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { Violation } from "../ground/violation.ts";
 import type { GroupAgent, OrderObserver } from "../machine/group_shell.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 
 export class OrderWatch implements OrderObserver {
   readonly #world: CheckedWorld;

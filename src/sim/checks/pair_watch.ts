@@ -9,7 +9,7 @@ import { Violation } from "../ground/violation.ts";
 import type { Agent } from "../machine/agent.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, isClearCut, isGoodReplica } from "./contact.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 
 /** A planned stop that began while both nodes were in contact. */
 interface Departure {

@@ -4,11 +4,11 @@ import type { VolumeReport } from "../../volume/types.ts";
 import { Violation } from "../ground/violation.ts";
 import type { DataPlane } from "../machine/data_plane.ts";
 import type { OpenReplica, ReplicaObserver } from "../machine/plane_host.ts";
-import type { InSyncWatch } from "./bearers.ts";
+import type { InSyncWatch } from "./in_sync_watch.ts";
 import { DivergenceWatch } from "./divergence_watch.ts";
 import { LineageWatch } from "./lineage_watch.ts";
 import { membersOf, recordOf } from "./observed.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
 
 export class ReplicaWatch implements ReplicaObserver {

@@ -7,7 +7,7 @@
  * - V5: no mount is served after one of its acknowledged writes was lost.
  */
 import type { Mount, SharingObserver } from "../machine/mount.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 import { recordOf } from "./observed.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
 import { Violation } from "../ground/violation.ts";

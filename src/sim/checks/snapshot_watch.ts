@@ -15,7 +15,7 @@ import type {
   StoringReplica,
 } from "../machine/plane_host.ts";
 import { type Change, type Image, StoreWatch } from "./store_watch.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 import { tap, tapped, tappedWrites } from "./taps.ts";
 
 /** More milliseconds than this between two ticks mean that the thread was paused. */

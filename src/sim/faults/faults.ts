@@ -2,7 +2,7 @@
  * All faults that can be applied to a simulated cluster, as plain data, so that the faults of one
  * simulation can be replayed in whole or in part. Times are simulated milliseconds.
  *
- * `adversary.ts` and `person.ts` generate faults, `happenings.ts` parses them from the command
+ * `adversary.ts` and `administrator.ts` generate faults, `fault_options.ts` parses them from the command
  * line, and `injector.ts` applies them.
  *
  * @module

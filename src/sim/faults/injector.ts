@@ -6,7 +6,7 @@
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { healthProblem, isFaultFree, isRetired, settledVariant } from "../checks/health.ts";
-import { SplitBrainWatch } from "../checks/survivors.ts";
+import { SplitBrainWatch } from "../checks/split_brain_watch.ts";
 import { hasNode } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import { restartInPlace } from "../machine/restart.ts";
@@ -16,7 +16,7 @@ import { describeFault, type Duration, type Fault, type TimedFault, type Undo } 
 import { chooseReplica, copyFile, refusalOfPush, restartForFile, settleSizes } from "./files.ts";
 import { harmHost, plugAll } from "./host_faults.ts";
 import { currentProtocol, startAll, startAllWhenStopped } from "./late_starts.ts";
-import { isRestoreDetectable, mayLoseVoterState, originalOf } from "./memories.ts";
+import { isRestoreDetectable, mayLoseVoterState, originalOf } from "./state_loss.ts";
 import { disturb } from "./network_faults.ts";
 import { changeDisk, isOutdated } from "./replaced_disks.ts";
 import { harmStore } from "./store_faults.ts";

@@ -9,7 +9,7 @@ import { adoptCopy, copyOf, createReplica } from "../hardware/replica.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
 import type { Fault } from "./faults.ts";
-import { mayLoseVoterState, originalOf } from "./memories.ts";
+import { mayLoseVoterState, originalOf } from "./state_loss.ts";
 
 type DiskCopy = Extract<Fault, { fault: "diskCopy" }>;
 

@@ -2,7 +2,7 @@
 import type { Action } from "../../resource/runner/runner_types.ts";
 import type { RelayNews, RelayOrder } from "../../attachment/relay_types.ts";
 import { End, type EndHolder, type Packet } from "../hardware/stream.ts";
-import type { Abort, Result, SimulatedResource } from "./part.ts";
+import type { Abort, Result, SimulatedResource } from "./simulated_resource.ts";
 import type { PlaneHost } from "./plane_host.ts";
 import type { VolumeAgent } from "./volume_shell.ts";
 import { Relay } from "../../attachment/relay.ts";

@@ -21,7 +21,7 @@ import { Guest } from "./guests.ts";
 import type { Environment } from "../ground/environment.ts";
 import type { Guards } from "./guards.ts";
 import type { Core } from "./host.ts";
-import type { Abort, Result, SimulatedResource } from "./part.ts";
+import type { Abort, Result, SimulatedResource } from "./simulated_resource.ts";
 import { Service, type ServiceHost } from "./service.ts";
 import type { VolumeShell } from "./volume_shell.ts";
 import type { AttachmentShell } from "./attachment_shell.ts";

@@ -8,7 +8,7 @@
 import type { MigrationEffect } from "../../protocol/migration.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Core, Host } from "./host.ts";
-import type { SimulatedResource } from "./part.ts";
+import type { SimulatedResource } from "./simulated_resource.ts";
 
 /** What a guest needs of its machine. */
 export interface GuestHost extends Host {

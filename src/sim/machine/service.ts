@@ -5,7 +5,7 @@
 
 import type { Action } from "../../resource/runner/runner_types.ts";
 import type { Host } from "./host.ts";
-import type { Abort, Result, SimulatedResource } from "./part.ts";
+import type { Abort, Result, SimulatedResource } from "./simulated_resource.ts";
 
 /** The current fault rates of a machine's services. */
 export interface ServiceFaults {

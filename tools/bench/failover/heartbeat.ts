@@ -2,7 +2,7 @@
 import { sleep } from "../../../src/os/process/timers.ts";
 import { output } from "../processes.ts";
 import type { Cluster, Contender } from "./contender.ts";
-import { NodeSandbox } from "./machine_room.ts";
+import { NodeSandbox } from "./node_sandbox.ts";
 import { type NodeName, NODES, otherNode, type Site } from "./site.ts";
 
 const PROGRAM = "/usr/libexec/heartbeat/heartbeat";

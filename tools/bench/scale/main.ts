@@ -14,7 +14,7 @@ import { pause } from "../../../src/os/process/timers.ts";
 import { ROOT } from "../../source_tree.ts";
 import { output } from "../processes.ts";
 import { inNamespaces, runWith } from "../run.ts";
-import { LargeCluster, type Shape } from "./crowd.ts";
+import { LargeCluster, type Shape } from "./large_cluster.ts";
 
 const USAGE = "deno task bench:scale [--against EXECUTABLE] [--idle SECONDS] [SIZE...]\n" +
   "A size is a number of groups, followed by v if each group has a volume, or by s if\n" +

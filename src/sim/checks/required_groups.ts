@@ -12,7 +12,7 @@ import { hasNode } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import { areInContact, clusterOf, groupRecordOf, hasMajority, isGoodReplica } from "./contact.ts";
 import type { PairWatch } from "./pair_watch.ts";
-import type { CheckedWorld } from "./survivors.ts";
+import type { CheckedWorld } from "./split_brain_watch.ts";
 import type { SharingWatch } from "./sharing_watch.ts";
 import { attachedVolumes, primaryGroupName } from "../../config/constraints/shared.ts";
 import { ownerOf } from "./health.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
 import { connectionEnds, encodeInetSockaddr, tcpSocket } from "../../src/os/net/sockets.ts";
-import { sendTickleAck } from "../../src/os/net/tcp_prompt.ts";
+import { sendTickleAck } from "../../src/os/net/tickle_ack.ts";
 import { testWith } from "../needs.ts";
 
 const IPPROTO_TCP = 6;
