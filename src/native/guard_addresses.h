@@ -1,6 +1,11 @@
 /* Removes the addresses of a group through rtnetlink(7). */
+#pragma once
+
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
+
+#include "guard_cell.h"
+#include "runtime.h"
 
 #define AF_NETLINK 16
 #define SOCK_RAW 3

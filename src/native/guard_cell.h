@@ -2,12 +2,12 @@
  * The memory that the agent shares with the guard of a group. src/resource/guard/cell.ts must have
  * the same layout.
  */
-#include <linux/errno.h>
-#include <linux/time.h>
+#pragma once
 
-#define CALL(name, ...) CALL6(__NR_##name, __VA_ARGS__, 0, 0, 0, 0, 0, 0)
-#define CALL6(n, a, b, c, d, e, f, ...) \
-    syscall6(n, (long)(a), (long)(b), (long)(c), (long)(d), (long)(e), (long)(f))
+#include <linux/mman.h>
+
+#include "runtime.h"
+
 #define LOAD(field) __atomic_load_n(&cell->field, __ATOMIC_SEQ_CST)
 #define STORE(field, value) __atomic_store_n(&cell->field, value, __ATOMIC_SEQ_CST)
 
@@ -72,57 +72,4 @@ static long map_cell(const char *path) {
                         "cannot map the guard's cell");
     if (cell->version != CELL_VERSION) fail("the guard's cell was written by a different version of bascule", 0);
     return fd;
-}
-
-static int same(const char *a, const char *b) { return equal(a, b, length(b) + 1); }
-
-static uint64_t number(const char *text) {
-    uint64_t value = 0;
-    for (; *text >= '0' && *text <= '9'; text++) value = 10 * value + (uint64_t)(*text - '0');
-    return value;
-}
-
-/* Valid until the next call. */
-static const char *decimal(uint64_t value) {
-    static char digits[24];
-    char *at = digits + sizeof digits - 1;
-    do *--at = (char)('0' + value % 10); while ((value /= 10) != 0);
-    return at;
-}
-
-/* What follows so many blanks. */
-static const char *field(const char *text, int index) {
-    while (index > 0 && *text != 0) index -= *text++ == ' ';
-    return text;
-}
-
-static int64_t now(void) {
-    struct __kernel_timespec time = {0, 0};
-    CALL(clock_gettime, CLOCK_BOOTTIME, &time);
-    return time.tv_sec * 1000 + time.tv_nsec / 1000000;
-}
-
-__attribute__((noreturn)) static void leave(int code) { for (;;) CALL(exit_group, code); }
-static void block_signals(uint64_t set) { CALL(rt_sigprocmask, SIG_SETMASK, &set, 0, sizeof set); }
-static void nap(void) { CALL(nanosleep, (&(struct __kernel_timespec){0, 10000000})); }
-
-/* Writes to a file of the kernel; gives -errno when that fails. */
-static long put(const char *directory, const char *name, const char *text) {
-    long folder = CALL(openat, AT_FDCWD, directory, O_PATH | O_CLOEXEC);
-    if (folder < 0) return folder;
-    long fd = CALL(openat, folder, name, O_WRONLY | O_CLOEXEC);
-    CALL(close, folder);
-    if (fd < 0) return fd;
-    long result = CALL(write, fd, text, length(text));
-    CALL(close, fd);
-    return result;
-}
-
-/* Good until the next call; empty when it cannot be read. */
-static const char *text_of(long folder, const char *name) {
-    static char text[8192];
-    long fd = CALL(openat, folder, name, O_RDONLY), size = CALL(read, fd, text, sizeof text - 1);
-    CALL(close, fd);
-    text[size < 0 ? 0 : size] = 0;
-    return text;
 }

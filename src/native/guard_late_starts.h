@@ -6,6 +6,13 @@
  * src/resource/kinds/pending_starts.ts writes the list: the group's mark, and then directories of
  * cgroups that end with a container's id. Each text ends with NUL.
  */
+#pragma once
+
+#include <linux/sched.h>
+
+#include "guard_cell.h"
+#include "runtime.h"
+
 #define START_INTERVAL 5     /* milliseconds */
 #define CHECKS_PER_SEARCH 50 /* a search reads all of /proc */
 #define NONE_PENDING (-1)

@@ -3,15 +3,17 @@
  * by their parents. This is the only method without cgroup v2, and it also finds processes that
  * have left their cgroup.
  */
+#pragma once
+
+#include "guard_cell.h"
+#include "guard_units.h"
+#include "runtime.h"
 
 /* Beyond so many on a machine, none is known by its parent. */
 #define MAX_PROCESSES 32768
 #define TICK 10 /* milliseconds, of start times */
 #define ABANDONED (-1) /* the result of an obsolete search */
-#define PF_FORKNOEXEC 0x40
-#define PF_KTHREAD 0x200000
 
-enum { DIRENT_LENGTH = 16, DIRENT_NAME = 19 }; /* offsets in struct linux_dirent64 */
 enum { OWN = 1, OF_UNIT = 2, IN_FREEZER = 4 };
 struct process {
     uint32_t pid, parent, start, whose;

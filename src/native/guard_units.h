@@ -7,15 +7,12 @@
  * Each process is therefore moved to a frozen child of its cgroup, and moved back when the lease
  * returns. src/resource/guard/unit_cgroups.ts does the same while no guard is running.
  */
-#define FREEZER "/bascule-frozen"
-#define PATH_BYTES 4096
+#pragma once
 
-/* Appends to a path, up to the end of the line. */
-static void append(char *path, const char *text) {
-    size_t size = length(path);
-    while (*text != 0 && *text != '\n' && size < PATH_BYTES - 1) path[size++] = *text++;
-    path[size] = 0;
-}
+#include "guard_cell.h"
+#include "runtime.h"
+
+#define FREEZER "/bascule-frozen"
 
 /* The directory of a cgroup, valid until the next call. NULL if cgroup v2 is not mounted. */
 static char *cgroup_directory(const char *name) {

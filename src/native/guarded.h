@@ -13,7 +13,15 @@
  * three lines for the agent: the pid of the program, then 1 if it has left processes behind or 0 if
  * it has not, and its status as in wait(2).
  */
-#define CLOSE_RANGE 436
+#pragma once
+
+#include <linux/poll.h>
+#include <linux/prctl.h>
+#include <linux/wait.h>
+
+#include "guard_cell.h"
+#include "inherited.h"
+#include "runtime.h"
 
 static void report(uint64_t value) {
     static char line[PATH_BYTES];
@@ -75,17 +83,6 @@ static void fork_below_reaper(char **argv) {
     if (*text_of(AT_FDCWD, "/proc/self/oom_score_adj") == '-') put("/proc/self", "oom_score_adj", "0");
     report((uint64_t)CALL(getpid, 0));
     CALL(dup3, 2, 1, 0);
-}
-
-/* Deno leaves copies of the output descriptor open, and LVM warns about them. */
-static void close_inherited(void) {
-    if (syscall6(CLOSE_RANGE, 3, ~0U, 0, 0, 0, 0) == 0) return;
-    for (int fd = 3; fd < 1024; fd++) CALL(close, fd);
-}
-
-/* The agent has lent its real-time priority for the exec. A program must not inherit it. */
-static void give_up_priority(void) {
-    if (CALL(sched_getscheduler, 0) == SCHED_RR) CALL(sched_setscheduler, 0, SCHED_NORMAL, &(int){0});
 }
 
 /* `words` are FILE NAME ARGUMENTS... */

@@ -11,7 +11,7 @@
  * the command as it was typed.
  *
  * If the first argument is --guard, --guarded, --reaped, --session or --survey, the launcher loads
- * nothing and runs guard.c, guarded.h or survey.h.
+ * nothing and runs guard.h, guarded.h or survey.h.
  *
  * The launcher does not use libc, because deno's libc must be the only one that this process
  * initializes.
@@ -24,6 +24,11 @@
 #include <linux/mman.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "guard.h"
+#include "guarded.h"
+#include "runtime.h"
+#include "survey.h"
 
 #define MAX_SEGMENTS 32
 #define OPTIONS_BYTES 1024
@@ -48,16 +53,6 @@ static const char MAGIC[16] = "bascule-file-01";
 #if defined(__x86_64__)
 #define MACHINE EM_X86_64
 __asm__(".globl _start\n_start:\n xor %ebp,%ebp\n mov %rsp,%rdi\n and $-16,%rsp\n call launch\n hlt\n");
-static long syscall6(long n, long a, long b, long c, long d, long e, long f) {
-    long result;
-    register long r10 __asm__("r10") = d;
-    register long r8 __asm__("r8") = e;
-    register long r9 __asm__("r9") = f;
-    __asm__ volatile("syscall" : "=a"(result)
-                     : "a"(n), "D"(a), "S"(b), "d"(c), "r"(r10), "r"(r8), "r"(r9)
-                     : "rcx", "r11", "memory");
-    return result;
-}
 /* rdx is the function that the program would register with atexit: none. */
 __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
     __asm__ volatile("mov %0,%%rsp\n xor %%edx,%%edx\n xor %%ebp,%%ebp\n jmp *%1"
@@ -66,71 +61,13 @@ __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
 }
 #elif defined(__aarch64__)
 #define MACHINE EM_AARCH64
-/* Else gcc calls into a library for the guard's compare-and-exchange. */
-#pragma GCC target("no-outline-atomics")
 __asm__(".globl _start\n_start:\n mov x29,#0\n mov x30,#0\n mov x0,sp\n bl launch\n brk #0\n");
-static long syscall6(long n, long a, long b, long c, long d, long e, long f) {
-    register long x8 __asm__("x8") = n;
-    register long x0 __asm__("x0") = a;
-    register long x1 __asm__("x1") = b;
-    register long x2 __asm__("x2") = c;
-    register long x3 __asm__("x3") = d;
-    register long x4 __asm__("x4") = e;
-    register long x5 __asm__("x5") = f;
-    __asm__ volatile("svc #0" : "+r"(x0)
-                     : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4), "r"(x5) : "memory");
-    return x0;
-}
 __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
     __asm__ volatile("mov sp,%0\n mov x0,#0\n mov x29,#0\n mov x30,#0\n br %1"
                      : : "r"(stack), "r"(entry) : "x0", "memory");
     __builtin_unreachable();
 }
-#else
-#error "the launcher knows x86-64 and aarch64 only"
 #endif
-
-/* gcc may call these for what it finds to be copies and fills. */
-void *memcpy(void *to, const void *from, size_t size) {
-    for (size_t i = 0; i < size; i++) ((volatile char *)to)[i] = ((const char *)from)[i];
-    return to;
-}
-void *memset(void *to, int value, size_t size) {
-    for (size_t i = 0; i < size; i++) ((volatile char *)to)[i] = (char)value;
-    return to;
-}
-static size_t length(const char *text) {
-    size_t size = 0;
-    while (text[size] != 0) size++;
-    return size;
-}
-static int equal(const char *a, const char *b, size_t size) {
-    for (size_t i = 0; i < size; i++) if (a[i] != b[i]) return 0;
-    return 1;
-}
-
-static void print(const char *text) { syscall6(__NR_write, 2, (long)text, (long)length(text), 0, 0, 0); }
-
-/* Ends the process as a shell does for a command that cannot be run. */
-__attribute__((noreturn)) static void fail(const char *what, long error) {
-    char digits[24];
-    size_t at = sizeof digits;
-    digits[--at] = 0;
-    print("bascule: ");
-    print(what);
-    if (error < 0) {
-        unsigned long code = (unsigned long)-error;
-        do digits[--at] = (char)('0' + code % 10); while ((code /= 10) != 0);
-        print(", errno ");
-        print(digits + at);
-    }
-    print("\n");
-    for (;;) syscall6(__NR_exit_group, 126, 0, 0, 0, 0, 0);
-}
-static long must(long result, const char *what) {
-    if (result < 0 && result >= -4095) fail(what, result);
-    return result;
-}
 
 static const char CUT[] = "the executable file is damaged or truncated; reinstall bascule";
 
@@ -273,9 +210,6 @@ static void leave_lost_directory(void) {
     if (size < 0 || path[0] != '/' || syscall6(__NR_chdir, (long)".", 0, 0, 0, 0, 0) < 0)
         syscall6(__NR_chdir, (long)"/", 0, 0, 0, 0, 0);
 }
-
-#include "guard.c"
-#include "survey.h"
 
 /* Called with the stack as the kernel left it: argc, argv, NULL, environment, NULL, auxiliary vector. */
 __attribute__((noreturn, used)) void launch(uintptr_t *stack) {

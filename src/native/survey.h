@@ -7,6 +7,14 @@
  * followed by its environment variables that begin with BASCULE_. The current directory is that of
  * the process being read, which tells the agent where a survey is blocked.
  */
+#pragma once
+
+#include <linux/mman.h>
+#include <linux/prctl.h>
+
+#include "inherited.h"
+#include "runtime.h"
+
 #define MARK_PREFIX "BASCULE_"
 #define PID_LIMIT (4 * 1024 * 1024) /* PID_MAX_LIMIT of the kernel */
 

@@ -1,5 +1,5 @@
 /**
- * The agent's side of the guard (src/native/guard.c), which ensures that no program of a group runs
+ * The agent's side of the guard (src/native/guard.h), which ensures that no program of a group runs
  * after the lease has expired.
  *
  * A life of a group lasts from its first start until it stops or the guard fires. Each life has its

@@ -11,19 +11,21 @@
  * read the cell again. The guard of a dead agent yields to the guard of an agent that has adopted
  * the group.
  */
+#pragma once
+
+#include <linux/mman.h>
 #include <linux/poll.h>
 #include <linux/prctl.h>
 #include <linux/sched.h>
-#include <linux/signal.h>
 #include <linux/timerfd.h>
 #include <linux/wait.h>
 
-#include "guard_cell.h"
 #include "guard_addresses.h"
-#include "guard_units.h"
-#include "guard_search.h"
+#include "guard_cell.h"
 #include "guard_late_starts.h"
-#include "guarded.h"
+#include "guard_search.h"
+#include "guard_units.h"
+#include "runtime.h"
 
 #define PRIORITY 11             /* above the agent's, which may spin */
 #define SEARCH_PRIORITY 1       /* below the agent's, and above every ordinary process */
