@@ -27,17 +27,17 @@
 #include "guard_units.h"
 #include "runtime.h"
 
-#define PRIORITY 11             /* above the agent's, which may spin */
+#define PRIORITY 11             /* higher than the agent's, because the agent may be in a busy loop */
 #define SEARCH_PRIORITY 1       /* below the agent's, and above every ordinary process */
 /* In milliseconds. */
-#define KILL_PATIENCE 1000      /* who lives then waits for I/O, and runs no instruction any more */
+#define KILL_PATIENCE 1000      /* a process that survives this long is blocked in I/O and cannot run again */
 #define SYSTEMCTL_PATIENCE 10000
-#define ORPHAN_INTERVAL 20      /* the next agent cannot wake the guard of a dead one */
+#define ORPHAN_INTERVAL 20      /* an orphaned guard polls, because the next agent cannot wake it */
 #define UNIT_INTERVAL 20        /* between two checks of frozen units for new processes */
 
 static int64_t earlier(int64_t a, int64_t b) { return a < b ? a : b; }
 
-/* Whether there are such cgroups, and none refused. */
+/* Freezes ("1") or thaws ("0") cgroups. Returns true if at least one exists and no write failed. */
 static int set_frozen(enum entry kind, const char *value) {
     int done = 0, refused = 0;
     EACH(kind, directory) {
@@ -51,7 +51,7 @@ static int set_frozen(enum entry kind, const char *value) {
 /* Whether the last search found nothing outside the frozen cgroup. */
 static int is_contained;
 
-/* A real-time priority, or 0 for ordinary scheduling. */
+/* Sets the guard's real-time priority. 0 selects ordinary scheduling. */
 static void set_priority(int priority) {
     CALL(sched_setscheduler, 0, (priority ? SCHED_FIFO : SCHED_NORMAL) | SCHED_RESET_ON_FORK, &priority);
 }
@@ -65,7 +65,8 @@ static int has_several_processors(void) {
 }
 
 /*
- * Returns the number of processes. One may fork while the search has not come to it.
+ * Freezes the group and returns the number of its processes. The search is repeated until that
+ * number is stable, because a process may fork before the search reaches it.
  *
  * The leases of all groups usually expire together, and each guard then reads all of /proc. Where the
  * kernel has already frozen the group, the search therefore gives way to the guards that have not
@@ -131,7 +132,10 @@ static long kill_cgroups(void) {
     return refused ? -1 : populated;
 }
 
-/* A living agent looks after its addresses, and may have put them up again by now. */
+/*
+ * Kills the group. Only an orphaned guard removes the addresses of "ip" resources, because a
+ * running agent manages them itself and may already have added them again.
+ */
 static void fire(int is_orphan) {
     STORE(fired_at, now());
     set_frozen(CGROUP, "1");
@@ -145,11 +149,11 @@ static void fire(int is_orphan) {
     if (!is_contained) search(OF_UNIT, SIGKILL, 0);
     set_frozen(OLD_UNIT_CGROUP, "0");
     long systemctl = request_stop();
-    /* Twice nobody: in the middle of an exec a process shows no environment. */
+    /* Require two empty searches in a row, because a process shows no environment during an exec. */
     int empty = 0;
     for (int64_t limit = now() + KILL_PATIENCE; empty < 2 && now() < limit; nap()) {
         long left = kill_cgroups();
-        /* Nothing can have left a frozen cgroup, so the kernel's word saves reading /proc again. */
+        /* No process can leave a frozen cgroup, so cgroup.events suffices and /proc is not read. */
         if (!is_contained || left < 0) left = search(OWN, SIGKILL, 1);
         empty = left == 0 ? empty + 1 : 0;
     }
@@ -160,7 +164,10 @@ static void fire(int is_orphan) {
     STORE(done, 1);
 }
 
-/* Out of reach of what ends or starves the agent, as far as it is permitted. */
+/*
+ * Isolates the guard from signals, cgroup kills and shortages of memory or CPU time that affect the
+ * agent. A step for which the guard lacks the privilege has no effect.
+ */
 static void stand_apart(void) {
     CALL(setsid, 0);
     CALL(chdir, "/");
@@ -176,7 +183,7 @@ static void stand_apart(void) {
 
 enum { AGENT, TIMER, WAKE };
 
-/* Gives whether the agent is dead. */
+/* Sleeps until `time`, a SIGCONT or the agent's exit. Returns whether the agent has exited. */
 static int sleep_until(struct pollfd *waits, int64_t time) {
     struct __kernel_itimerspec timer = {{0, 0}, {time / 1000, time % 1000 * 1000000 + 1}};
     char bytes[128];
@@ -188,7 +195,10 @@ static int sleep_until(struct pollfd *waits, int64_t time) {
     return waits[AGENT].fd < 0;
 }
 
-/* A guard whose agent lives holds a record lock, also while it waits for its turn. Gives the type found. */
+/*
+ * Sets or tests a record lock on the cell, and returns the resulting lock type. A guard holds this
+ * lock as long as its agent is running, even while it waits for the previous guard to exit.
+ */
 static int record_lock(long file, int command, short type) {
     struct flock lock = {.l_type = type};
     return CALL(fcntl, file, command, &lock) < 0 ? F_UNLCK : lock.l_type;
@@ -205,7 +215,7 @@ __attribute__((noreturn)) static void guard(const char *path) {
         [WAKE] = {must(CALL(signalfd4, -1, &wake, sizeof wake, O_CLOEXEC | O_NONBLOCK), "cannot create a signalfd"), POLLIN, 0},
     };
     if (!sleep_until(waits, 0)) record_lock(file, F_SETLK, F_RDLCK);
-    /* One at a time: the next one goes on where a guard was killed, or has made way. */
+    /* Only one guard acts on a cell. The next one continues when this one is killed or yields. */
     CALL(flock, file, LOCK_EX);
     for (int64_t next = 0, next_search = 0, starting = NONE_PENDING; !LOAD(done);) {
         int is_orphan = sleep_until(waits, next);
@@ -214,7 +224,7 @@ __attribute__((noreturn)) static void guard(const char *path) {
             if (record_lock(file, F_GETLK, F_WRLCK) != F_UNLCK) break;
         }
         int64_t time = now(), end = LOAD(end), until = LOAD(until), frozen_at = LOAD(frozen_at);
-        /* After a pause of the whole machine all times are over, and the agent has had no turn. */
+        /* If the whole machine was paused, the agent needs a grace period to renew its deadlines. */
         int64_t due = (frozen_at ? frozen_at : time) + cell->grace;
         if (due < end) due = end;
         if (end == FIRED) {

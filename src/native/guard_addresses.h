@@ -62,7 +62,10 @@ static void send_address(union address *address, uint16_t type, uint16_t flags) 
     send_to_kernel(address, address->header.nlmsg_len);
 }
 
-/* The addresses of scripts such as IPaddr2. The script chooses the interface and the prefix. */
+/*
+ * Removes the addresses that scripts such as IPaddr2 have added. They are looked up in the kernel,
+ * because the script chooses the interface and the prefix.
+ */
 static void take_script_addresses(void) {
     static struct nlmsghdr answer[32768 / sizeof(struct nlmsghdr)];
     if (next_entry(SCRIPT_ADDRESS, NULL) == NULL) return;
@@ -84,7 +87,7 @@ static void take_script_addresses(void) {
     for (size_t i = first; i < taken_count; i++) send_address(&taken[i], RTM_DELADDR, 0);
 }
 
-/* Adds them again with their labels and flags, unless their resource has stopped in the meantime. */
+/* Restores the removed addresses with their labels and flags, unless their resource has stopped. */
 static void restore_script_addresses(void) {
     for (size_t i = 0; i < taken_count; i++)
         if (is_script_address(&taken[i].header)) send_address(&taken[i], RTM_NEWADDR, NLM_F_CREATE | NLM_F_EXCL);

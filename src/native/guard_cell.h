@@ -22,25 +22,25 @@ enum cause { ORDERED, AGENT_DIED, NOT_RENEWED };
 /* Times are milliseconds of CLOCK_BOOTTIME. */
 static struct cell {
     int64_t version;
-    int64_t until;     /* the group may run so long */
-    int64_t end;       /* and stay frozen so long; changed by compare-and-exchange only */
-    int64_t grace;     /* a living agent has so long from the freezing, whatever `end` says */
-    int64_t born;      /* nothing of the group is older */
+    int64_t until;     /* the group is frozen at this time */
+    int64_t end;       /* a frozen group is killed at this time; changed only by compare-and-exchange */
+    int64_t grace;     /* minimum time from freezing to killing while the agent is running */
+    int64_t born;      /* no process of the group started before this time */
     int64_t plan_size;
-    /* What the guard tells. */
+    /* The guard reports its actions in these fields. */
     int64_t frozen_at; /* 0: not frozen */
     int64_t freezes, cause, fired_at, killed, done;
-    /* What an agent tells the next one. */
-    int64_t kept;      /* how much of `until` holds when another run takes part */
-    int64_t epoch;     /* in which all of the group runs; 0: it starts or stops */
-    int64_t deaths;    /* of agents in a row, should this one die now */
+    /* An agent leaves these fields for its successor. */
+    int64_t kept;      /* the part of the lease that remains valid after a new agent joins the cluster */
+    int64_t epoch;     /* the epoch in which the whole group runs; 0 while it starts or stops */
+    int64_t deaths;    /* the number of consecutive agent crashes if the current agent dies now */
     int64_t unused;
-    char plan[];       /* a letter, a text and NUL each; added to, or struck out by its letter */
+    char plan[];       /* entries of a kind letter, a text and NUL; overwriting the letter deletes one */
 } *cell;
 
 enum entry {
     CGROUP = 'C',      /* directory of the group's cgroup */
-    CGROUP_NAME = 'c', /* the same as /proc names it */
+    CGROUP_NAME = 'c', /* that cgroup's name in /proc/PID/cgroup */
     MARK = 'M',        /* NAME=value in the environment of the group's processes */
     PROCESS = 'P',     /* pid and start time */
     UNIT = 'U',
@@ -56,7 +56,7 @@ enum entry {
     REFUGE = 'R',      /* a cgroup for the guard itself */
 };
 
-/* The text of the next entry of a kind; of the first one after NULL. */
+/* Returns the text of the next plan entry of a kind, or NULL. Pass NULL to get the first one. */
 static const char *next_entry(enum entry kind, const char *after) {
     const char *at = after ? after + length(after) + 1 : cell->plan;
     for (const char *end = cell->plan + LOAD(plan_size); at < end; at += length(at) + 1)

@@ -9,9 +9,9 @@
 #include "guard_units.h"
 #include "runtime.h"
 
-/* Beyond so many on a machine, none is known by its parent. */
+/* The size of the process table. Further processes cannot be used to trace ancestry. */
 #define MAX_PROCESSES 32768
-#define TICK 10 /* milliseconds, of start times */
+#define TICK 10 /* milliseconds per unit of the start times in /proc */
 #define ABANDONED (-1) /* the result of an obsolete search */
 
 enum { OWN = 1, OF_UNIT = 2, IN_FREEZER = 4 };
@@ -20,7 +20,10 @@ struct process {
     uint8_t is_reaper, is_unread; /* unread: its environment has yet to be searched for the mark */
 };
 
-/* Of this search and the one before, by rising pid: who was found stays so when its parent dies. */
+/*
+ * The results of the current and the previous search, sorted by pid. The previous results keep a
+ * process in the group after its parent has exited.
+ */
 static struct table {
     size_t count;
     struct process all[MAX_PROCESSES];
@@ -31,7 +34,7 @@ static int is_cgroup_frozen;
 /* Whether this freeze has so far stopped nothing but that cgroup, so that a thaw needs no search. */
 static int is_only_cgroup_stopped;
 
-/* The lease is back, and the search has nothing to undo. Finishing it would only delay the thaw. */
+/* Whether the lease was renewed and no signal must be undone. Searching would then delay the thaw. */
 static int is_search_obsolete(void) {
     return is_only_cgroup_stopped && LOAD(end) != FIRED && now() < LOAD(until);
 }
@@ -46,7 +49,7 @@ static const struct process *look_up(const struct table *table, uint32_t pid) {
     return NULL;
 }
 
-/* Whether it is a living program, by proc_pid_stat(5). */
+/* Parses proc_pid_stat(5). Returns false for kernel threads and for processes that have exited. */
 static int read_stat(long folder, struct process *process, int *is_readable) {
     const char *text = text_of(folder, "stat"), *state = NULL;
     for (const char *at = text; *at != 0; at++) if (*at == ')') state = at + 2;
@@ -56,12 +59,12 @@ static int read_stat(long folder, struct process *process, int *is_readable) {
     *process = (struct process){number(text), number(field(state, 1)), number(field(state, 19)), 0, is_reaper, 0};
     /* systemd waits for the exec of a process that it has just created, and would hang with it. */
     if (process->parent == 1 && number(field(state, 6)) & PF_FORKNOEXEC && equal(name, "(systemd) ", 10)) return 0;
-    /* To read the environment of one that hangs in I/O may hang, too: not where it can be helped. */
+    /* Reading the environment of a process that is blocked in I/O can block too, so avoid it. */
     *is_readable = (int64_t)(number(field(state, 19)) + 1) * TICK >= cell->born &&
                    (*state != 'D' || !is_cgroup_frozen);
     /* With many groups, a third of all processes are guards, and a guard has no environment. */
     if (equal(name, "(lease-guard) ", 14)) *is_readable = 0;
-    /* Threads may outlive the first one. */
+    /* A process whose main thread is a zombie may still have running threads. */
     return (*state != 'Z' && *state != 'X') || number(field(state, 17)) > 1;
 }
 
@@ -105,13 +108,14 @@ static uint32_t whose(long folder, struct process *process, int is_readable) {
 }
 
 /*
- * Returns whether the process counts. `folder` is its directory in /proc, and is needed for units
- * only. A process that the kernel freezes is spared SIGSTOP, which its parent would see.
+ * Signals a process if it matches `among` and is not a reaper, and returns 1 in that case. `folder` is
+ * its directory in /proc, which only units need. A process that the kernel freezes gets no SIGSTOP,
+ * because its parent would notice the signal.
  */
 static int send_to(const struct process *process, long folder, uint32_t among, int signal) {
     if (!(process->whose & among)) return 0;
     if (process->is_reaper) {
-        /* It must outlive its descendants. It may have been stopped before it had its name. */
+        /* A reaper must outlive its descendants. It may have been stopped before it set its name. */
         CALL(kill, process->pid, SIGCONT);
         return 0;
     }
@@ -150,13 +154,17 @@ static long send_to_marked(long proc, uint32_t among, int signal) {
     return count + send_to_descendants(among, signal);
 }
 
-/* A group that consists only of addresses, volumes and mounts has none. */
+/* A group that consists only of addresses, volumes and mounts has no processes. */
 static int may_have_processes(void) {
     return found->count > 0 || next_entry(MARK, NULL) || next_entry(PROCESS, NULL) ||
            next_entry(CGROUP_NAME, NULL) || next_entry(UNIT_CGROUP_NAME, NULL);
 }
 
-/* Sends a signal to those `among`, and gives their number. Without `anew`: to those found before only. */
+/*
+ * Signals the processes whose flags match `among`, and returns their number or ABANDONED. If `anew`
+ * is false, only processes found by the previous search, and descendants of OWN ones, are
+ * signalled.
+ */
 static long search(uint32_t among, int signal, int anew) {
     static char names[8192];
     if (!may_have_processes()) return 0;

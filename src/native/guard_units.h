@@ -25,7 +25,7 @@ static char *cgroup_directory(const char *name) {
     return path;
 }
 
-/* The same for the process whose directory in /proc is open. */
+/* Returns the cgroup directory of the process whose directory in /proc is open as `folder`. */
 static char *cgroup_of(long folder) {
     const char *text = text_of(folder, "cgroup");
     for (const char *at = text; *at != 0; at++)

@@ -40,7 +40,7 @@ static void replace_command_line(char **argv) {
     memcpy(argv[0], REAPER, length(REAPER));
 }
 
-/* The agent that started the program is gone. Its successor reads the status from the zombie. */
+/* If the agent has exited, keeps the zombie for 5 s so that the next agent can read its status. */
 static void keep_zombie_for_next_agent(void) {
     struct pollfd output = {1, 0, 0};
     if (CALL(ppoll, &output, 1, (&(struct __kernel_timespec){0, 0})) > 0)
@@ -85,11 +85,11 @@ static void fork_below_reaper(char **argv) {
     CALL(dup3, 2, 1, 0);
 }
 
-/* `words` are FILE NAME ARGUMENTS... */
+/* Executes a program. `words` holds FILE NAME ARGUMENTS... */
 __attribute__((noreturn)) static void become(char **words, char **environment) {
     long error = CALL(execve, words[0], words + 1, environment);
     if (error == -ENOEXEC) {
-        /* A script that names no interpreter, as execvp(3) runs it. */
+        /* Run a script without a #! line in the shell, as execvp(3) does. */
         words[1] = words[0];
         words[0] = "/bin/sh";
         error = CALL(execve, words[0], words, environment);
@@ -98,7 +98,7 @@ __attribute__((noreturn)) static void become(char **words, char **environment) {
                           : "cannot run the program; is its interpreter installed?", error);
 }
 
-/* The program is in the group's cgroup before its first instruction, and waits for a lease. */
+/* Joins the group's cgroup and waits for a valid lease before it executes the program. */
 __attribute__((noreturn)) static void run_guarded(char **argv, char **environment) {
     char **words = argv + 2, *account = words[1], *directory = words[2];
     give_up_priority();
@@ -106,7 +106,7 @@ __attribute__((noreturn)) static void run_guarded(char **argv, char **environmen
     if (same(argv[1], "--reaped")) fork_below_reaper(argv);
     else CALL(setsid, 0);
     map_cell(words[0]);
-    /* Where that is refused the guard finds it by its mark. */
+    /* If the process cannot join the cgroup, the guard finds it by the mark in its environment. */
     EACH(CGROUP, cgroup) put(cgroup, "cgroup.procs", "0");
     while (LOAD(end) > DISMISSED && now() >= LOAD(until)) nap();
     if (LOAD(end) <= DISMISSED) fail("not started because its group has been stopped", 0);
@@ -115,7 +115,7 @@ __attribute__((noreturn)) static void run_guarded(char **argv, char **environmen
         if (CALL(getuid, 0) == 0) CALL(setgroups, 0, NULL);
         must(CALL(setgid, number(field(account, 1))), refused);
         must(CALL(setuid, number(account)), refused);
-        /* It is there already, but by the agent's rights. */
+        /* The directory was entered with the agent's privileges, so check that the user has access. */
         if (*directory != 0) must(CALL(chdir, "."), "permission denied; give the user access to the directory");
     }
     become(words + 3, environment);

@@ -32,7 +32,7 @@
 
 #define MAX_SEGMENTS 32
 #define OPTIONS_BYTES 1024
-#define MAX_WORDS (OPTIONS_BYTES / 2) /* the most words that fit: a letter and its NUL each */
+#define MAX_WORDS (OPTIONS_BYTES / 2) /* each word takes at least one letter and a NUL */
 #define SEALS (F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE)
 
 #ifndef MFD_NOEXEC_SEAL
@@ -43,9 +43,9 @@
 struct trailer {
     uint64_t deno_offset, deno_size;     /* offset is a multiple of 64 KiB */
     uint64_t bundle_offset, bundle_size;
-    char options[OPTIONS_BYTES];         /* NUL-separated arguments for deno, empty string ends */
-    char environment[OPTIONS_BYTES];     /* NUL-separated NAME=value added, empty string ends */
-    uint64_t file_size;                  /* of the whole, so that a cut or grown copy is refused */
+    char options[OPTIONS_BYTES];         /* deno's arguments, NUL-separated, up to an empty string */
+    char environment[OPTIONS_BYTES];     /* additional NAME=value entries, in the same format */
+    uint64_t file_size;                  /* used to reject a truncated or extended copy */
     char magic[16];
 };
 static const char MAGIC[16] = "bascule-file-01";
@@ -53,7 +53,7 @@ static const char MAGIC[16] = "bascule-file-01";
 #if defined(__x86_64__)
 #define MACHINE EM_X86_64
 __asm__(".globl _start\n_start:\n xor %ebp,%ebp\n mov %rsp,%rdi\n and $-16,%rsp\n call launch\n hlt\n");
-/* rdx is the function that the program would register with atexit: none. */
+/* The ABI passes an atexit handler in rdx. There is none, so rdx is cleared. */
 __attribute__((noreturn)) static void jump(uintptr_t entry, void *stack) {
     __asm__ volatile("mov %0,%%rsp\n xor %%edx,%%edx\n xor %%ebp,%%ebp\n jmp *%1"
                      : : "r"(stack), "r"(entry) : "rdx", "memory");
@@ -149,7 +149,7 @@ static void load(long fd, uint64_t file_offset, uintptr_t page_bytes, struct ima
             mapped_end = (file_end + page_mask) & ~page_mask;
         }
         if (memory_end > file_end) {
-            /* The rest of the file's last page is to be zero, and what lies beyond it fresh memory. */
+            /* Zero the rest of the last file-backed page, and map anonymous memory after it. */
             if (mapped_end > file_end) {
                 if (!(s->p_flags & PF_W)) fail("the runtime has a read-only segment that needs zero filling", 0);
                 memset((void *)file_end, 0, mapped_end - file_end);
@@ -166,7 +166,7 @@ static void load(long fd, uint64_t file_offset, uintptr_t page_bytes, struct ima
     image->header_count = elf.e_phnum;
 }
 
-/* The bundle in a sealed memory file that no child inherits. Writes its path for deno. */
+/* Copies the main module to a sealed, close-on-exec memory file, and stores its path in `path`. */
 static void publish_bundle(long fd, const struct trailer *t, char *path) {
     const char *name = "bascule.js";
     long memory = syscall6(__NR_memfd_create, (long)name,
@@ -201,8 +201,8 @@ static int is_replaced(const char *variable, const char *added) {
 }
 
 /*
- * Deno does not start where it cannot name or enter its working directory: one that was removed or
- * unmounted under the shell, or is another user's. Nothing can be found from there anyway.
+ * Deno fails to start if its working directory was removed or unmounted, or is inaccessible.
+ * Relative paths cannot be resolved in such a directory anyway, so change to the root directory.
  */
 static void leave_lost_directory(void) {
     static char path[4096];
@@ -251,7 +251,10 @@ __attribute__((noreturn, used)) void launch(uintptr_t *stack) {
     syscall6(__NR_close, fd, 0, 0, 0, 0, 0);
     leave_lost_directory();
 
-    /* The new stack: the same, with deno's arguments and variables put in, and deno as the program. */
+    /*
+     * Build deno's initial stack from ours. Add its arguments and environment variables, and make
+     * the auxiliary vector describe deno's image.
+     */
     size_t words = 1 + ((size_t)argc + MAX_WORDS + 3) + (variables + MAX_WORDS + 1) + 2 * (pairs + 1);
     uintptr_t *block = __builtin_alloca_with_align(words * sizeof *block, 128), *at = block + 1;
     *at++ = (uintptr_t)"deno";

@@ -21,7 +21,7 @@ static long syscall6(long n, long a, long b, long c, long d, long e, long f) {
     return result;
 }
 #elif defined(__aarch64__)
-/* Else gcc calls into a library for the guard's compare-and-exchange. */
+/* Without this, gcc would call a library function for the guard's compare-and-exchange. */
 #pragma GCC target("no-outline-atomics")
 static long syscall6(long n, long a, long b, long c, long d, long e, long f) {
     register long x8 __asm__("x8") = n;
@@ -49,7 +49,7 @@ static long syscall6(long n, long a, long b, long c, long d, long e, long f) {
 #define PF_KTHREAD 0x200000
 enum { DIRENT_LENGTH = 16, DIRENT_NAME = 19 }; /* offsets in struct linux_dirent64 */
 
-/* gcc may call these for what it finds to be copies and fills. */
+/* gcc may emit calls to these two functions even in freestanding code. */
 void *memcpy(void *to, const void *from, size_t size) {
     for (size_t i = 0; i < size; i++) ((volatile char *)to)[i] = ((const char *)from)[i];
     return to;
@@ -70,7 +70,7 @@ static int equal(const char *a, const char *b, size_t size) {
 
 static void print(const char *text) { syscall6(__NR_write, 2, (long)text, (long)length(text), 0, 0, 0); }
 
-/* Ends the process as a shell does for a command that cannot be run. */
+/* Prints an error and exits with 126, the shell's code for a command that cannot be executed. */
 __attribute__((noreturn)) static void fail(const char *what, long error) {
     char digits[24];
     size_t at = sizeof digits;
@@ -106,7 +106,7 @@ static uint64_t number(const char *text) {
     return value;
 }
 
-/* Valid until the next call. */
+/* Formats a number. The result is valid until the next call. */
 static const char *decimal(uint64_t value) {
     static char digits[24];
     char *at = digits + sizeof digits - 1;
@@ -114,7 +114,7 @@ static const char *decimal(uint64_t value) {
     return at;
 }
 
-/* What follows so many blanks. */
+/* Returns the text from the field with this index onward. Fields are separated by single spaces. */
 static const char *field(const char *text, int index) {
     while (index > 0 && *text != 0) index -= *text++ == ' ';
     return text;
@@ -130,7 +130,7 @@ __attribute__((noreturn)) static void leave(int code) { for (;;) CALL(exit_group
 static void block_signals(uint64_t set) { CALL(rt_sigprocmask, SIG_SETMASK, &set, 0, sizeof set); }
 static void nap(void) { CALL(nanosleep, (&(struct __kernel_timespec){0, 10000000})); }
 
-/* Writes to a file of the kernel; gives -errno when that fails. */
+/* Writes to an existing file, such as a cgroup attribute. Returns -errno on failure. */
 static long put(const char *directory, const char *name, const char *text) {
     long folder = CALL(openat, AT_FDCWD, directory, O_PATH | O_CLOEXEC);
     if (folder < 0) return folder;
@@ -142,7 +142,7 @@ static long put(const char *directory, const char *name, const char *text) {
     return result;
 }
 
-/* Good until the next call; empty when it cannot be read. */
+/* Reads a small file, or returns "" on failure. The result is valid until the next call. */
 static const char *text_of(long folder, const char *name) {
     static char text[8192];
     long fd = CALL(openat, folder, name, O_RDONLY), size = CALL(read, fd, text, sizeof text - 1);
