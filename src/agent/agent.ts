@@ -13,6 +13,7 @@
  * @module
  */
 import { errorMessage } from "../base/errors.ts";
+import { formatChange } from "../config/changes/change_text.ts";
 import type { Note } from "../protocol/messages.ts";
 import { UnfitProgram } from "../protocol/versions.ts";
 import type { Config } from "../config/types.ts";
@@ -219,7 +220,7 @@ export class Agent {
       secrets: this.#init.secrets,
       config: () => {
         const { refused } = this.readFile().differences;
-        return { ...this.status().config!, refused };
+        return { ...this.status().config!, refused: refused.map(formatChange) };
       },
       command: (command) => this.#requests.command(command),
       journal: this.#init.journal,

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { diffConfigs, type Differences } from "../config/changes/diff.ts";
+import type { Differences } from "../config/changes/change.ts";
+import { diffConfigs } from "../config/changes/diff.ts";
 import { loadConfig } from "../config/load.ts";
 import { formatProblem } from "../config/syntax/problem.ts";
 import type { Config } from "../config/types.ts";

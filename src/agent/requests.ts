@@ -1,4 +1,6 @@
 /** Routes each administrator's command to the part of the agent that carries it out. */
+import type { Change } from "../config/changes/change.ts";
+import { formatChange } from "../config/changes/change_text.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { Note } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
@@ -96,7 +98,7 @@ export class Requests {
       const { found, problem, differences: { refused, restart } } = file();
       if (problem !== null) return problem;
       if (found?.hash === command.hash && refused.length > 0) {
-        return `the configuration was not pushed: ${refused.join("\n")}`;
+        return `the configuration was not pushed: ${refused.map(formatChange).join("\n")}`;
       }
       const broken = found?.hash === command.hash ? await this.#brokenCheck(found) : null;
       if (broken !== null) return `the configuration was not pushed, because ${broken}`;
@@ -122,7 +124,7 @@ export class Requests {
    * Handles a pushed configuration that requires a restart, and restarts the agent automatically if
    * `differences` allow it.
    */
-  async handlePushNeedingRestart(pushed: Config, differences: readonly string[]): Promise<void> {
+  async handlePushNeedingRestart(pushed: Config, differences: readonly Change[]): Promise<void> {
     const { state, volumes, note } = this.#parts;
     volumes.followPeers(pushed, false);
     if (!restartsItself(differences) || state.config.cluster.quorum !== "majority") return;

@@ -9,6 +9,7 @@ import { missedPush } from "../cluster/groups/conditions/missed_push.ts";
 import type { ClusterState } from "../cluster/cluster.ts";
 import { powerOf } from "../cluster/groups/conditions/power_risk.ts";
 import { searchingNodes } from "../cluster/groups/failures/search.ts";
+import { formatDifferences } from "../config/changes/change_text.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import { hasJustStarted } from "../cluster/register/silent_voters.ts";
 import { knownGroup } from "../cluster/state/cluster_state.ts";
@@ -96,7 +97,7 @@ export function statusDocument(
       pushed: seen.config.pushed,
       file: file.found?.hash ?? null,
       problem: file.problem,
-      ...file.differences,
+      ...formatDifferences(file.differences),
       ...(missedPush(state) !== null && { missed: true }),
       leaving: seen.config.leaving,
       waitsFor: seen.config.waitsFor,

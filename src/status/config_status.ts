@@ -1,5 +1,5 @@
 /** The state of the configuration in the status document. */
-import type { GroupChange } from "../config/changes/diff.ts";
+import type { GroupChange } from "../config/changes/change.ts";
 
 /** Compares the reporting node's running configuration with its file and with the pushed one. */
 export interface ConfigStatus {

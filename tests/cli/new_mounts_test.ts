@@ -1,11 +1,11 @@
 /** A running group gains a volume with a mount: `config push` and `volume format`, with a stand-in agent. */
 import assert from "node:assert/strict";
 import { whyVolumeBusy } from "../../src/cli/volume/volume_device.ts";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { mountOf } from "../../src/config/groups/mounts.ts";
 import { type AgentCommand, serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
+import { diffLines } from "../config/diff_lines.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { must } from "../e2e/network.ts";
 import { deviceTest } from "../resource/loop_device.ts";
@@ -47,7 +47,7 @@ async function withAgent(
   const commands: AgentCommand[] = [];
   const api = serveApi(dir, {
     status: () => status,
-    config: () => ({ ...RUNNING, ...diffConfigs(configOf(runs), configOf(file), "a") }),
+    config: () => ({ ...RUNNING, ...diffLines(configOf(runs), configOf(file), "a") }),
     command: (command) => Promise.resolve(commands.push(command)).then(() => null),
     journal,
   });
@@ -72,7 +72,7 @@ withDirectory("a push that adds a volume with a mount warns, also in a dry run",
 
 Deno.test("the mount of a volume that the group already has needs no restart of an agent", () => {
   const { volume, mount } = files("/dev/sdc");
-  const { restart, refused, groups } = diffConfigs(configOf(volume), configOf(mount), "a");
+  const { restart, refused, groups } = diffLines(configOf(volume), configOf(mount), "a");
   assert.deepEqual([restart, refused], [[], []]);
   assert.deepEqual(groups?.[0]?.keeps, ["volume:data", "volume:logs"]);
 });

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
-import { diffConfigs, type Differences } from "../../src/config/changes/diff.ts";
+import type { Differences } from "../../src/config/changes/change.ts";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, type Edit, edited } from "./sample.ts";
 
-function differences(edits: readonly Edit[], node = "a"): Differences {
-  return diffConfigs(configOf(edited()), configOf(edited(...edits)), node);
+function differences(edits: readonly Edit[], node = "a"): Differences<string> {
+  return diffLines(configOf(edited()), configOf(edited(...edits)), node);
 }
 
 const NOTHING = { live: [], restart: [], refused: [] };
@@ -34,7 +35,7 @@ Deno.test("a changed command is shown with its program, but without its argument
   const { live: [first] } = differences([alert("one")]);
   assert.match(first!, /^cluster\.alert was not set, becomes \{"command":\["\/bin\/tell","…"\]/);
   const [before, after] = [alert("one"), alert("two")].map((edit) => configOf(edited(edit)));
-  const { live: [second] } = diffConfigs(before!, after!, "a");
+  const { live: [second] } = diffLines(before!, after!, "a");
   assert.match(
     second!,
     /^cluster\.alert differs in a hidden value: \{"command":\["\/bin\/tell","…"\]/,
@@ -81,7 +82,7 @@ Deno.test("a changed resource is shown with its changed keys, but without passwo
       edited(['"volume:logs",', `"volume:logs", { kind = "mount", path = "/mnt", ${keys} },`]),
     );
   const after = share('options = "password=hunter2", restarts = 7');
-  assert.deepEqual(diffConfigs(share('options = "ro", restarts = 1'), after, "a").live, [
+  assert.deepEqual(diffLines(share('options = "ro", restarts = 1'), after, "a").live, [
     "groups.web.resources differ: mount:/mnt.restarts was 1, becomes 7; mount:/mnt.options " +
     'differs in a hidden value: "…"',
   ]);
@@ -97,7 +98,7 @@ Deno.test("adding a group and its constraints needs no restart, but removing the
     'groups.web.after was not set, becomes ["db"]',
     "groups.db is new",
   ], []]);
-  const back = diffConfigs(configOf(edited(more)), configOf(edited()), "a");
+  const back = diffLines(configOf(edited(more)), configOf(edited()), "a");
   assert.deepEqual(back.restart, ["groups.db is removed"]);
 });
 
@@ -118,7 +119,7 @@ Deno.test("opening or moving the status port needs no restart", () => {
   const [before, after] = ["0.0.0.0:6940", "[::]:6950"].map((listen) =>
     configOf(edited(port(listen)))
   );
-  assert.deepEqual(diffConfigs(before!, after!, "a"), {
+  assert.deepEqual(diffLines(before!, after!, "a"), {
     ...nothing,
     live: ['status.listen was "0.0.0.0:6940", becomes "[::]:6950"'],
   });
@@ -157,7 +158,7 @@ Deno.test("replacing a node of a running two-node cluster is refused", () => {
     ['[nodes.w]\nwitness = true\nlinks = ["udp://192.0.2.9:6940"]\n', ""],
   );
   const renamed = pair.replaceAll("[nodes.b]", "[nodes.c]").replaceAll("\nb = {", "\nc = {");
-  const { refused } = diffConfigs(configOf(pair), configOf(renamed), "a");
+  const { refused } = diffLines(configOf(pair), configOf(renamed), "a");
   assert.equal(refused.length, 2);
   assert.match(
     refused[0]!,
@@ -197,7 +198,7 @@ Deno.test("changed links and replicas are shown in the notation of the configura
 
 Deno.test("a changed export is shown in the notation of the configuration file", () => {
   const exported = (value: string) => configOf(edited(['"20GiB"', `"20GiB"\nexport = ${value}`]));
-  const { live, restart } = diffConfigs(
+  const { live, restart } = diffLines(
     exported('"unix:/run/d.sock"'),
     exported('{ address = "unix:/run/d.sock", group = "kvm" }'),
     "a",
@@ -214,7 +215,7 @@ Deno.test("a push cannot move a resource from a removed group into an existing o
   const running = withGroups(
     `[groups.x]\nresources = ["lsb:x"]\n[groups.y]\nresources = ["lsb:y"]`,
   );
-  const refused = (text: string) => diffConfigs(running, withGroups(text), "a").refused.join();
+  const refused = (text: string) => diffLines(running, withGroups(text), "a").refused.join();
   assert.match(refused(`[groups.x]\nresources = ["lsb:x", "lsb:y"]`), /^lsb:y moves from groups.y/);
   assert.equal(refused(`[groups.z]\nresources = ["lsb:x", "lsb:y"]`), "");
 });

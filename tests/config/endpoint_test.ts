@@ -1,7 +1,7 @@
 /** The keys that name addresses through which a group is tested: `endpoint` and `ping`. */
 import assert from "node:assert/strict";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { parseConfig } from "../../src/config/parse.ts";
+import { diffLines } from "./diff_lines.ts";
 
 function parse(written: string, resources = '"ip:192.0.2.3/24", "ip:2001:db8::3/64"') {
   const nodes = [1, 2, 9].map((n) => `[nodes.n${n}]\nlinks = ["udp://192.0.2.${n}:6940"]\n`);
@@ -51,7 +51,7 @@ Deno.test("a group's own virtual IP address is reported as a useless ping target
 
 Deno.test("a changed endpoint is shown as a URL", () => {
   const [before, after] = [parse("http://192.0.2.3/?token=1"), parse("192.0.2.3:81")];
-  assert.deepEqual(diffConfigs(before.config!, after.config!, "n1").live, [
+  assert.deepEqual(diffLines(before.config!, after.config!, "n1").live, [
     'groups.web.endpoint was "http://192.0.2.3/…", becomes "tcp://192.0.2.3:81"',
   ]);
 });

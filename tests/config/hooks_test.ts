@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, problemsOf, SAMPLE } from "./sample.ts";
 
 const withHook = (keys: string) => `${SAMPLE}[hooks]\nh = { ${keys} }\n`;
@@ -23,7 +23,7 @@ Deno.test("configuration: hooks change without a restart, and their arguments st
   const [old, next] = ["one", "two"].map((secret) =>
     configOf(withHook(`on = ["active"], command = ["/h", "${secret}"]`))
   );
-  assert.deepEqual(diffConfigs(old!, next!, "a"), {
+  assert.deepEqual(diffLines(old!, next!, "a"), {
     live: ['hooks.h.command differs in a hidden value: ["/h","…"]'],
     restart: [],
     refused: [],

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, problemsOf, SAMPLE } from "./sample.ts";
 
 const withChannel = (keys: string, name = "ops") =>
@@ -42,7 +42,7 @@ Deno.test("each mistake in a channel is one error, which never quotes a URL", ()
 
 Deno.test("changes of the channels apply immediately and show only the host of a URL", () => {
   const live = (before: string, after: string) => {
-    const { live, ...rest } = diffConfigs(configOf(before), configOf(after), "a");
+    const { live, ...rest } = diffLines(configOf(before), configOf(after), "a");
     assert.deepEqual(rest, { restart: [], refused: [] });
     return live;
   };

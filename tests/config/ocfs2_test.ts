@@ -1,8 +1,8 @@
 /** The table `[ocfs2]`, and the mounts of a group that runs on every node. */
 import assert from "node:assert/strict";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { mountOf } from "../../src/config/groups/mounts.ts";
 import { attributesOf } from "../../src/resource/mount/o2cb.ts";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, type Edit, edited, problemsOf } from "./sample.ts";
 
 const TABLE = "[ocfs2]\nnodes = { a = 1, b = 2 }\n";
@@ -74,7 +74,7 @@ Deno.test("each unsafe or incomplete OCFS2 setting is one error", () => {
 });
 
 Deno.test("a push remounts OCFS2 for new settings, but cannot renumber a node", () => {
-  const push = (edit: Edit) => diffConfigs(configOf(text()), configOf(text(edit)), "a");
+  const push = (edit: Edit) => diffLines(configOf(text()), configOf(text(edit)), "a");
   const { refused, groups } = push(setting("port = 7778"));
   assert.deepEqual([refused, groups?.[0]?.restarts], [[], ["mount:/srv"]]);
   assert.match(

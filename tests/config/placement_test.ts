@@ -1,7 +1,7 @@
 /** The keys `nodes`, `everywhere` and `checks`, and how a push treats them. */
 import assert from "node:assert/strict";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { checksOn } from "../../src/config/constraints/check_results.ts";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, problemsOf, SAMPLE } from "./sample.ts";
 
 const group = (name: string, keys: string, resource = `"systemd:${name}"`) =>
@@ -10,7 +10,7 @@ const ALL = "everywhere = true";
 const CHECK = '[checks.c]\ncommand = ["/bin/true", "secret"]\n';
 const USES = group("g", 'checks = ["c"]');
 const diff = (from: string, to: string, node = "a") =>
-  diffConfigs(configOf(SAMPLE + from), configOf(SAMPLE + to), node);
+  diffLines(configOf(SAMPLE + from), configOf(SAMPLE + to), node);
 
 Deno.test("a group with everywhere becomes one instance for each of its nodes", () => {
   const config = configOf(

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, problemsOf, SAMPLE } from "./sample.ts";
 
 const withPower = (keys: string) => `${SAMPLE}[power]\n${keys}\n`;
@@ -47,10 +47,10 @@ Deno.test("changes in [power] apply immediately", () => {
   const [before, after] = ['"u@h"', '"u@h"\nshutdown_runtime = "5m"'].map((it) =>
     configOf(withPower(`ups = ${it}`))
   );
-  assert.deepEqual(diffConfigs(before!, after!, "a"), {
+  assert.deepEqual(diffLines(before!, after!, "a"), {
     live: ['power.shutdown_runtime was "3m", becomes "5m"'],
     restart: [],
     refused: [],
   });
-  assert.match(diffConfigs(before!, configOf(SAMPLE), "a").live[0]!, /^power.ups was .*u@h:3493/);
+  assert.match(diffLines(before!, configOf(SAMPLE), "a").live[0]!, /^power.ups was .*u@h:3493/);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { stopTimeOf } from "../../src/config/constraints/resource_times.ts";
 import { detachingChange } from "../../src/config/changes/attachment_changes.ts";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
+import { diffLines } from "./diff_lines.ts";
 import { configOf, type Edit, edited, problemsOf, SAMPLE } from "./sample.ts";
 
 const TEXT = `[cluster]
@@ -67,10 +67,10 @@ Deno.test("a push changes shared only while no group uses the volume", () => {
   const shared = (value: boolean): Edit => ['"20GiB"', `"20GiB"\nshared = ${value}`];
   const [plain, next] = [configOf(SAMPLE), configOf(edited(shared(true)))];
   assert.equal(configOf(edited(shared(false))).hash, plain.hash);
-  assert.match(diffConfigs(plain, next, "a").refused.join(), /shared cannot change/);
-  assert.match(diffConfigs(next, plain, "a").refused.join(), /shared cannot change/);
+  assert.match(diffLines(plain, next, "a").refused.join(), /shared cannot change/);
+  assert.match(diffLines(next, plain, "a").refused.join(), /shared cannot change/);
   const unused = configOf(edited(['  "volume:data",\n', ""]));
-  assert.deepEqual(diffConfigs(unused, next, "a").refused, []);
+  assert.deepEqual(diffLines(unused, next, "a").refused, []);
 });
 
 Deno.test("a group must be stopped for the changes that would disconnect its attachment", () => {

@@ -1,11 +1,11 @@
 /** Resources of kind `vm`: their configuration, and the checks of their XML files. */
 import assert from "node:assert/strict";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { parseConfig } from "../../src/config/parse.ts";
 import type { VmResource } from "../../src/config/types.ts";
 import { checkDisks, flawsOf } from "../../src/resource/vm/flaws.ts";
 import { readDefinition } from "../../src/resource/vm/definition.ts";
 import { blocksOf } from "../docs/pages.ts";
+import { diffLines } from "./diff_lines.ts";
 
 const BLOCKS = blocksOf("docs/guides/virtual-machines.md");
 const [TOML, XML] = ["toml", "xml"].map((it) =>
@@ -57,7 +57,7 @@ Deno.test("vm: invalid settings are refused with the reason", () => {
 
 Deno.test("vm: a push of other migration settings does not reboot the guest", () => {
   const changesOf = (to: string) =>
-    diffConfigs(parsed().config!, parsed("migrate = true", to).config!, "node1").groups;
+    diffLines(parsed().config!, parsed("migrate = true", to).config!, "node1").groups;
   assert.equal(changesOf('migrate = "qemu+tls://{node}/system"'), undefined);
   assert.deepEqual(changesOf('xml = "/other.xml"')?.[0]?.restarts, ["vm:guest"]);
 });

@@ -1,9 +1,9 @@
 /** The route of a webhook: proxies, certificates, and which process sends a test. */
 import assert from "node:assert/strict";
 import { sendTest } from "../../src/agent/notify/test_message.ts";
-import { diffConfigs } from "../../src/config/changes/diff.ts";
 import { serveApi } from "../../src/api/api.ts";
 import { bascule } from "../cli/program.ts";
+import { diffLines } from "../config/diff_lines.ts";
 import { configOf, problemsOf, SAMPLE } from "../config/sample.ts";
 import { testWith } from "../needs.ts";
 import { sh } from "../shell.ts";
@@ -46,7 +46,7 @@ Deno.test("a channel uses its proxy, whose password appears in no message", asyn
     await sendTest(config, "hook", "a"),
     `${recipient.url} through the proxy ${proxy.url}: HTTP status 403 wrong: …`,
   );
-  const changes = diffConfigs(configOf(textWith(recipient.url)), config, "a");
+  const changes = diffLines(configOf(textWith(recipient.url)), config, "a");
   assert.doesNotMatch(JSON.stringify(changes), /SECRET/);
   const problems = problemsOf(textWith(recipient.url, 'proxy = "proxy:3128"'));
   assert.match(JSON.stringify(problems), /not the URL of a proxy/);

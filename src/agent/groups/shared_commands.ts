@@ -3,6 +3,7 @@
  * served by its Primary alone, like the volume of any stopped group, so it can be checked or restored.
  */
 import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
+import type { Change } from "../../config/changes/change.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import {
   attachedVolumes,
@@ -47,10 +48,11 @@ function activeUser(state: ClusterState, volume: string): string | undefined {
 /** Adds the changes that cannot be pushed until a group has been stopped to the refused ones. */
 export function withDetachments(state: ClusterState, file: FileState): FileState {
   const { found, differences } = file;
-  const more = state.pushed.groups.flatMap((group) => {
+  const more = state.pushed.groups.flatMap((group): Change[] => {
     const change = found && detachingChange(state.pushed, found, group);
     if (change === null || !isActive(state, group.name)) return [];
-    return `${change}, so the group's I/O would fail. Run "bascule stop ${group.name}" first`;
+    const text = `${change}, so the group's I/O would fail. Run "bascule stop ${group.name}" first`;
+    return [{ kind: "other", section: "groups", name: group.name, text }];
   });
   return { ...file, differences: { ...differences, refused: [...differences.refused, ...more] } };
 }

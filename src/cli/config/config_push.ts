@@ -9,7 +9,8 @@ import { message } from "@optique/core/message";
 import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { path } from "@optique/run/valueparser";
-import type { GroupChange } from "../../config/changes/diff.ts";
+import type { ChangeSubject, GroupChange } from "../../config/changes/change.ts";
+import { parseChange } from "../../config/changes/change_text.ts";
 import { restartKind, restartsItself } from "../../config/changes/self_restart.ts";
 import type { Config } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
@@ -114,15 +115,17 @@ export async function runConfigPush(
       ? new CommandError(`${error.message}\n${COPIED}`)
       : error;
   });
+  const restart = before.restart.map(parseChange);
   // The local agent may already be restarting, so it must not be queried again.
-  if (config.cluster.quorum === "majority" && restartsItself(before.restart)) {
+  if (config.cluster.quorum === "majority" && restartsItself(restart)) {
     for (const line of selfRestartLines(status, hash)) printLine(line);
     return EXIT.done;
   }
   const after = await askAgent(directory, "GET", "/v1/status") as StatusDocument;
   // A change of the candidates requires a restart only on the nodes that it adds or removes.
-  const elsewhere = before.live.filter((line) => /^groups\.\S+\.candidates /.test(line));
-  for (const line of outcomeLines(after, hash, [...before.restart, ...elsewhere])) printLine(line);
+  const elsewhere = before.live.map(parseChange)
+    .filter(({ section, key }) => section === "groups" && key === "candidates");
+  for (const line of outcomeLines(after, hash, [...restart, ...elsewhere])) printLine(line);
   return EXIT.done;
 }
 
@@ -210,8 +213,8 @@ export function changeLine(change: GroupChange, { groups, maintenance }: StatusD
   }`;
 }
 
-function howToRestart({ quorum }: StatusDocument, lines: readonly string[]): string {
-  if (restartKind(quorum.mode, lines) === "switchover") {
+function howToRestart({ quorum }: StatusDocument, changes: readonly ChangeSubject[]): string {
+  if (restartKind(quorum.mode, changes) === "switchover") {
     return 'Run "systemctl restart bascule" on each of these nodes, one at a time (its groups move to another node)';
   }
   return 'Run "bascule restart" on each of these nodes, one at a time (its groups keep running)';
@@ -224,7 +227,7 @@ function howToRestart({ quorum }: StatusDocument, lines: readonly string[]): str
 export function outcomeLines(
   status: StatusDocument,
   hash: string,
-  restart: readonly string[] = [],
+  restart: readonly ChangeSubject[] = [],
 ): string[] {
   const { nodes, config, groups } = status;
   const voters = nodes.filter(({ voter }) => voter === true).map(({ name }) => name);

@@ -8,6 +8,7 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { selfCommand } from "../../agent/self.ts";
 import { errorMessage } from "../../base/errors.ts";
+import { redactIfChange } from "../../config/changes/change_text.ts";
 import { loadConfig } from "../../config/load.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
 import type { Config } from "../../config/types.ts";
@@ -108,7 +109,7 @@ async function printOutput(
  * shows the arguments of processes.
  */
 function withoutValues(line: string): string {
-  const redacted = line.replace(/ was .*, becomes .*/, " changes")
+  const redacted = redactIfChange(line)
     .replace(/([├└]─ *\d+ \S+) .*/, "$1 …");
   return /:\d+:\d+: \S/.test(redacted) ? redacted.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : redacted;
 }

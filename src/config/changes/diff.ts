@@ -2,30 +2,17 @@
  * Compares two configurations and classifies each difference: it takes effect immediately, it
  * requires a restart of the agent, or it cannot be applied while the cluster is running.
  *
- * Other code matches the wording of the resulting lines: see `self_restart.ts`,
- * `src/cli/config/config_push.ts` and `src/cli/inspect/report.ts`.
- *
  * @module
  */
 
 import { formatNetwork } from "../values/address.ts";
 import { discreetUrl } from "../sections/notify.ts";
+import type { Change, Differences, GroupChange } from "./change.ts";
+import { formatChange } from "./change_text.ts";
 import { changesSharing, firstChanged, keepsVolumes } from "./resource_changes.ts";
 import { renumberings } from "../groups/ocfs2.ts";
 import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "../types.ts";
 import { formatDuration, formatSize } from "../syntax/units.ts";
-
-/** Each as one line: key, what it was, what it becomes. */
-export interface Differences {
-  /** Taken over by a running agent. */
-  readonly live: readonly string[];
-  /** Taken over by the agent's next start on this node. */
-  readonly restart: readonly string[];
-  /** Not to be changed in a running cluster; each with the fix. */
-  readonly refused: readonly string[];
-  /** Absent where no resources differ. */
-  readonly groups?: readonly GroupChange[];
-}
 
 /** How a change is taken over, or why it cannot be. */
 type Way = "live" | "restart" | { readonly refused: string };
@@ -79,46 +66,57 @@ const SHRINKS =
   "yet grown to the larger size, restart the agents one at a time with the new configuration " +
   'file, then run "bascule config push"';
 
-/** What differs, as it concerns the agent of `node`. */
+/** Compares two configurations, and classifies the changes for the agent of `node`. */
 export function diffConfigs(running: Config, next: Config, node: string): Differences {
-  const found = { live: [] as string[], restart: [] as string[], refused: [] as string[] };
-  const add = (way: Way, text: string) => {
-    if (way === "live" || way === "restart") found[way].push(text);
-    else found.refused.push(`${text}: ${way.refused}`);
+  const found = { live: [] as Change[], restart: [] as Change[], refused: [] as Change[] };
+  const add = (way: Way, change: Change) => {
+    if (way === "live" || way === "restart") found[way].push(change);
+    else found.refused.push({ ...change, refusal: way.refused });
   };
-  each("cluster", running.cluster, next.cluster, (key, text) => {
-    const why = key === "deadtime"
+  for (const change of diffKeys("cluster", running.cluster, next.cluster)) {
+    const why = change.key === "deadtime"
       ? "while nodes use different lease durations, a group could be active on two nodes"
       : "nodes with different values for this key cannot work together";
-    add(CLUSTER[key] ?? { refused: `${why}; ${WHOLE}` }, text);
-  });
+    add(CLUSTER[change.key] ?? { refused: `${why}; ${WHOLE}` }, change);
+  }
   nodesDiffer(running, next, node, add);
-  const sizeIn = ({ volumes }: Config, name: string) =>
-    volumes.find((volume) => volume.name === name)?.size ?? 0;
-  named("volumes", running.volumes, next.volumes, (name, part, text) => {
-    if (part === "replicas") return add(wayOfReplicas(running, next, name, node), text);
-    if (part === "shared" && changesSharing(running, next, name)) {
-      return add({ refused: SHARING }, text);
-    }
-    if (part !== "size") return add("restart", text);
-    const grows = sizeIn(next, name) > sizeIn(running, name);
-    add(grows ? "live" : { refused: SHRINKS }, text);
-  });
+  for (const change of diffEntries("volumes", running.volumes, next.volumes)) {
+    add(wayOfVolume(running, next, change, node), change);
+  }
   groupsDiffer(running, next, node, add);
   for (const text of renumberings(running.groups, next.groups)) {
-    add({ refused: `two nodes could use the same number for a moment; ${WHOLE}` }, text);
+    add(
+      { refused: `two nodes could use the same number for a moment; ${WHOLE}` },
+      other("ocfs2", text),
+    );
   }
-  const [had, has] = [running.checks ?? [], next.checks ?? []];
-  named("checks", had, has, (_name, _part, text) => add("live", text));
-  each("status", statusOf(running), statusOf(next), (_, text) => add("live", text));
-  each("power", powerOf(running), powerOf(next), (_, text) => add("live", text));
-  for (const text of notifyDiffers(running, next)) add("live", text);
-  for (const text of hooksDiffer(running, next)) add("live", text);
+  found.live.push(
+    ...diffEntries("checks", running.checks ?? [], next.checks ?? []),
+    ...diffKeys("status", statusOf(running), statusOf(next)),
+    ...diffKeys("power", powerOf(running), powerOf(next)),
+    ...notifyDiffers(running, next),
+    ...hooksDiffer(running, next),
+  );
   if (next.nodes.every(({ name }) => name !== node)) {
-    found.restart.push(`nodes.${node}: ${node} is no longer listed in the configuration`);
+    add(
+      "restart",
+      other("nodes", `nodes.${node}: ${node} is no longer listed in the configuration`),
+    );
   }
   const groups = next.groups.flatMap((group) => changeOf(running, group));
   return groups.length === 0 ? found : { ...found, groups };
+}
+
+function other(section: string, text: string): Change {
+  return { kind: "other", section, text };
+}
+
+function wayOfVolume(running: Config, next: Config, { name, key }: EntryChange, node: string): Way {
+  if (key === "replicas") return wayOfReplicas(running, next, name, node);
+  if (key === "shared" && changesSharing(running, next, name)) return { refused: SHARING };
+  if (key !== "size") return "restart";
+  const sizeIn = ({ volumes }: Config) => volumes.find((each) => each.name === name)?.size ?? 0;
+  return sizeIn(next) > sizeIn(running) ? "live" : { refused: SHRINKS };
 }
 
 /**
@@ -140,42 +138,42 @@ function groupsDiffer(
   running: Config,
   next: Config,
   node: string,
-  add: (way: Way, text: string) => void,
+  add: (way: Way, change: Change) => void,
 ): void {
-  named("groups", running.groups, next.groups, (name, part, text) => {
+  diffEntries("groups", running.groups, next.groups).forEach((change) => {
+    const { name, key } = change;
     const [was, is] = [running, next].map(({ groups }) =>
       groups.find((each) => each.name === name)
     );
-    const liveIf = (holds: boolean) => add(holds ? "live" : "restart", text);
-    if (was !== undefined && (is === undefined || part === "resources")) {
+    const liveIf = (holds: boolean) => add(holds ? "live" : "restart", change);
+    if (was !== undefined && (is === undefined || key === "resources")) {
       const isLive = is !== undefined && keepsVolumes(was.resources, is.resources);
-      for (const moved of movesOut(running, next, was, isLive)) add({ refused: TWICE }, moved);
+      for (const moved of movesOut(running, next, was, isLive)) {
+        add({ refused: TWICE }, other("groups", moved));
+      }
     }
-    if (is === undefined) return add("restart", text);
+    if (is === undefined) return add("restart", change);
     if (was === undefined) {
       // Only an agent that may run a group opens the watchdog, at its start.
       const isFirst = is.candidates.includes(node) &&
         running.groups.every(({ candidates }) => !candidates.includes(node));
-      if (isFirst && running.cluster.watchdog !== undefined) return add("restart", text);
+      if (isFirst && running.cluster.watchdog !== undefined) return add("restart", change);
       const isOpen = (volume: string) => running.volumes.some((each) => each.name === volume);
       return liveIf(is.resources.every((each) => each.kind !== "volume" || isOpen(each.volume)));
     }
-    if (part === "candidates") {
+    if (key === "candidates") {
       return liveIf(was.candidates.includes(node) === is.candidates.includes(node));
     }
-    if (part !== "resources") return liveIf(GROUP_LIVE.includes(part));
+    if (key !== "resources") return liveIf(GROUP_LIVE.includes(key ?? ""));
     const isLive = keepsVolumes(was.resources, is.resources);
-    add(
-      isLive ? "live" : "restart",
-      `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`,
-    );
+    const text = `groups.${name}.resources differ: ${howResourcesDiffer(was, is)}`;
+    add(isLive ? "live" : "restart", { ...other("groups", text), name, key });
   });
 }
 
 function howResourcesDiffer(before: GroupConfig, after: GroupConfig): string {
   const byId = ({ resources }: GroupConfig) => resources.map((one) => ({ ...one, name: one.id }));
-  const texts: string[] = [];
-  named("", byId(before), byId(after), (_name, _part, text) => texts.push(text.slice(1)));
+  const texts = diffEntries("", byId(before), byId(after)).map(formatChange);
   return texts.join("; ") || `the order becomes ${after.resources.map(({ id }) => id).join(", ")}`;
 }
 
@@ -201,16 +199,6 @@ function movesOut(
   );
 }
 
-/** What a push does to the resources of a group where it runs; each list by ids, in the order of the file. */
-export interface GroupChange {
-  readonly group: string;
-  readonly isNew: boolean;
-  readonly keeps: readonly string[];
-  readonly stops: readonly string[];
-  readonly restarts: readonly string[];
-  readonly starts: readonly string[];
-}
-
 function changeOf(running: Config, { name, resources }: GroupConfig): GroupChange[] {
   const old = running.groups.find((each) => each.name === name)?.resources;
   const from = firstChanged(old ?? [], resources);
@@ -227,21 +215,25 @@ function changeOf(running: Config, { name, resources }: GroupConfig): GroupChang
   }];
 }
 
-function notifyDiffers(running: Config, next: Config): string[] {
-  const texts: string[] = [];
+function notifyDiffers(running: Config, next: Config): Change[] {
   const { channels: before = [], ...was } = running.notify ?? {};
   const { channels: after = [], ...is } = next.notify ?? {};
-  each("notify", was, is, (_key, text) => texts.push(text));
-  named("notify.channels", before, after, (_name, _part, text) => texts.push(text));
+  const changes = [
+    ...diffKeys("notify", was, is),
+    ...diffEntries("notify.channels", before, after),
+  ];
   const isReordered = JSON.stringify(running.notify) !== JSON.stringify(next.notify);
-  return texts.length === 0 && isReordered ? ["notify: the table is written differently"] : texts;
+  return changes.length === 0 && isReordered
+    ? [other("notify", "notify: the table is written differently")]
+    : changes;
 }
 
-function hooksDiffer({ hooks: before = [] }: Config, { hooks: after = [] }: Config): string[] {
-  const texts: string[] = [];
-  named("hooks", before, after, (_name, _part, text) => texts.push(text));
+function hooksDiffer({ hooks: before = [] }: Config, { hooks: after = [] }: Config): Change[] {
+  const changes = diffEntries("hooks", before, after);
   const [was, is] = [before, after].map((all) => all.map(({ name }) => name).join(", "));
-  return texts.length === 0 && was !== is ? [`hooks: the order becomes ${is}`] : texts;
+  return changes.length === 0 && was !== is
+    ? [other("hooks", `hooks: the order becomes ${is}`)]
+    : changes;
 }
 
 /** `[power]`, with each UPS as one word. */
@@ -269,62 +261,60 @@ function nodesDiffer(
   running: Config,
   next: Config,
   self: string,
-  add: (way: Way, text: string) => void,
+  add: (way: Way, change: Change) => void,
 ): void {
   const isPair = running.cluster.quorum !== "majority";
-  named("nodes", running.nodes, next.nodes, (name, part, text) => {
-    if (part === "" && isPair) {
+  diffEntries("nodes", running.nodes, next.nodes).forEach((change) => {
+    const { name, key } = change;
+    if (key === undefined && isPair) {
       return add({
         refused: `the nodes of a two-node cluster cannot be changed while it is running; ${PAIR}`,
-      }, text);
+      }, change);
     }
-    add(part === "" || (part === "links" && name !== self) ? "live" : "restart", text);
+    add(key === undefined || (key === "links" && name !== self) ? "live" : "restart", change);
   });
   const order = (config: Config) => config.nodes.map(({ name }) => name).join(", ");
   const sorted = (config: Config) => config.nodes.map(({ name }) => name).toSorted().join(", ");
   if (sorted(running) === sorted(next) && order(running) !== order(next)) {
-    add("live", `nodes: the order was ${order(running)}, becomes ${order(next)}`);
+    add("live", other("nodes", `nodes: the order was ${order(running)}, becomes ${order(next)}`));
   }
 }
 
-/** Entries of two lists by name; `part` is the key that changes, empty for an entry that comes or goes. */
-function named(
+/** A change of a node, volume, group or other named entry. */
+type EntryChange = Change & { readonly name: string };
+
+/** Compares two lists of entries, which are matched by name. */
+function diffEntries(
   section: string,
   before: readonly { readonly name: string }[],
   after: readonly { readonly name: string }[],
-  tell: (name: string, part: string, text: string) => void,
-): void {
-  const find = (list: typeof before, name: string) => list.find((each) => each.name === name);
+): EntryChange[] {
+  const changes: EntryChange[] = [];
   for (const old of before) {
-    const now = find(after, old.name);
-    if (now === undefined) tell(old.name, "", `${section}.${old.name} is removed`);
-    else {
-      each(`${section}.${old.name}`, old, now, (key, text) => tell(old.name, key, text));
-    }
+    const { name } = old;
+    const now = after.find((each) => each.name === name);
+    if (now === undefined) changes.push({ kind: "removed", section, name });
+    else changes.push(...diffKeys(section, old, now).map((change) => ({ ...change, name })));
   }
   for (const { name } of after) {
-    if (find(before, name) === undefined) tell(name, "", `${section}.${name} is new`);
+    if (before.every((each) => each.name !== name)) changes.push({ kind: "added", section, name });
   }
+  return changes;
 }
 
-/** Keys of two objects whose values differ. */
-function each(
-  path: string,
-  before: object,
-  after: object,
-  tell: (key: string, text: string) => void,
-): void {
+/** Returns a change for each key whose value differs between two objects. */
+function diffKeys(section: string, before: object, after: object): (Change & { key: string })[] {
   const old = new Map<string, unknown>(Object.entries(before));
   const now = new Map<string, unknown>(Object.entries(after));
-  for (const key of new Set([...old.keys(), ...now.keys()])) {
-    const values = [old.get(key), now.get(key)] as const;
-    if (JSON.stringify(values[0]) === JSON.stringify(values[1])) continue;
-    const [was, becomes] = values.map((value) => shown(key, value));
-    const text = was === becomes
-      ? `${path}.${snake(key)} differs in a hidden value: ${was}`
-      : `${path}.${snake(key)} was ${was}, becomes ${becomes}`;
-    tell(key, text);
-  }
+  return [...new Set([...old.keys(), ...now.keys()])]
+    .filter((key) => JSON.stringify(old.get(key)) !== JSON.stringify(now.get(key)))
+    .map((key) => ({
+      kind: "changed",
+      section,
+      key,
+      before: shown(key, old.get(key)),
+      after: shown(key, now.get(key)),
+    }));
 }
 
 function shown(key: string, value: unknown): string {
@@ -385,9 +375,4 @@ function discreet(key: string, value: unknown): unknown {
   }
   if (!SECRETS.includes(key) || typeof value !== "object" || value === null) return value;
   return Object.fromEntries(Object.keys(value).map((name) => [name, "…"]));
-}
-
-/** The key as it stands in the file. */
-function snake(key: string): string {
-  return key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }

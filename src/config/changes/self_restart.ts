@@ -1,21 +1,28 @@
-/** Identifies the pushed changes that agents apply automatically by restarting in place. */
+/** Determines how an agent must restart to apply pushed changes. */
+import type { ChangeSubject } from "./change.ts";
 
-/** Nodes understand each other whoever has them first, and no running group loses anything. */
-const HARMLESS = /^(volumes\.\S+\.export |(volumes|groups)\.\S+ is new)/;
-
-/** @param lines the `restart` of `diffConfigs` */
-export function restartsItself(lines: readonly string[]): boolean {
-  return lines.length > 0 && lines.every((line) => HARMLESS.test(line));
+/** Whether nodes can apply the change in any order, without affecting a running group. */
+function isHarmless({ kind, section, key }: ChangeSubject): boolean {
+  if (section === "volumes") return kind === "added" || key === "export";
+  return section === "groups" && kind === "added";
 }
 
-/** Differences with which a running group cannot be adopted. */
-const HANDOVER = /^groups\.\S+(\.resources |\.candidates | is (removed|taken out))/;
+/** Whether the restarted agent could not adopt the running group after this change. */
+function preventsAdoption({ kind, section, key }: ChangeSubject): boolean {
+  return section === "groups" &&
+    (kind === "removed" || key === "resources" || key === "candidates");
+}
 
-/** How an agent must restart for these differences. The push and the status both advise this. */
+/** Whether agents restart in place automatically for these changes, which all require a restart. */
+export function restartsItself(changes: readonly ChangeSubject[]): boolean {
+  return changes.length > 0 && changes.every(isHarmless);
+}
+
+/** How an agent must restart for these changes. The push and the status both advise this. */
 export function restartKind(
   quorum: string,
-  lines: readonly string[],
+  changes: readonly ChangeSubject[],
 ): "automatic" | "in-place" | "switchover" {
-  if (quorum !== "majority" || lines.some((line) => HANDOVER.test(line))) return "switchover";
-  return restartsItself(lines) ? "automatic" : "in-place";
+  if (quorum !== "majority" || changes.some(preventsAdoption)) return "switchover";
+  return restartsItself(changes) ? "automatic" : "in-place";
 }

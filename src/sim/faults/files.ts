@@ -2,6 +2,7 @@
  * Simulates an administrator who copies an edited configuration file to nodes, and finally makes
  * all files identical.
  */
+import { formatChange } from "../../config/changes/change_text.ts";
 import { diffConfigs } from "../../config/changes/diff.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupConfig } from "../../config/types.ts";
@@ -24,7 +25,9 @@ export function copyFile(world: World, { nodes, layout }: Extract<Fault, { fault
 export function refusalOfPush({ state, machine }: Agent, hash: string): string | null {
   if (state.file?.config.hash !== hash) return null;
   const { refused } = diffConfigs(state.pushed, state.file.config, machine.name);
-  return refused.length === 0 ? null : `the push was refused: ${refused.join("; ")}`;
+  return refused.length === 0
+    ? null
+    : `the push was refused: ${refused.map(formatChange).join("; ")}`;
 }
 
 /** Stops every agent that cannot apply the last file while it runs. They are started again later. */

@@ -1,5 +1,6 @@
 /** The problems of configuration files, and of the scripts and certificates that they name. */
 import { listed } from "../../base/format.ts";
+import { parseChange } from "../../config/changes/change_text.ts";
 import type { StatusDocument } from "../types.ts";
 import { copy, manual, problem, remedy, restart, run } from "./problem.ts";
 import { isActiveNode, type Report, type Survey } from "./survey.ts";
@@ -108,7 +109,7 @@ function restartRequired(survey: Survey): Problem[] {
   if (nodes.length === 0) return [];
   // The finding is named by the kind of restart. Older agents send only their first difference.
   const kinds = reports.map(({ name, detail }) =>
-    name || restartKind(document.quorum.mode, [detail])
+    name || restartKind(document.quorum.mode, [parseChange(detail)])
   );
   const planned = kinds.every((kind) => kind === "automatic");
   const inPlace = (node: string) => run(node, "Restart the agent in place", "bascule restart");

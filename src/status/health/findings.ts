@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { parseChange, withoutChangedValues } from "../../config/changes/change_text.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { count, formatBytes } from "../../base/format.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../types.ts";
@@ -243,13 +244,15 @@ function linkFindings({ node, nodes }: StatusDocument): Finding[] {
 function configFindings({ config, quorum }: StatusDocument): Finding[] {
   if (config === undefined) return [];
   const { problem, file, pushed, restart, refused } = config;
-  const key = (line = "") => line.replace(/ was .*$/s, " changes");
+  const key = (line = "") => withoutChangedValues(line);
   if (problem !== null) {
     return [found("config-invalid", "", problem.replace(/(:\d+:\d+): .*$/s, "$1"))];
   }
   if (file === null) return [];
   if (file !== pushed) return [found("config-not-applied", "", key(refused[0]))];
   const [first] = [...refused, ...restart];
-  const kind = refused.length > 0 ? "switchover" : restartKind(quorum.mode, restart);
+  const kind = refused.length > 0
+    ? "switchover"
+    : restartKind(quorum.mode, restart.map(parseChange));
   return first === undefined ? [] : [found("restart-required", kind, key(first))];
 }
