@@ -1,6 +1,7 @@
 /** Opens the volume of a data plane. */
 import { randomBytes } from "node:crypto";
 import { errorMessage } from "../base/errors.ts";
+import { aboutVolume } from "../base/phrases.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
@@ -77,7 +78,7 @@ export function opened(volume: string, open: () => Volume): Volume {
     return open();
   } catch (error) {
     const message = errorMessage(error);
-    const prefix = `volume ${volume}: `;
+    const prefix = aboutVolume(volume, "");
     const reason = message.startsWith(prefix) ? message.slice(prefix.length) : message;
     throw new DiskError(reason, { cause: error });
   }

@@ -1,5 +1,6 @@
 /** Opens the backing file or block device of a replica for exclusive use. */
 import { errorMessage } from "../base/errors.ts";
+import { PHRASE } from "../base/phrases.ts";
 import { ERRNO, errnoText } from "../os/errno.ts";
 import { diskSize, extentAt, openDisk, sectorSize } from "../os/disk/files.ts";
 import { closeQuietly, lastErrno, libc, OsError } from "../os/libc.ts";
@@ -73,7 +74,7 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
     if (alignment > BLOCK_BYTES) {
       // The end of the data and the start of the metadata could share one sector.
       throw new DiskError(
-        `${path} has sectors of ${sector} bytes, which are too large for direct I/O. Set io ` +
+        `${path} has sectors of ${sector} bytes, which are too large for ${PHRASE.directIo}. Set io ` +
           '= "buffered" for this volume',
       );
     }
@@ -200,14 +201,14 @@ function open(path: string, options: { direct: boolean; exclusive: boolean }): n
 
 function openProblem(path: string, errno: number, direct: boolean): string {
   if (errno === ERRNO.EBUSY) {
-    return `${path} is in use: it is mounted, or part of a RAID array or volume group. Find its ` +
+    return `${path} ${PHRASE.diskInUse}: it is mounted, or part of a RAID array or volume group. Find its ` +
       "user with findmnt and lsblk, and release the disk";
   }
   if (errno === ERRNO.EINVAL && direct) {
-    return `${path} does not support direct I/O. Set io = "buffered" for this volume`;
+    return `${path} does not support ${PHRASE.directIo}. Set io = "buffered" for this volume`;
   }
   if (errno === ERRNO.EACCES || errno === ERRNO.EPERM) {
-    return `permission to open ${path} was denied. Run bascule as root, or change the ` +
+    return `${PHRASE.diskDenied} ${path} was denied. Run bascule as root, or change the ` +
       "permissions of the disk";
   }
   if (errno === ERRNO.EROFS) return `${path} is read-only. Make it writable`;
@@ -220,7 +221,7 @@ function lock(fd: number, path: string): void {
     if (errno !== ERRNO.EAGAIN && errno !== ERRNO.EINTR) throw new OsError("flock", errno, path);
     if (tries >= LOCK_TRIES) {
       throw new DiskError(
-        `${path} is in use by another process or another volume. Find the process with ` +
+        `${path} ${PHRASE.diskLocked} or another volume. Find the process with ` +
           `"fuser ${path}" and stop it, or give each volume its own disk. If no process is ` +
           "listed, the disk hangs and has not completed the I/O of the previous agent process",
       );

@@ -3,7 +3,7 @@ import { errorMessage } from "../base/errors.ts";
 import { diskSize, dropPageCache } from "../os/disk/files.ts";
 import { geometry, internalMetadataOffset, LOG_OFFSET } from "../volume/disk/layout.ts";
 import { locateRegion } from "../volume/disk/locate.ts";
-import { newestSuperblock } from "../volume/disk/superblock.ts";
+import { newestSuperblock, NO_MAGIC } from "../volume/disk/superblock.ts";
 import { type DiskIdentity, diskIdentity } from "./block_device.ts";
 import type { ChangeDetector, Verdict } from "./change_detector.ts";
 import {
@@ -256,7 +256,7 @@ function readRegion(path: string, start: number, places: ReplicaPlaces): Uint8Ar
     return readAt(path, start, geometry(size, alExtents, maxPeers).bytes);
   }
   // If the superblocks exist but are damaged, any signatures belong to the volume's own content.
-  const never = newest.error === "no magic number";
+  const never = newest.error === NO_MAGIC;
   const foreign = never ? signaturesOf(places.disk, places.size) : [];
   if (foreign.length > 0) {
     throw new DiskError(

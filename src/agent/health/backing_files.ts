@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { PHRASE } from "../../base/phrases.ts";
 import type { Config } from "../../config/types.ts";
 import type { StatusDocument } from "../../status/types.ts";
 
@@ -72,7 +73,7 @@ async function lossOf(path: string, identities: Map<string, string>): Promise<st
     // The node of a block device may be created again, for example by udev.
     const identity = isFile ? `${dev}:${ino}` : `device ${rdev}`;
     if (!identities.has(path)) identities.set(path, identity);
-    return identities.get(path) === identity ? null : `${path} was replaced`;
+    return identities.get(path) === identity ? null : `${path} ${PHRASE.fileReplaced}`;
   } catch (error) {
     // Any other error is a failure of the disk, which the data plane reports.
     return error instanceof Deno.errors.NotFound ? `${path} was deleted` : null;

@@ -1,5 +1,6 @@
 /** Carries out `bascule backup cancel` on both data nodes. */
 import { errorMessage } from "../../base/errors.ts";
+import { withoutVolume } from "../../base/phrases.ts";
 import { scheduledSet } from "../../config/constraints/volume_sets.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
@@ -34,9 +35,7 @@ export async function cancelBackups(parts: CancelParts, volume: string): Promise
     other && volumes.operate(volume, { what: "forward", action: "backup", name: CANCEL_NAME }),
   ]);
   if (local !== null || !remote) return local;
-  const why = remote.includes(CANCEL_NAME)
-    ? "its agent is too old"
-    : remote.replace(`volume ${volume}: `, "");
+  const why = remote.includes(CANCEL_NAME) ? "its agent is too old" : withoutVolume(volume, remote);
   return `volume ${volume}: backups were cancelled on ${node}, but not on ${other}: ${why}`;
 }
 

@@ -1,4 +1,5 @@
 /** Runs one scheduled `backup run` or `offsite run`, and ends it if it hangs. */
+import { withoutVolume } from "../../base/phrases.ts";
 import type { Config } from "../../config/types.ts";
 import { afterRunning } from "../../os/process/running_time.ts";
 import { runCommand } from "../../resource/process/child.ts";
@@ -47,7 +48,7 @@ export async function runCopy(order: CopyOrder, signal: AbortSignal): Promise<Co
     environment: { [BY_AGENT]: "1" },
     input: JSON.stringify(config, (_, value) => value === Infinity ? Number.MAX_VALUE : value),
     onLine: (whole, from) => {
-      const line = whole.replace(`volume ${volume}: `, "");
+      const line = withoutVolume(volume, whole);
       if (from === "stdout") results = [...results, line];
       else error = line;
       stopWatching();

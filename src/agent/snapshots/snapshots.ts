@@ -5,6 +5,7 @@
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
+import { aboutVolume, withoutVolume } from "../../base/phrases.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
@@ -139,7 +140,7 @@ export class Snapshots {
       ? await cancelLocally(this.#cancelParts(), volume)
       : this.#againstMembers(members) ?? nameProblem(name) ??
         await this.#create({ members, name, kind: kindOf(what) });
-    const problem = error && error.replace(`volume ${volume}: `, "");
+    const problem = error && withoutVolume(volume, error);
     await this.#volumes.operate(volume, { what: "reply", to: id, problem });
   }
 
@@ -240,7 +241,7 @@ export class Snapshots {
     }
     for (const volume of members) {
       const refusal = this.#refusal(volume, name);
-      if (refusal !== null) return `volume ${volume}: ${refusal}`;
+      if (refusal !== null) return aboutVolume(volume, refusal);
     }
     const work = this.#take(plan).finally(() => members.forEach((each) => this.#busy.delete(each)));
     for (const volume of members) this.#busy.set(volume, work);
@@ -264,7 +265,7 @@ export class Snapshots {
       }
       const text = `snapshot ${name} was not created: ${why}`;
       this.#log("snapshot-failed", volume, text);
-      return `volume ${volume}: ${text}`;
+      return aboutVolume(volume, text);
     } finally {
       for (const volume of prepared) {
         await this.#hook("after", volume, name)
@@ -351,7 +352,7 @@ export class Snapshots {
   }
 
   #log(rule: Note["rule"], volume: string, what: string, level: Note["level"] = "warning"): void {
-    const text = `volume ${volume}: ${what}`;
+    const text = aboutVolume(volume, what);
     this.#note({ level, rule, node: this.#node, text, known: { volume } });
   }
 }

@@ -5,6 +5,7 @@
  */
 
 import { errorMessage, hasErrorCode } from "../../base/errors.ts";
+import { PHRASE } from "../../base/phrases.ts";
 import type { Rule } from "../../journal/rules.ts";
 /** Milliseconds between two checks. */
 const INTERVAL = 3000;
@@ -72,16 +73,16 @@ export class StateWatch {
       return null;
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) {
-        return `The state in ${directory} on ${this.#node} was DELETED while the agent was running. ` +
-          `While all other nodes are online, restart the agent on ${this.#node} so that they ` +
+        return `The state in ${directory} on ${this.#node} ${PHRASE.stateDeleted} while the agent was running. ` +
+          `${PHRASE.stateDeletedAdvice} other nodes are online, restart the agent on ${this.#node} so that they ` +
           "can admit it as a voter again";
       }
       await Deno.truncate(probe).catch(() => {});
       const why = errorMessage(error);
       return isFull(error)
-        ? `The disk of ${directory} on ${this.#node} IS FULL. Events are being lost, and the ` +
+        ? `The disk of ${directory} on ${this.#node} ${PHRASE.stateFull}. ${PHRASE.stateFullEffect} being lost, and the ` +
           "agent may be unable to restart. Free space on that disk"
-        : `${directory} on ${this.#node} CANNOT BE WRITTEN (${why}). The agent may be unable ` +
+        : `${directory} on ${this.#node} CANNOT BE WRITTEN (${why}). ${PHRASE.stateUnwritableEffect} be unable ` +
           "to restart. Check and repair that disk";
     }
   }

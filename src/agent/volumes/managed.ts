@@ -1,4 +1,5 @@
 /** What the main thread keeps about one local replica. */
+import { aboutVolume } from "../../base/phrases.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import type { VolumeOrder, VolumeReport } from "../../volume/types.ts";
 import type { VolumeWorker } from "../../dataplane/control/handle.ts";
@@ -62,6 +63,6 @@ export function createDevice(
   const { name } = volume;
   const settings = deviceSettings(config, node, volume);
   return settings && new KernelDevice(settings, (level, rule, text) => {
-    note({ level, rule, node, text: `volume ${name}: ${text}`, known: { volume: name } });
+    note({ level, rule, node, text: aboutVolume(name, text), known: { volume: name } });
   });
 }

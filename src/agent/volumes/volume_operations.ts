@@ -1,4 +1,5 @@
 /** Tracks operator commands for local volumes until the data plane replies. */
+import { aboutVolume } from "../../base/phrases.ts";
 import type { SnapshotOrder } from "../../volume/layer_types.ts";
 import type { VolumeAsk, VolumeOperation, VolumeOrder } from "../../volume/types.ts";
 
@@ -38,7 +39,7 @@ export class VolumeOperations {
   answered({ id, error }: Operated): void {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
-    waiting?.resolve(error === null ? null : `volume ${waiting.volume}: ${error}`);
+    waiting?.resolve(error === null ? null : aboutVolume(waiting.volume, error));
   }
 
   /** Fails the pending operations of a volume whose data plane has ended. */
@@ -46,7 +47,7 @@ export class VolumeOperations {
     for (const [id, waiting] of this.#waiting) {
       if (waiting.volume !== volume) continue;
       this.#waiting.delete(id);
-      waiting.resolve(`volume ${volume}: ${reason}`);
+      waiting.resolve(aboutVolume(volume, reason));
     }
   }
 }

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { aboutVolume } from "../../base/phrases.ts";
 import { VolumeWorker } from "../../dataplane/control/handle.ts";
 import type { WorkerReady } from "../../dataplane/control/messages.ts";
 import { type SharedThreads, threadsFor } from "../../dataplane/control/shared_threads.ts";
@@ -167,7 +168,7 @@ export class Volumes {
   operate(volume: string, what: Operation): Promise<string | null> {
     const managed = this.#managed.get(volume);
     if (!managed?.worker) {
-      return Promise.resolve(`volume ${volume}: ${this.#whyClosed(managed)}`);
+      return Promise.resolve(aboutVolume(volume, this.#whyClosed(managed)));
     }
     return this.#operations.ask(volume, what, (order) => this.order(volume, order));
   }
@@ -218,7 +219,7 @@ export class Volumes {
     const managed = this.#managed.get(volume);
     const worker = managed?.worker;
     if (!managed || !worker) {
-      return Promise.reject(new Error(`volume ${volume}: ${this.#whyClosed(managed)}`));
+      return Promise.reject(new Error(aboutVolume(volume, this.#whyClosed(managed))));
     }
     if (bare && this.attachments.of(volume)?.isInUse) {
       return Promise.reject(new Error(`volume ${volume} is still attached on ${this.#init.node}`));
@@ -399,7 +400,7 @@ export class Volumes {
       managed.promotion?.resolve();
       managed.promotion = null;
     } else if (ask.type === "promoteFailed") {
-      managed.promotion?.reject(new Error(`volume ${managed.config.name}: ${ask.reason}`));
+      managed.promotion?.reject(new Error(aboutVolume(managed.config.name, ask.reason)));
       managed.promotion = null;
     } else if (ask.type === "demoted") {
       managed.demotion?.resolve({ clean: ask.clean });
@@ -417,7 +418,7 @@ export class Volumes {
     this.#operations.lost(managed.config.name, reason);
     this.#share.reported(managed.config.name, null);
     if (this.#closing) return;
-    const error = new Error(`volume ${managed.config.name}: ${reason}`);
+    const error = new Error(aboutVolume(managed.config.name, reason));
     managed.promotion?.reject(error);
     managed.promotion = null;
     managed.demotion?.resolve({ clean: false });
@@ -437,6 +438,6 @@ export class Volumes {
 
   #note(managed: ManagedVolume, level: Note["level"], rule: Note["rule"], text: string): void {
     const [{ node }, volume] = [this.#init, managed.config.name];
-    this.#events.note({ level, rule, node, text: `volume ${volume}: ${text}`, known: { volume } });
+    this.#events.note({ level, rule, node, text: aboutVolume(volume, text), known: { volume } });
   }
 }

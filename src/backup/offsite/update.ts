@@ -1,4 +1,5 @@
 /** Both ends of the session that updates an off-site copy. */
+import { PHRASE } from "../../base/phrases.ts";
 import { count, flag, list, object, optional } from "../../wire/shape.ts";
 import { labelShape, type SnapshotLabel } from "../../wire/snapshot_frames.ts";
 import { forEachRange, type Progress, type Source } from "../image.ts";
@@ -28,7 +29,9 @@ export async function commitTogether(
       await sender.call("PREPARE", sent);
     }
   } catch (error) {
-    if (!(error instanceof RefusedError && error.message.includes("PREPARE is not supported"))) {
+    if (
+      !(error instanceof RefusedError && error.message.includes(`PREPARE ${PHRASE.unknownRequest}`))
+    ) {
       throw error;
     }
     isAtomic = false;
@@ -100,7 +103,7 @@ export class OffsiteReceiver implements Receiver {
       return copy.put(offset, sum, data);
     }
     if (type !== "COMMIT" && type !== "PREPARE") {
-      throw new BackupError(`the request ${type} is not supported`);
+      throw new BackupError(`the request ${type} ${PHRASE.unknownRequest}`);
     }
     const { patches, compared, group } = endShape(argument, type);
     if (type === "PREPARE") return copy.prepare(patches, compared, group ?? []);

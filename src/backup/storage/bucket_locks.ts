@@ -7,11 +7,12 @@
  * of the server, so the clocks of the nodes do not matter.
  */
 import { randomBytes } from "node:crypto";
+import { hasErrorCode } from "../../base/errors.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { encode, NOTHING } from "../../wire/link_messages.ts";
 import { exists } from "../image.ts";
 import { BackupError, sumOf } from "../patch.ts";
-import type { S3Client } from "./s3_client.ts";
+import { BUCKET_FULL, type S3Client } from "./s3_client.ts";
 
 /** The prefix of all locks. */
 export const LOCKS = "locks/";
@@ -117,9 +118,8 @@ export class BucketLocks {
   }
 }
 
-/** Servers report a full bucket with various statuses, including the one for missing permissions. */
 function explainIfFull(error: Error): never {
-  if (/ with status (507|.*(quota|limit exceeded))/i.test(error.message)) {
+  if (hasErrorCode(error, BUCKET_FULL)) {
     error.message += '. If the bucket is full, see --no-lock in "bascule backup prune --help"';
   }
   throw error;

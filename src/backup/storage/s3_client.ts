@@ -186,11 +186,17 @@ function isTransient(status: number, code: string): boolean {
   return [408, 429, 500, 502, 503, 504].includes(status) || TRANSIENT.includes(code);
 }
 
+/** The `code` of an error that probably means that the bucket is full. */
+export const BUCKET_FULL = "BucketFull";
+
 function errorOf(request: string, status: number, details: XmlElement | null): BackupError {
   const parts = ["Code", "Message", "Endpoint"].map((name) => textOf(details, name));
   const text = [`the server answered ${request} with status ${status}`, ...parts]
     .filter((part) => part !== "").join(": ").replace(/\p{Cc}/gu, " ").replace(/\.$/, "");
-  return new (status === 403 ? DeniedError : BackupError)(text.slice(0, 500));
+  // Servers report a full bucket with various statuses, including the one for missing permissions.
+  const isFull = status === 507 || parts.some((part) => /quota|limit exceeded/i.test(part));
+  const error = new (status === 403 ? DeniedError : BackupError)(text.slice(0, 500));
+  return isFull ? Object.assign(error, { code: BUCKET_FULL }) : error;
 }
 
 /** Returns null if the body is not XML, like the error page of a proxy. */

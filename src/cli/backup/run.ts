@@ -7,6 +7,7 @@ import {
   VERIFYING,
 } from "../../agent/snapshots/backup_record.ts";
 import { lastOwn, placeInSeries, suspectIds } from "../../backup/series.ts";
+import { aboutVolume } from "../../base/phrases.ts";
 import { standsIn } from "../../wire/copy_origin.ts";
 import { BackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
@@ -129,7 +130,7 @@ async function prepare(
   // The verification comes first, so that the new backup does not refer to damaged objects.
   const { verifiedAt = 0 } = await record.read();
   if (ifDue && Math.abs(Date.now() - verifiedAt) >= (settings.verify ?? Infinity)) {
-    printError(`volume ${volume}: ${VERIFYING}`);
+    printError(aboutVolume(volume, VERIFYING));
     await record.update({ damaged: (await repository.verify()).damaged, verifiedAt: Date.now() });
   }
   // A new series is compared with the last backup, so that they share their common data.

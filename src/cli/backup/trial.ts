@@ -20,6 +20,7 @@ import { exists } from "../../backup/image.ts";
 import { NoBackupError } from "../../backup/patch.ts";
 import type { Repository } from "../../backup/repository.ts";
 import { damagedRanges } from "../../backup/transfer.ts";
+import { withoutVolume } from "../../base/phrases.ts";
 import { TEST_TIMEOUT } from "../../config/sections/restore_trial.ts";
 import { copySet } from "../../config/constraints/volume_sets.ts";
 import type { History } from "../../wire/copy_origin.ts";
@@ -86,7 +87,7 @@ async function testAndRecord(options: Options): Promise<void> {
       throw new CommandError(error.message, options.loaded ? EXIT_BUSY : EXIT.failed);
     }
     if (!(error instanceof Untestable) && error.exitCode !== EXIT.usage) {
-      await file?.failed(error.message.replace(`volume ${volume}: `, "")).catch(() => {});
+      await file?.failed(withoutVolume(volume, error.message)).catch(() => {});
     }
     throw error;
   });

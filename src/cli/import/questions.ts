@@ -2,7 +2,7 @@
 import type { Imported } from "../../import/import.ts";
 import type { Answers, Machine } from "../../import/result/answers.ts";
 import type { Gap } from "../../import/result/finish.ts";
-import { ImportError } from "../../import/tree/item.ts";
+import { AnswerError, ImportError } from "../../import/tree/item.ts";
 import { askLine, printError } from "../base/output.ts";
 import { machineOf } from "../init/answers.ts";
 import { FENCE_AGENT_FORM, type FenceAgentAnswer, fenceAgentOf } from "../init/fence_option.ts";
@@ -21,7 +21,7 @@ export function serverOf(text: string): Machine {
 export function fenceAgentsOf(texts: readonly string[]): FenceAgentAnswer[] {
   return texts.map((text) => {
     const agent = fenceAgentOf(text);
-    if (agent === undefined) throw new ImportError(`--fence-agent: ${FENCE_AGENT_FORM}`);
+    if (agent === undefined) throw new AnswerError("--fence-agent", FENCE_AGENT_FORM);
     return agent;
   });
 }
@@ -44,7 +44,7 @@ export function askForGaps(run: (answers: Answers) => Imported, given: Answers):
         [result, answers] = [run(next), next];
       } catch (error) {
         if (!(error instanceof ImportError)) throw error;
-        printError(`  ${error.message.replace(/^--[\w-]+: /, "")}`);
+        printError(`  ${error instanceof AnswerError ? error.reason : error.message}`);
       }
     }
   }

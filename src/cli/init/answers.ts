@@ -4,6 +4,7 @@
  */
 import { dirname, join } from "node:path";
 import { tomlArray, tomlKey, tomlString } from "../../base/quote.ts";
+import { withoutLineReference } from "../../config/syntax/problem.ts";
 import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import type { PathsConfig } from "../../config/types.ts";
@@ -56,10 +57,11 @@ export function answerErrors(answers: Answers): TextWithOption[] {
   // Errors about the number of nodes are skipped, because `combinationErrors` reports them at the end.
   const errors = problems.filter(({ severity, key }) => severity === "error" && key !== "nodes");
   // Remove line numbers, because the file has not been written yet.
-  const withoutLineNumber = (message: string) => message.replace(/ \(line \d+\)/, "");
   return [
     ...new Map(
-      errors.map(({ message, line }) => [withoutLineNumber(message), lines[line - 1]?.[1] ?? ""]),
+      errors.map((
+        { message, line },
+      ) => [withoutLineReference(message), lines[line - 1]?.[1] ?? ""]),
     ),
   ];
 }

@@ -9,6 +9,7 @@ import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
+import { elapsedSeconds } from "../../base/phrases.ts";
 import { sleep } from "../../os/process/timers.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { count, formatSeconds } from "../../base/format.ts";
@@ -305,7 +306,7 @@ class Drill {
     const { entries } = await newestEntries(this.#directory, Infinity, isEnd, 1);
     const times = entries.map(({ text }) => ({
       text,
-      seconds: Number(/ in ([\d.]+) s$/.exec(text)?.[1] ?? 0),
+      seconds: elapsedSeconds(text),
     }));
     return times.toSorted((a, b) => b.seconds - a.seconds)[0]?.text ?? "-";
   }

@@ -2,6 +2,7 @@
  * The cluster core's part in shared volumes. It tells the relay where the Primary is and under which
  * epoch it may write, and tells the Primary whom to admit.
  */
+import { PHRASE } from "../../base/phrases.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
 import { attachedVolumes, isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
@@ -92,7 +93,7 @@ function isCutOff({ failures: { ban: failed } }: Group, volume: string): boolean
     reasonOf(volume, "unreachable"),
     reasonOf(volume, "crashed"),
     // The start_timeout may be shorter than attach_timeout.
-    `attachment:${volume} did not start: timed out`,
+    `attachment:${volume} ${PHRASE.startFailed}: ${PHRASE.timedOut}`,
   ].some((reason) => failed.reason.startsWith(reason));
 }
 

@@ -1,4 +1,5 @@
 /** Ranks the nodes that could run a group, and gives the reason why a node cannot. */
+import { PHRASE } from "../../base/phrases.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
@@ -153,7 +154,7 @@ function wayAfterReplacement(input: OwnershipInput): string | null {
     if (upToDate.length === 0 || replaced.length < replicas.length) continue;
     const holders = replaced.filter(({ blank, disk }) => blank === "no" && disk !== "Inconsistent");
     const ways = holders.map(({ node }) =>
-      `To continue with the data on ${node}, run "bascule volume promote ${name} --force" on ${node}`
+      `${PHRASE.adoptAdvice} ${node}, run "bascule volume promote ${name} --force" on ${node}`
     );
     return `. All replicas of volume ${name} were created again. ` + (ways.join(". ") ||
       `None of them has data. Restore a backup to one disk, and adopt it with --keep-data`);

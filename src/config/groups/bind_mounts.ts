@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Problems } from "../syntax/problem.ts";
+import { lineReference, type Problems } from "../syntax/problem.ts";
 import { type Field, normalPath } from "../syntax/schema.ts";
 import type { MountResource } from "../types.ts";
 import type { Claims } from "../values/claims.ts";
@@ -58,7 +58,7 @@ export function checkHidesNoSource(
   if (source === undefined) return;
   problems.error(
     at,
-    `${path} would hide the source of a bind mount, ${source.key} (line ${source.line}); list ` +
+    `${path} would hide the source of a bind mount, ${source.key} ${lineReference(source)}; list ` +
       "the mount that contains the source first, and the bind mount after it in the same group",
   );
 }

@@ -1,5 +1,5 @@
 /** Reads a virtual IP address, with its label, its MAC address and its announcements. */
-import type { Place } from "../syntax/problem.ts";
+import { lineReference, type Place } from "../syntax/problem.ts";
 import {
   duration,
   fail,
@@ -71,7 +71,9 @@ export function ipResource(
   if (owner !== undefined) {
     problems.error(
       address.at,
-      `${ip.text} is a node's own address, used by ${owner.key} (line ${owner.line}); choose a ` +
+      `${ip.text} is a node's own address, used by ${owner.key} ${
+        lineReference(owner)
+      }; choose a ` +
         "different address for the virtual IP",
     );
   }
@@ -114,6 +116,6 @@ function claimMac(
     .find((owner) => owner !== undefined && groupOf(owner) !== groupOf(at));
   for (const where of [own, "somewhere"]) claims.note(`MAC ${value} ${where}`, at);
   if (rival === undefined) return;
-  const user = `${groupOf(rival)} (line ${rival.line})`;
+  const user = `${groupOf(rival)} ${lineReference(rival)}`;
   problems.error(at, `${value} is already used by ${user}; give each group its own MAC address`);
 }

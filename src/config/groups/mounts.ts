@@ -6,7 +6,7 @@
 
 import { checkHidesNoSource, checkSource, isBind } from "./bind_mounts.ts";
 import type { Claims } from "../values/claims.ts";
-import type { Problems } from "../syntax/problem.ts";
+import { lineReference, type Problems } from "../syntax/problem.ts";
 import {
   absolutePath,
   choice,
@@ -151,7 +151,7 @@ function checkNesting({ value: path, at }: Field<string>, context: MountContext)
     const outer = inner === undefined ? apart : path;
     problems.error(
       at,
-      `${path} and the mount of ${other.key} (line ${other.line}) could hide each other; ` +
+      `${path} and the mount of ${other.key} ${lineReference(other)} could hide each other; ` +
         `put both in one group, with ${outer} first`,
     );
   }

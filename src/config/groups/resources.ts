@@ -73,7 +73,7 @@ function fromLine(
   const { problems } = context;
   const colon = line.indexOf(":");
   const word = colon < 0 ? line : line.slice(0, colon);
-  const kind = checkKind(word, value.at, problems, haresourcesHint(line));
+  const kind = checkKind(word, value.at, problems, line);
   const rest = line.slice(colon + 1);
   if (kind !== undefined && isServiceKind(kind)) {
     return SERVICES[kind].line(colon < 0 ? "" : rest, value.at, serviceTimes(kind), context);
@@ -153,20 +153,21 @@ function haresourcesHint(line: string): string {
   return /^[\w.@-]+$/.test(line) ? `; write "systemd:${line}" for a service` : "";
 }
 
-/** Validates a resource kind. `fix` is the suggestion to use if no kind has a similar spelling. */
+/** `line` is the resource's short form, from which a correction is suggested if no kind is similar. */
+/** `line` is the resource's short form, from which a correction is suggested if no kind is similar. */
 function checkKind(
   word: string,
   at: Place,
   problems: Problems,
-  fix = "",
+  line = "",
 ): Kind | undefined {
   const kind = KINDS.find((known) => known === word);
   if (kind !== undefined) return kind;
   const known = `the kinds are ${KINDS.join(", ")}`;
   const guess = /^(file_?system|fs)$/i.test(word)
     ? '; to mount a file system, write "mount:/srv" after its volume' +
-      (fix.includes("::") ? fix.replace("; write", ", or") : "")
-    : didYouMean(word, KINDS) || fix;
+      (line.includes("::") ? `, or "heartbeat:${line}"` : "")
+    : didYouMean(word, KINDS) || haresourcesHint(line);
   problems.error(at, `${JSON.stringify(word)} is not a resource kind; ${known}${guess}`);
   return undefined;
 }

@@ -7,7 +7,7 @@
 
 import { type Endpoint, isLoopback, parseEndpoint, parseNetwork } from "../values/address.ts";
 import type { Claims } from "../values/claims.ts";
-import type { Place, Problems } from "../syntax/problem.ts";
+import { lineReference, type Place, type Problems } from "../syntax/problem.ts";
 import {
   absolutePath,
   array,
@@ -260,13 +260,13 @@ function claimSocket(config: ExportConfig, at: Place, context: ExportContext): v
   } else if (!sameService(first.config, config)) {
     problems.error(
       at,
-      `${what} is shared with ${first.at.key} (line ${first.at.line}), which has different ` +
+      `${what} is shared with ${first.at.key} ${lineReference(first.at)}, which has different ` +
         "settings for tls, allow or connections; use the same settings for both",
     );
   } else if (JSON.stringify(first.config.access) !== JSON.stringify(config.access)) {
     problems.error(
       at,
-      `${what} is shared with ${first.at.key} (line ${first.at.line}), which has a different ` +
+      `${what} is shared with ${first.at.key} ${lineReference(first.at)}, which has a different ` +
         "owner, group or mode; use the same settings for both",
     );
   }

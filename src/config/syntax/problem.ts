@@ -64,3 +64,13 @@ export function formatProblem(file: string, problem: Problem): string {
   const severity = problem.severity === "warning" ? "warning: " : "";
   return `${where}: ${key}${severity}${problem.message}`;
 }
+
+/** Refers to another line of the file within a message. */
+export function lineReference({ line }: { readonly line: number }): string {
+  return `(line ${line})`;
+}
+
+/** Removes the text of {@link lineReference} from a message. */
+export function withoutLineReference(message: string): string {
+  return message.replace(/ \(line \d+\)/, "");
+}

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Place, Problems } from "../syntax/problem.ts";
+import { lineReference, type Place, type Problems } from "../syntax/problem.ts";
 
 /** Records where each value is first used, and reports any second use. */
 export class Claims {
@@ -20,7 +20,7 @@ export class Claims {
       this.#owners.set(what, at);
       return true;
     }
-    const where = `${owner.key} (line ${owner.line})`;
+    const where = `${owner.key} ${lineReference(owner)}`;
     problems.error(at, `${what} is already used by ${where}; it can be used only once`);
     return false;
   }

@@ -4,7 +4,7 @@ import { parseSize } from "../../config/syntax/units.ts";
 import { parseIp, whyNoHost } from "../../config/values/address.ts";
 import { isNodeName } from "../../config/values/names.ts";
 import type { AgentDraft } from "./fence_devices.ts";
-import { ImportError } from "../tree/item.ts";
+import { AnswerError, ImportError } from "../tree/item.ts";
 import type { Draft, NodeDraft } from "./draft.ts";
 
 /** A node as the user describes it. */
@@ -71,15 +71,19 @@ export function applyAnswers(draft: Draft, answers: Answers): void {
   for (const server of servers) {
     const data = draft.nodes.filter((node) => !node.witness).map(({ name }) => name);
     if (data.length >= 2 && draft.findNode(server.name) === undefined) {
-      throw new ImportError(
-        `--server: the old cluster has no node ${server.name}; its nodes are ${data.join(", ")}`,
+      throw new AnswerError(
+        "--server",
+        `the old cluster has no node ${server.name}; its nodes are ${data.join(", ")}`,
       );
     }
     addMachine(draft, server, "--server");
   }
   if (witness !== undefined) {
     if (draft.findNode(witness.name)?.witness === false) {
-      throw new ImportError(`--witness-node: ${witness.name} is a data node; use a third machine`);
+      throw new AnswerError(
+        "--witness-node",
+        `${witness.name} is a data node; use a third machine`,
+      );
     }
     addMachine(draft, witness, "--witness-node").witness = true;
   }
@@ -91,7 +95,7 @@ export function applyAnswers(draft: Draft, answers: Answers): void {
       );
     }
     if (fence?.startsWith("/") === false) {
-      throw new ImportError(`--fence: ${fence} is not an absolute path`);
+      throw new AnswerError("--fence", `${fence} is not an absolute path`);
     }
     draft.cluster.quorum = survivor ? "survivor" : "fencing";
     if (fence !== undefined) draft.cluster.fence = fence;
@@ -109,7 +113,7 @@ function applyFenceAgents(draft: Draft, { fenceAgents = [], fence, survivor }: A
     if (node?.witness !== false) {
       const data = draft.nodes.filter(({ witness }) => !witness).map(({ name }) => name);
       // The text is not quoted, because it may contain a password.
-      throw new ImportError(`--fence-agent: begin with one of the data nodes ${data.join(", ")}`);
+      throw new AnswerError("--fence-agent", `begin with one of the data nodes ${data.join(", ")}`);
     }
     node.fence.push([agent]);
   }
@@ -143,13 +147,14 @@ function applySize({ volumes }: Draft, answer: string): void {
   );
   if (volume === undefined) {
     const names = volumes.map((each) => each.name).join(", ");
-    throw new ImportError(
-      `--size: ${names ? `specify VOLUME=SIZE for one of ${names}` : "there is no volume"}`,
+    throw new AnswerError(
+      "--size",
+      names ? `specify VOLUME=SIZE for one of ${names}` : "there is no volume",
     );
   }
   // blockdev prints a number of bytes without a unit.
   const read = parseSize(/^\d{7,}$/.test(text) ? `${text}B` : text);
-  if ("error" in read) throw new ImportError(`--size: ${read.error}`);
-  if (read.value < BLOCK) throw new ImportError(`--size: ${text} is too small for a volume`);
+  if ("error" in read) throw new AnswerError("--size", read.error);
+  if (read.value < BLOCK) throw new AnswerError("--size", `${text} is too small for a volume`);
   volume.size = volumeSize(read.value);
 }

@@ -21,6 +21,13 @@ export class ImportError extends Error {
   override readonly name = "ImportError";
 }
 
+/** An invalid answer, which was given either with an option or at a prompt. */
+export class AnswerError extends ImportError {
+  constructor(option: string, readonly reason: string) {
+    super(`${option}: ${reason}`);
+  }
+}
+
 /** A position in a file. */
 export interface Place {
   readonly file: string;

@@ -1,5 +1,6 @@
 /** Opens a disk on other threads, so that a hung device or file system cannot block the caller. */
 import { errorMessage } from "../../base/errors.ts";
+import { PHRASE } from "../../base/phrases.ts";
 import { cString } from "../libc.ts";
 import { lockAfterExit } from "../process/blocked_exit.ts";
 import { sleep } from "../process/timers.ts";
@@ -46,7 +47,7 @@ export async function openInBackground(path: string, retries: number): Promise<O
 
 async function whyBusy(path: string): Promise<string> {
   const left = await Deno.stat(path).then((file) => lockAfterExit(path, file), () => null);
-  return left ?? `${path} is in use by another process, or is mounted`;
+  return left ?? `${path} ${PHRASE.diskLocked}, or is mounted`;
 }
 
 /** Closes a descriptor that {@linkcode openInBackground} returned. */

@@ -28,7 +28,8 @@ export { agentPath };
 const REASON_PREFIX = "ocf-exit-reason:";
 
 /** The reason that `check_binary` of the agents' shell library gives. */
-const MISSING_PROGRAM = /couldn't find command: (\S+) \(exit code 5 /;
+const MISSING_PROGRAM = /couldn't find command: (\S+)$/;
+const ERR_INSTALLED = 5;
 
 /** The meanings of the exit codes. 0, 8, 190 and 191 all mean that the resource is running. */
 const MEANING: Readonly<Record<number, string>> = {
@@ -101,9 +102,9 @@ export class OcfKind extends ProbingScriptKind {
     if (!this.context.runsElsewhere?.()) return;
     // Unlike validate-all, a probe changes nothing. Only a missing program is conclusive, because
     // agents use the same exit code for files on a volume that is mounted on the active node.
-    const { text } = await this.#agent("monitor", 0, signal);
-    const program = MISSING_PROGRAM.exec(text)?.[1];
-    if (program === undefined) return;
+    const { code, reason } = await this.#agent("monitor", 0, signal);
+    const program = MISSING_PROGRAM.exec(reason)?.[1];
+    if (code !== ERR_INSTALLED || program === undefined) return;
     // An earlier agent may mount the software, as is usual for /opt/oracle and /usr/sap.
     const isPackaged = !program.includes("/") || isSystemFolder(dirname(program));
     if (isPackaged || !before.some(mayBringAnything)) await checkPrograms([[program]], before);
@@ -166,7 +167,7 @@ export class OcfKind extends ProbingScriptKind {
     action: ScriptAction | "monitor" | "validate-all",
     interval: number,
     signal: AbortSignal,
-  ): Promise<{ readonly code: number; readonly text: string }> {
+  ): Promise<{ readonly code: number; readonly reason: string; readonly text: string }> {
     const metadata = await this.#describe(signal);
     const timeout = this.#timeoutOf(action === "validate-all" ? "start" : action, metadata);
     const parameters = { ...requiredDefaults(metadata), ...this.#config.parameters };
@@ -191,6 +192,6 @@ export class OcfKind extends ProbingScriptKind {
     );
     const meaning = MEANING[code];
     const why = reason === "" ? text : `${reason} (exit code ${code} of ${action})`;
-    return { code, text: meaning === undefined ? why : `${meaning}: ${why}` };
+    return { code, reason, text: meaning === undefined ? why : `${meaning}: ${why}` };
   }
 }

@@ -10,6 +10,7 @@
  * cleanly stopped.
  */
 
+import { PHRASE } from "../../base/phrases.ts";
 import {
   backoff,
   type Finished,
@@ -288,8 +289,8 @@ export class Runner {
     if (this.#goal === "down" || this.#rewind <= resource) return;
     if (hasRun) counts.deferAdoption(slot, now);
     if (hasRun) return this.#fail(now, resource, why);
-    if (this.#started) return this.#fail(now, resource, `did not start: ${why}`);
-    const reason = `${slot.config.id} did not start: ${why}`;
+    if (this.#started) return this.#fail(now, resource, `${PHRASE.startFailed}: ${why}`);
+    const reason = `${slot.config.id} ${PHRASE.startFailed}: ${why}`;
     this.#halted = true;
     this.#do.note("error", "start-failed", resource, reason);
     this.#do.add({ type: "startFailed", reason });
@@ -375,7 +376,7 @@ export class Runner {
         if (operation === null || now < operation.deadline) continue;
         if (operation.aborted === null) {
           const seconds = (now - operation.began) / 1000;
-          this.#do.abort(now, operation, `timed out after ${seconds.toFixed(1)} s`);
+          this.#do.abort(now, operation, `${PHRASE.timedOut} after ${seconds.toFixed(1)} s`);
         } else {
           operation.aborted += " and could not be aborted";
           this.#handleFinished(now, operation.id, { failure: operation.aborted, unclean: true });

@@ -1,5 +1,6 @@
 /** Collects the effects of one step of the runner: operations with deadlines, aborts and notes. */
 
+import { withElapsed } from "../../base/phrases.ts";
 import {
   ABORT_GRACE,
   type Action,
@@ -72,9 +73,8 @@ export class Orders {
 
   /** Logs that an operation has finished, and how long it took. */
   noteEnd(now: number, resource: number, { began }: Operation, rule: Rule, what: string): void {
-    const seconds = ((now - began) / 1000).toFixed(1);
     const { id } = this.#slots[resource]!.config;
-    this.note("info", rule, resource, `${id} ${what} in ${seconds} s`);
+    this.note("info", rule, resource, withElapsed(`${id} ${what}`, now - began));
   }
 
   /** Logs an event about a resource. */

@@ -2,8 +2,9 @@
  * Chooses the repair that fits the message of a failure. The message is all that heartbeats carry,
  * also those of older agents.
  */
+import { PHRASE } from "../../base/phrases.ts";
 
-const PORT_TAKEN = /EADDRINUSE|port \d+ on \S+ is already in use/;
+const PORT_TAKEN = new RegExp(`EADDRINUSE|port \\d+ on \\S+ ${PHRASE.portTaken}`);
 const FREE_PORT = 'Free the port: find the program that uses it with "ss -lntup", and stop it';
 
 /** The failures of a replica that are no fault of its disk, with their repairs. */
@@ -11,10 +12,13 @@ const NOT_THE_DISK: readonly (readonly [RegExp, string])[] = [
   [PORT_TAKEN, FREE_PORT],
   [/\b(EMFILE|ENFILE|ENOMEM|ENOBUFS)\b/, "Free memory, or raise the agent's resource limits"],
   [/^(socket|setsockopt|bind|listen)\b/, "Correct the address, or permit the agent to use it"],
-  [/ is in use\b/, "Stop the other user of the disk"],
-  [/^permission to open /, "Give the agent access to the disk"],
-  [/ direct I\/O\b/, 'Set io = "buffered" for the volume'],
-  [/^the I\/O thread crashed|\n +at /, 'Report this bug with the output of "bascule events"'],
+  [new RegExp(` ${PHRASE.diskInUse}\\b`), "Stop the other user of the disk"],
+  [new RegExp(`^${PHRASE.diskDenied} `), "Give the agent access to the disk"],
+  [new RegExp(` ${PHRASE.directIo}\\b`), 'Set io = "buffered" for the volume'],
+  [
+    new RegExp(`^${PHRASE.threadCrashed}|\n +at `),
+    'Report this bug with the output of "bascule events"',
+  ],
 ];
 
 /** Whether a failure was caused by a port that another program is using. */

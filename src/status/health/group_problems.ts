@@ -1,5 +1,6 @@
 /** The problems of groups: a group is not serving, or could not run on one of its nodes. */
 import { listed } from "../../base/format.ts";
+import { PHRASE } from "../../base/phrases.ts";
 import type { GroupStatus } from "../types.ts";
 import { confirmed, destructive, manual, problem, remedy, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
@@ -161,7 +162,8 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
   // The decision offers a promotion only if a usable replica is left and nothing else would help.
   if (volume === undefined || !group.reason?.includes("bascule volume promote")) return restore;
   // After the loss of all disks, the decision names the nodes whose new replicas are not empty.
-  const adopted = [...group.reason.matchAll(/To continue with the data on (\S+), run "(.+?)"/g)];
+  const advice = new RegExp(`${PHRASE.adoptAdvice} (\\S+), run "(.+?)"`, "g");
+  const adopted = [...group.reason.matchAll(advice)];
   if (adopted.length > 0) {
     return adopted.map(([, node, command]) =>
       remedy(

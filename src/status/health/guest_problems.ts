@@ -1,4 +1,5 @@
 /** The problems of virtual machines whose state would not survive a restart or a failover. */
+import { PHRASE } from "../../base/phrases.ts";
 import type { Problem } from "../health_types.ts";
 import type { GroupStatus } from "../types.ts";
 import { manual, problem, remedy } from "./problem.ts";
@@ -42,9 +43,13 @@ function atRisk({ name, node, detail }: Report): Problem {
     at: `${node}:${id}`,
     summary: `Data of group ${name} is at risk on ${node}: ${detail}`,
     consequence: "After a restart or a failover, the guest may not find what it has written",
-    remedies: cause.startsWith("disk ") ? ofDisks : cause.startsWith("blank ") ? ofBlankState : [
-      remedy("Let the agent save the state", manual(node, "Repair the storage that has failed")),
-    ],
+    remedies: cause.startsWith(`${PHRASE.guestDisk} `)
+      ? ofDisks
+      : cause.startsWith("blank ")
+      ? ofBlankState
+      : [
+        remedy("Let the agent save the state", manual(node, "Repair the storage that has failed")),
+      ],
   });
 }
 

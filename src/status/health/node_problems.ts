@@ -1,5 +1,6 @@
 /** The problems of reachable nodes and of the heartbeat links between them. */
 import { listed } from "../../base/format.ts";
+import { PHRASE } from "../../base/phrases.ts";
 import type { NodeStatus } from "../types.ts";
 import { clockProblems } from "./clock_problems.ts";
 import { manual, problem, remedy, restart, run } from "./problem.ts";
@@ -177,8 +178,13 @@ function failingChecks({ document }: Survey, node: NodeStatus): Problem[] {
 }
 
 function stateDirectory({ node, detail }: Report): Problem {
-  const isDeleted = detail.includes("was DELETED");
-  const [summary = detail] = detail.split(/\. (?=Events are|While all|The agent may)/);
+  const isDeleted = detail.includes(PHRASE.stateDeleted);
+  const secondSentences = [
+    PHRASE.stateDeletedAdvice,
+    PHRASE.stateFullEffect,
+    PHRASE.stateUnwritableEffect,
+  ];
+  const [summary = detail] = detail.split(new RegExp(`\\. (?=${secondSentences.join("|")})`));
   return problem("state-directory", "node", node, {
     summary,
     consequence: isDeleted
@@ -189,7 +195,10 @@ function stateDirectory({ node, detail }: Report): Problem {
         ? remedy(`While all other nodes are online, let them admit ${node} again`, restart(node))
         : remedy(
           "Make the state directory writable",
-          manual(node, detail.includes("IS FULL") ? "Free space on its disk" : "Repair its disk"),
+          manual(
+            node,
+            detail.includes(PHRASE.stateFull) ? "Free space on its disk" : "Repair its disk",
+          ),
         ),
     ],
   });

@@ -1,4 +1,5 @@
 /** The problems of a volume's snapshots. */
+import { PHRASE } from "../../base/phrases.ts";
 import { RESTORE_MARK } from "../../snapshot/names.ts";
 import type { Problem } from "../health_types.ts";
 import type { VolumeStatus } from "../types.ts";
@@ -16,7 +17,7 @@ export function snapshotProblems(survey: Survey, volume: VolumeStatus): Problem[
         at: node,
         summary: `The snapshot store of volume ${name} on ${node} cannot be used: ${detail}`,
         consequence: `${node} has no snapshots of the volume and cannot take any`,
-        remedies: detail.includes(" is locked by process ")
+        remedies: detail.includes(PHRASE.lockedAfterExit)
           ? [remedy(
             "Open the store again when its disk responds",
             manual(node, "Repair the disk of the store"),

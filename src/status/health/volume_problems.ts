@@ -1,4 +1,5 @@
 /** The problems of a volume: its disks, its replication, split brain and redundancy. */
+import { PHRASE } from "../../base/phrases.ts";
 import type { VolumeStatus } from "../types.ts";
 import { attachmentProblems } from "./attachment_problems.ts";
 import { backupProblems } from "./backup_problems.ts";
@@ -96,7 +97,7 @@ function unavailable(
         manual(node, repair),
       ),
       // The agent keeps its own lock on a disk that it gave up while direct I/O was pending.
-      ...(detail.includes(" is in use by another process")
+      ...(detail.includes(PHRASE.diskLocked)
         ? [
           remedy(
             "If the disk hung and responds again, release the agent's own lock",
@@ -144,7 +145,7 @@ function fileLost(survey: Survey, volume: VolumeStatus, { node, detail }: Report
   const isSafe = peer !== undefined &&
     !survey.reports("disk-file-lost", name).some((each) => each.node === peer);
   const create = `bascule volume create ${name}`;
-  const rebuild = detail.endsWith("was replaced")
+  const rebuild = detail.endsWith(PHRASE.fileReplaced)
     ? destructive(
       node,
       `Overwrite the new file on ${node} with the data of ${peer}`,
@@ -254,7 +255,9 @@ function replication(survey: Survey, volume: VolumeStatus): Problem[] {
   const stopped = survey.reports("replication-stopped", name).map(({ node, detail }) =>
     problem("replication-stopped", "volume", name, {
       at: node,
-      summary: `Replication of volume ${name} is stopped: ${detail.replace(/\. To resume.*/, "")}`,
+      summary: `Replication of volume ${name} is stopped: ${
+        detail.split(`. ${PHRASE.resumeAdvice}`)[0]
+      }`,
       consequence,
       remedies: [remedy(
         "Resume replication",

@@ -13,7 +13,7 @@ import {
   SUPERBLOCK_OFFSETS,
 } from "./layout.ts";
 import { encodeTransaction, LOG_EMPTY, readLog } from "./log_format.ts";
-import { encodeSuperblock, readSuperblocks, type Superblock } from "./superblock.ts";
+import { encodeSuperblock, NO_MAGIC, readSuperblocks, type Superblock } from "./superblock.ts";
 
 /** The parameters of a new replica. The caller generates the ids as random hexadecimal digits. */
 export interface FormatInit {
@@ -159,7 +159,7 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
       );
     }
     throw new Error(
-      newest.error === "no magic number"
+      newest.error === NO_MAGIC
         ? `volume ${expected.volume}: the disk holds no metadata. Create the replica with ` +
           `"bascule volume create ${expected.volume}", or correct disk and meta_disk in the ` +
           "configuration file. If you increased size, restore the old value, start the agent, " +

@@ -244,6 +244,9 @@ export function encodeSuperblock(superblock: Superblock, sequence: number): Uint
   return page;
 }
 
+/** The error for a page that holds no superblock at all, as opposed to a damaged one. */
+export const NO_MAGIC = "no magic number";
+
 /** A decoded copy of the superblock, or the reason why it is invalid. */
 export type SuperblockCopy =
   | { readonly superblock: Superblock; readonly sequence: number; readonly error?: never }
@@ -253,7 +256,7 @@ export type SuperblockCopy =
 export function decodeSuperblock(page: Uint8Array): SuperblockCopy {
   if (page.length < META_PAGE_BYTES) return { error: "truncated" };
   for (let i = 0; i < 8; i++) {
-    if (page[i] !== MAGIC.charCodeAt(i)) return { error: "no magic number" };
+    if (page[i] !== MAGIC.charCodeAt(i)) return { error: NO_MAGIC };
   }
   const copy = page.slice(0, META_PAGE_BYTES);
   const view = new DataView(copy.buffer);
