@@ -1,4 +1,5 @@
 /** Routes each administrator's command to the part of the agent that carries it out. */
+import type { AgentCommand } from "../api/commands.ts";
 import type { Change } from "../config/changes/change.ts";
 import { formatChange } from "../config/changes/change_text.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
@@ -6,13 +7,7 @@ import type { Note } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { restartsItself } from "../config/changes/self_restart.ts";
 import type { Config } from "../config/types.ts";
-import {
-  type AgentCommand,
-  ApiError,
-  serveApi,
-  type StatusApi,
-  type StatusProvider,
-} from "../api/api.ts";
+import { ApiError, serveApi, type StatusApi, type StatusProvider } from "../api/api.ts";
 import { AgentError, inDirectory } from "./agent_error.ts";
 import type { FenceRunner } from "./fencing/fence_runner.ts";
 import { restartGroup } from "./restart/group_restart.ts";

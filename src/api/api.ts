@@ -9,18 +9,15 @@
  * @module
  */
 import { errorMessage } from "../base/errors.ts";
-import type { OperatorCommand } from "../protocol/operator_command.ts";
-import { SHUTDOWN_ACTIONS } from "../protocol/shutdown_plan.ts";
-import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
-import { flag, name, object, oneOf, optional, ShapeError, text, TEXT_MAX } from "../wire/shape.ts";
+import { ShapeError } from "../wire/shape.ts";
 import { COMMAND_TIMEOUT, SOCKET } from "./client.ts";
-import { type SnapshotCommand, snapshotCommand } from "../status/snapshot_command.ts";
 import type { Journal } from "../status/journal.ts";
 import { METRICS_TYPE, metricsText } from "../status/metrics/text.ts";
 import type { ScriptArguments } from "../status/script_arguments.ts";
 import type { MergedLog } from "../status/timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "../status/types.ts";
 import { afterRunning } from "../os/process/running_time.ts";
+import { type AgentCommand, checkCommand } from "./commands.ts";
 
 export { COMMAND_TIMEOUT, SOCKET };
 
@@ -31,41 +28,6 @@ const SOCKET_CHECK_INTERVAL_MS = 2000;
 const MAX_BODY = 64 * 1024;
 /** `sun_path` holds 108 bytes, including the terminating NUL. See unix(7). */
 const MAX_PATH = 107;
-
-/** Runs an operation on the local replica of a volume. */
-export interface VolumeCommand {
-  readonly type: "volume";
-  readonly volume: string;
-  readonly what: VolumeOperation;
-}
-
-/**
- * Restarts the local agent in place. With `group`, it restarts that group on the local node
- * instead, and with `resource` only that resource and those that follow it.
- */
-export interface RestartCommand {
-  readonly type: "restart";
-  readonly group?: string;
-  readonly resource?: string;
-  /** Allows the restart even if it disconnects NBD clients. */
-  readonly disconnect?: boolean;
-}
-
-/** Powers another node off through its fence devices. */
-export interface FenceCommand {
-  readonly type: "fence";
-  readonly node: string;
-}
-
-/** Any command that the API accepts. */
-export type AgentCommand =
-  | OperatorCommand
-  | VolumeCommand
-  | RestartCommand
-  | FenceCommand
-  | { readonly type: "clearCrashes" }
-  | { readonly type: "notifyTest"; readonly channel: string }
-  | SnapshotCommand;
 
 /** The interface through which the API queries and commands the agent. */
 export interface StatusProvider {
@@ -310,81 +272,6 @@ async function answerCommand(
     return error === null ? Response.json({}) : errorResponse(409, error);
   } finally {
     cancel();
-  }
-}
-
-const TYPES = oneOf(
-  "standby",
-  "move",
-  "unmove",
-  "cleanup",
-  "clearCrashes",
-  "stop",
-  "start",
-  "maintenance",
-  "push",
-  "shutdown",
-  "fence",
-  "confirmOff",
-  "forceQuorum",
-  "promote",
-  "volume",
-  "snapshot",
-  "restart",
-  "notifyTest",
-);
-const MOVE = { type: oneOf("move"), group: name, to: optional(name), cold: optional(flag) };
-
-/** Validates the body of a command request. Throws {@linkcode ShapeError} if it is malformed. */
-export function checkCommand(value: unknown): AgentCommand {
-  const { type } = object({ type: TYPES }, "drop")(value, "command");
-  switch (type) {
-    case "standby":
-      return object({ type: oneOf("standby"), node: name, on: flag }, "refuse")(value, "command");
-    case "move":
-      return object(MOVE, "refuse")(value, "command");
-    case "maintenance":
-      return object({ type: oneOf("maintenance"), on: flag, force: optional(flag) }, "refuse")(
-        value,
-        "command",
-      );
-    case "push":
-      return object({ type: oneOf("push"), hash: name }, "refuse")(value, "command");
-    case "volume":
-      return object({
-        type: oneOf("volume"),
-        volume: name,
-        what: oneOf(...VOLUME_OPERATIONS),
-      }, "refuse")(value, "command");
-    case "notifyTest":
-      return object({ type: oneOf(type), channel: name }, "refuse")(value, "command");
-    case "snapshot":
-      return snapshotCommand(value, "command");
-    case "restart":
-      return object({
-        type: oneOf("restart"),
-        group: optional(name),
-        resource: optional(text(1, TEXT_MAX)),
-        disconnect: optional(flag),
-      }, "refuse")(value, "command");
-    case "unmove":
-    case "stop":
-    case "start":
-    case "cleanup":
-      return object({ type: oneOf(type), group: name }, "refuse")(value, "command");
-    case "shutdown":
-      return object(
-        { type: oneOf("shutdown"), all: flag, action: oneOf(...SHUTDOWN_ACTIONS) },
-        "refuse",
-      )(value, "command");
-    case "fence":
-    case "confirmOff":
-      return object({ type: oneOf("fence", "confirmOff"), node: name }, "refuse")(value, "command");
-    case "clearCrashes":
-    case "forceQuorum":
-      return object({ type: oneOf(type) }, "refuse")(value, "command");
-    case "promote":
-      return object({ type: oneOf("promote"), group: name }, "refuse")(value, "command");
   }
 }
 

@@ -1,8 +1,8 @@
 /** Digests by which nodes with different configuration files recognize the same resource. */
 import { createHash } from "node:crypto";
+import { providesVolume } from "../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../config/types.ts";
 import type { Layout } from "./config_hints.ts";
-import { providesVolume } from "../config/constraints/shared.ts";
 
 /** A configuration never changes, and its layout is needed for every grant. */
 const LAYOUTS = new WeakMap<Config, Layout>();

@@ -1,8 +1,8 @@
 /** How a resource finds out in advance that its start on this machine would be refused. */
 import { dirname, resolve } from "node:path";
-import { constraintsOf } from "../config/constraints/constraints.ts";
-import { providesVolume } from "../config/constraints/shared.ts";
+import { runsPrograms } from "../config/constraints/kind_traits.ts";
 import type { GroupConfig, ResourceConfig } from "../config/types.ts";
+import { constraintsOf } from "../config/constraints/constraints.ts";
 
 /** The resources that a group starts before the one in question. */
 export type Earlier = readonly ResourceConfig[];
@@ -28,7 +28,7 @@ const MAX_LINKS = 40;
 
 /** A service may mount a file system or create an interface for the resources after it. */
 export function mayBringAnything({ kind }: ResourceConfig): boolean {
-  return !providesVolume(kind) && kind !== "mount" && kind !== "ip" && kind !== "route";
+  return runsPrograms({ kind });
 }
 
 /**

@@ -1,8 +1,9 @@
 /** A running group gains a volume with a mount: `config push` and `volume format`, with a stand-in agent. */
 import assert from "node:assert/strict";
+import type { AgentCommand } from "../../src/api/commands.ts";
 import { whyVolumeBusy } from "../../src/cli/volume/volume_device.ts";
 import { mountOf } from "../../src/config/groups/mounts.ts";
-import { type AgentCommand, serveApi } from "../../src/api/api.ts";
+import { serveApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { diffLines } from "../config/diff_lines.ts";

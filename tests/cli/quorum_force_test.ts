@@ -1,7 +1,7 @@
 /** What an operator is told about `bascule quorum force`. */
 import assert from "node:assert/strict";
+import { checkCommand } from "../../src/api/commands.ts";
 import { forcedQuorumRisk } from "../../src/cli/operate/quorum_force.ts";
-import { checkCommand } from "../../src/api/api.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { DOCUMENT } from "../status/fixtures.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { checkCommand } from "../../src/api/commands.ts";
 import { progressLines } from "../../src/status/progress.ts";
 import { sizeLines, volumeLines } from "../../src/cli/volume/volume.ts";
 import { splitLines } from "../../src/cli/volume/split_brain_lines.ts";
-import { checkCommand } from "../../src/api/api.ts";
 import type { VolumeStatus } from "../../src/status/types.ts";
 import { ResyncShare } from "../../src/agent/volumes/resync_share.ts";
 import { VolumeOperations } from "../../src/agent/volumes/volume_operations.ts";

@@ -1,8 +1,8 @@
 /** Creates the guard of a group, if the agent can have one. */
+import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { GroupGuard, type GuardOptions } from "../../resource/guard/group_guard.ts";
 import { launcherProgram } from "../../resource/process/launcher.ts";
-import { runsPrograms } from "../../resource/guard/guarded_start.ts";
 
 /** The guard of a group; undefined if the agent runs without the launcher, which contains the guard. */
 export function guardOf(

@@ -6,9 +6,9 @@ import type { ClusterState } from "../../cluster/cluster.ts";
 import { runsAt } from "../../cluster/groups/placement/facts.ts";
 import { knownGroup } from "../../cluster/state/cluster_state.ts";
 import { isUnderWay } from "../../cluster/state/migration_state.ts";
+import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Groups } from "../groups/groups.ts";
-import { providesVolume } from "../../config/constraints/shared.ts";
 
 /** The polling interval, in milliseconds. */
 const POLL_MS = 50;

@@ -1,7 +1,8 @@
 /** Determines which resources of a running group are affected when its resource list changes. */
+import { providesVolume } from "../constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../types.ts";
 import { canonical } from "../syntax/canonical.ts";
-import { isPrimaryGroup, providesVolume } from "../constraints/shared.ts";
+import { isPrimaryGroup } from "../constraints/shared.ts";
 
 type Resources = readonly ResourceConfig[];
 

@@ -2,7 +2,7 @@
  * The groups of a shared volume. The generated group `@VOLUME` runs its Primary. The groups that list
  * the volume are its users, and have an attachment in its place.
  */
-import type { Config, GroupConfig, ResourceConfig, VolumeConfig } from "../types.ts";
+import type { Config, GroupConfig, VolumeConfig } from "../types.ts";
 
 /** The name of the group that runs the Primary of a shared volume. */
 export function primaryGroupName(volume: string): string {
@@ -22,11 +22,6 @@ export function attachedVolumes({ resources }: Pick<GroupConfig, "resources">): 
 /** The group, or the instances of the group, that use a shared volume. */
 export function usersOf(groups: readonly GroupConfig[], volume: string): GroupConfig[] {
   return groups.filter((group) => attachedVolumes(group).includes(volume));
-}
-
-/** Whether resources of this kind provide a volume's export and device, which the agent serves. */
-export function providesVolume(kind: ResourceConfig["kind"]): boolean {
-  return kind === "volume" || kind === "attachment";
 }
 
 /** The volumes that a node can serve to its clients, from a replica or through an attachment. */

@@ -2,6 +2,7 @@
 import type { Problems } from "../syntax/problem.ts";
 import type { Field, TableReader } from "../syntax/schema.ts";
 import { instanceName } from "../constraints/instances.ts";
+import { KIND_TRAITS } from "../constraints/kind_traits.ts";
 import type { GroupConfig, ResourceConfig } from "../types.ts";
 import type { WrittenConstraint } from "./group_constraints.ts";
 import { isBind } from "./bind_mounts.ts";
@@ -49,7 +50,7 @@ export function checkEverywhere(
 }
 
 function isExclusive(resource: ResourceConfig, shared: readonly string[]): boolean {
-  if (resource.kind !== "mount") return ["ip", "volume", "vm"].includes(resource.kind);
+  if (resource.kind !== "mount") return KIND_TRAITS[resource.kind].exclusive;
   return !isBind(resource) && !shared.includes(resource.volume ?? "");
 }
 

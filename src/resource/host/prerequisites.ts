@@ -1,6 +1,6 @@
 /** Checks the prerequisites of a group on this machine, as far as possible without starting it. */
 import { errorMessage } from "../../base/errors.ts";
-import { providesVolume } from "../../config/constraints/shared.ts";
+import { KIND_TRAITS, providesVolume } from "../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -41,7 +41,7 @@ export function refusalOf(
   { providers = [], ...known }: Known = {},
 ): Promise<string | null> {
   // Other groups provide storage and daemons. A missing interface is still worth a report.
-  const before = ["ip", "route"].includes(resource.kind) ? own : [...providers, ...own];
+  const before = KIND_TRAITS[resource.kind].provides === "network" ? own : [...providers, ...own];
   const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
   const context = { ...idleContext(node), ...known, mounts };
   return withTimeout(TIMEOUT_MS, async (signal) => {

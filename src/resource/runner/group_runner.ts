@@ -2,11 +2,10 @@
  * Runs one group's resources on this node by connecting the pure runner to resources and timers.
  */
 import { errorMessage } from "../../base/errors.ts";
+import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupRecord, Note } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
-import { runsPrograms } from "../guard/guarded_start.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
-import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
 import { createResource, forRunner } from "./resource.ts";
 import { Runner } from "./runner.ts";
 import {
@@ -19,11 +18,11 @@ import { allSwept, stopStrays, sweepLeftovers, type Swept } from "../sweep.ts";
 import type { Rule } from "../../journal/rules.ts";
 import { firstChanged } from "../../config/changes/resource_changes.ts";
 import type { GroupCallbacks, GroupContext, StartOptions } from "./group_ports.ts";
-import { resumeReading } from "../process/output/outlet.ts";
 import { perform, type Performer } from "./perform.ts";
 import { StopRetry } from "./stop_retry.ts";
-import { providesVolume } from "../../config/constraints/shared.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import { PrerequisiteWatch } from "../process/prerequisite_watch.ts";
+import { resumeReading } from "../process/output/outlet.ts";
 
 /** The states in which a resource has been started, and no start or stop is in progress. */
 const UP = ["running", "suspended", "failed"];

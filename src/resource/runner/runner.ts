@@ -11,6 +11,7 @@
  */
 
 import { PHRASE } from "../../base/phrases.ts";
+import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import {
   backoff,
   type Finished,
@@ -28,10 +29,9 @@ import {
   stateOf,
   statusOf,
 } from "./runner_types.ts";
-import * as counts from "./check_counts.ts";
 import { claimRestart, forgetCauses } from "./restart_window.ts";
 import { Orders } from "./runner_orders.ts";
-import { providesVolume } from "../../config/constraints/shared.ts";
+import * as counts from "./check_counts.ts";
 
 /** Drives the resources of one group. */
 export class Runner {

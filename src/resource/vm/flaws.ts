@@ -1,7 +1,7 @@
 /** Finds the parts of a domain that would lose data or change the guest's identity in a failover. */
 import type { XmlElement } from "@rgrove/parse-xml";
 import { deviceLink } from "../../config/sections/volumes.ts";
-import { providesVolume } from "../../config/constraints/shared.ts";
+import { KIND_TRAITS, providesVolume } from "../../config/constraints/kind_traits.ts";
 import type { ResourceConfig, VmResource, VolumeConfig } from "../../config/types.ts";
 import { mountsOf, readDefinition, type Storage } from "./definition.ts";
 import { type Disk, disksOf, located, type Source } from "./disks.ts";
@@ -108,7 +108,7 @@ export async function unreplicatedOf(
 
 /** Whether it is known which storage a resource provides. A service may activate LVM or mount something. */
 function isTransparent({ kind }: ResourceConfig): boolean {
-  return providesVolume(kind) || ["mount", "ip", "route", "vm"].includes(kind);
+  return KIND_TRAITS[kind].provides !== "service";
 }
 
 function hasHostTpm(domain: XmlElement): boolean {

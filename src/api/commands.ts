@@ -1,0 +1,86 @@
+/** The commands that the API accepts, and their validation. */
+import type { OperatorCommand } from "../protocol/operator_command.ts";
+import { SHUTDOWN_ACTIONS } from "../protocol/shutdown_plan.ts";
+import { VOLUME_OPERATIONS, type VolumeOperation } from "../volume/types.ts";
+import { flag, name, object, oneOf, optional, type Shape, text, TEXT_MAX } from "../wire/shape.ts";
+import { type SnapshotCommand, snapshotCommand } from "../status/snapshot_command.ts";
+
+/** Any command that the API accepts. */
+export type AgentCommand =
+  | OperatorCommand
+  | VolumeCommand
+  | RestartCommand
+  | FenceCommand
+  | { readonly type: "clearCrashes" }
+  | { readonly type: "notifyTest"; readonly channel: string }
+  | SnapshotCommand;
+
+/** Runs an operation on the local replica of a volume. */
+export interface VolumeCommand {
+  readonly type: "volume";
+  readonly volume: string;
+  readonly what: VolumeOperation;
+}
+
+/**
+ * Restarts the local agent in place. With `group`, it restarts that group on the local node
+ * instead, and with `resource` only that resource and those that follow it.
+ */
+export interface RestartCommand {
+  readonly type: "restart";
+  readonly group?: string;
+  readonly resource?: string;
+  /** Allows the restart even if it disconnects NBD clients. */
+  readonly disconnect?: boolean;
+}
+
+/** Powers another node off through its fence devices. */
+export interface FenceCommand {
+  readonly type: "fence";
+  readonly node: string;
+}
+
+/** Only the agent itself may request a hold. */
+type CommandType = Exclude<AgentCommand["type"], "hold">;
+
+/** A new command does not compile until it has an entry here. */
+const SHAPES: { readonly [T in CommandType]: Shape<AgentCommand & { readonly type: T }> } = {
+  standby: object({ type: oneOf("standby"), node: name, on: flag }, "refuse"),
+  move: object(
+    { type: oneOf("move"), group: name, to: optional(name), cold: optional(flag) },
+    "refuse",
+  ),
+  unmove: object({ type: oneOf("unmove"), group: name }, "refuse"),
+  cleanup: object({ type: oneOf("cleanup"), group: name }, "refuse"),
+  clearCrashes: object({ type: oneOf("clearCrashes") }, "refuse"),
+  stop: object({ type: oneOf("stop"), group: name }, "refuse"),
+  start: object({ type: oneOf("start"), group: name }, "refuse"),
+  maintenance: object({ type: oneOf("maintenance"), on: flag, force: optional(flag) }, "refuse"),
+  push: object({ type: oneOf("push"), hash: name }, "refuse"),
+  shutdown: object(
+    { type: oneOf("shutdown"), all: flag, action: oneOf(...SHUTDOWN_ACTIONS) },
+    "refuse",
+  ),
+  fence: object({ type: oneOf("fence"), node: name }, "refuse"),
+  confirmOff: object({ type: oneOf("confirmOff"), node: name }, "refuse"),
+  forceQuorum: object({ type: oneOf("forceQuorum") }, "refuse"),
+  promote: object({ type: oneOf("promote"), group: name }, "refuse"),
+  volume: object(
+    { type: oneOf("volume"), volume: name, what: oneOf(...VOLUME_OPERATIONS) },
+    "refuse",
+  ),
+  snapshot: snapshotCommand,
+  restart: object({
+    type: oneOf("restart"),
+    group: optional(name),
+    resource: optional(text(1, TEXT_MAX)),
+    disconnect: optional(flag),
+  }, "refuse"),
+  notifyTest: object({ type: oneOf("notifyTest"), channel: name }, "refuse"),
+};
+const ENVELOPE = object({ type: oneOf(...Object.keys(SHAPES) as CommandType[]) }, "drop");
+
+/** Validates the body of a command request. Throws a `ShapeError` if it is malformed. */
+export function checkCommand(value: unknown): AgentCommand {
+  return SHAPES[ENVELOPE(value, "command").type](value, "command");
+}
