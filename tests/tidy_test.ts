@@ -121,6 +121,12 @@ Deno.test("imports between top-level folders follow the defined layers", () => {
   assertNone(problems, "an import violates the layers; move the code or pass the value in");
 });
 
+Deno.test("every import that the layers permit is used", () => {
+  const used = new Set(IMPORTS.map(({ from, to }) => `${layerOf(from)} → ${layerOf(to)}`));
+  const permitted = [...LAYERS].flatMap(([from, all]) => all.map((to) => `${from} → ${to}`));
+  assertNone(permitted.filter((each) => !used.has(each)), "remove these from tools/layers.ts");
+});
+
 Deno.test("the architecture page lists the layers as they are defined", () => {
   const rows = [...LAYERS].map(([folder, imports]) =>
     `| \`${folder}\` | ${PURE_FOLDERS.includes(folder) ? "yes" : "no"} | ${imports.join(", ")} |`

@@ -19,15 +19,15 @@ const IMPORTS = {
   attachment: "config protocol wire volume",
   resource: "journal os config protocol nbd_client",
   disk: "os config protocol wire volume snapshot resource",
-  dataplane: "journal os config protocol wire nbd volume snapshot attachment resource disk",
+  dataplane: "journal os config protocol wire nbd volume snapshot attachment disk",
   status: "journal os config protocol cluster wire volume snapshot attachment resource",
   api: "os protocol wire volume status",
   import: "config",
   agent: "journal os config protocol cluster wire nbd volume snapshot attachment resource disk " +
     "dataplane status api",
-  backup: "os wire nbd resource disk agent",
+  backup: "os wire nbd resource disk",
   sim: "journal config protocol cluster wire volume snapshot attachment resource",
-  demo: "os config nbd_client resource status api agent",
+  demo: "os config nbd_client resource disk status api agent",
   cli: "journal os config protocol cluster wire nbd nbd_client volume snapshot resource disk " +
     "status api import agent backup sim demo",
 };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { whyNoNbdModule } from "../agent/volumes/nbd_module.ts";
+import { whyNoNbdModule } from "../disk/nbd_module.ts";
 import { createKeyFile } from "../config/secrets/key_file.ts";
 import { pause } from "../os/process/timers.ts";
 import { mountTable } from "../resource/mount/mount_table.ts";

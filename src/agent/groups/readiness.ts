@@ -10,7 +10,7 @@ import { backingDisksOf, missingPrerequisite } from "../../resource/host/prerequ
 import { unknownOwners } from "../volumes/export_access.ts";
 import { takenPort, type VolumePorts } from "./volume_control.ts";
 import type { GroupsPorts } from "./groups_ports.ts";
-import { whyNoNbdModuleAsync } from "../volumes/nbd_module.ts";
+import { whyNoNbdModuleAsync } from "../../disk/nbd_module.ts";
 import { providersOf } from "../../resource/preflight.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** Derives the settings of a volume's block device from the configuration. */
 import { deviceLink } from "../../config/sections/volumes.ts";
 import type { Config, VolumeConfig } from "../../config/types.ts";
-import type { DeviceIdentity } from "./device_owner.ts";
+import type { DeviceIdentity } from "../../disk/device_owner.ts";
 import type { VolumeWorker } from "../../dataplane/control/handle.ts";
 
 /**

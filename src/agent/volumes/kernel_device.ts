@@ -22,8 +22,8 @@ import {
 } from "../../os/device/nbd_device.ts";
 import { endConnection, hasHungUp, setSendBuffer, socketPair } from "../../os/net/sockets.ts";
 import { mountTable } from "../../resource/mount/mount_table.ts";
-import { DeviceOwner, indexOf } from "./device_owner.ts";
-import { loadNbdModule } from "./nbd_module.ts";
+import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
+import { loadNbdModule } from "../../disk/nbd_module.ts";
 import type { Rule } from "../../journal/rules.ts";
 import type { DeviceServer, KernelDeviceSettings } from "./device_settings.ts";
 import { runningMs } from "../../os/process/running_time.ts";

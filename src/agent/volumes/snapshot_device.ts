@@ -9,8 +9,8 @@ import { check, closeQuietly, libc, OsError } from "../../os/libc.ts";
 import { encodeUnixSockaddr, setNonblocking, unixSocket } from "../../os/net/sockets.ts";
 import { concat, encode, uint32 } from "../../wire/link_messages.ts";
 import { whenUnused } from "../../disk/device_users.ts";
-import { DeviceOwner, indexOf } from "./device_owner.ts";
-import { loadNbdModule } from "./nbd_module.ts";
+import { DeviceOwner, indexOf } from "../../disk/device_owner.ts";
+import { loadNbdModule } from "../../disk/nbd_module.ts";
 
 const GREETING_BYTES = 18;
 const FIXED_NEWSTYLE_WITHOUT_ZEROES = 3;

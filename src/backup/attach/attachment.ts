@@ -1,7 +1,7 @@
 /** The files, the device and the background process of one attached backup. */
 import { whenUnused } from "../../disk/device_users.ts";
-import { DeviceOwner } from "../../agent/volumes/device_owner.ts";
-import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
+import { DeviceOwner } from "../../disk/device_owner.ts";
+import { whyNoNbdModule } from "../../disk/nbd_module.ts";
 import { pause } from "../../os/process/timers.ts";
 import { serveNbd } from "./nbd_server.ts";
 import type { BackupView } from "./view.ts";

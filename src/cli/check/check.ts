@@ -15,7 +15,7 @@ import { formatProblem } from "../../config/syntax/problem.ts";
 import { checkTlsFiles } from "../../config/secrets/tls_files.ts";
 import { permissionProblems } from "../../config/secrets/trust.ts";
 import type { Config } from "../../config/types.ts";
-import { whyNoNbdModule } from "../../agent/volumes/nbd_module.ts";
+import { whyNoNbdModule } from "../../disk/nbd_module.ts";
 import { count } from "../../base/format.ts";
 import { hostFindings } from "./check_host.ts";
 import { defineCommand } from "../base/command.ts";

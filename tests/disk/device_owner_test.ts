@@ -1,6 +1,6 @@
 /** Tests how the owner of an NBD device is determined, using a fake sysfs. */
 import assert from "node:assert/strict";
-import { DeviceOwner } from "../../src/agent/volumes/device_owner.ts";
+import { DeviceOwner } from "../../src/disk/device_owner.ts";
 
 Deno.test("an agent recognizes its own NBD devices, and allocates only free ones", () => {
   // Breaks when two agents on one kernel disconnect each other's devices.

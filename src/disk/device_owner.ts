@@ -1,6 +1,6 @@
 /** Determines which NBD devices belong to one volume of one agent, and which are free. */
-import { bootId } from "../../os/clock.ts";
-import { readAttribute } from "../../disk/block_device.ts";
+import { bootId } from "../os/clock.ts";
+import { readAttribute } from "./block_device.ts";
 
 /**
  * Identifies a volume of this agent among all volumes on the same kernel, including those in
