@@ -78,7 +78,8 @@ const SHAPES: { readonly [T in CommandType]: Shape<AgentCommand & { readonly typ
   }, "refuse"),
   notifyTest: object({ type: oneOf("notifyTest"), channel: name }, "refuse"),
 };
-const ENVELOPE = object({ type: oneOf(...Object.keys(SHAPES) as CommandType[]) }, "drop");
+export const COMMAND_TYPES = Object.keys(SHAPES) as readonly CommandType[];
+const ENVELOPE = object({ type: oneOf(...COMMAND_TYPES) }, "drop");
 
 /** Validates the body of a command request. Throws a `ShapeError` if it is malformed. */
 export function checkCommand(value: unknown): AgentCommand {

@@ -1,6 +1,7 @@
 /** Checks that the API reference lists exactly the routes, keys and metrics that the code has. */
 import assert from "node:assert/strict";
 import { ROUTES } from "../../src/api/api.ts";
+import { COMMAND_TYPES } from "../../src/api/commands.ts";
 import { METRICS } from "../../src/status/metrics/text.ts";
 import { VOLUME_OPERATIONS } from "../../src/volume/types.ts";
 import { codeOf, textOf } from "../../tools/source_tree.ts";
@@ -23,7 +24,7 @@ function rows(title: string): string[] {
 Deno.test("the API reference lists the routes and commands of the unix socket", () => {
   const routes = [...ROUTES].map(([path, { method }]) => `${method} ${path}`);
   assert.deepEqual(rows("Unix socket API"), routes.sort());
-  assert.deepEqual(rows("Commands"), matches(textOf("src/api/api.ts"), /case "(\w+)":/g));
+  assert.deepEqual(rows("Commands"), COMMAND_TYPES.toSorted());
   for (const what of VOLUME_OPERATIONS) {
     assert.ok(section("Commands").includes(`\`${what}\``), what);
   }
