@@ -9,10 +9,16 @@
  * offline does not need to remember anything.
  */
 import { createHash } from "node:crypto";
-import { providesVolume } from "../../../config/constraints/shared.ts";
+import { providesVolume } from "../../../config/constraints/kind_traits.ts";
 import type { Config, GroupConfig } from "../../../config/types.ts";
 import type { ConfigHints, PushedGroups } from "../../../protocol/config_hints.ts";
-import { type ClusterState, knownCluster, note, rememberFiles, requestHeartbeat } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  note,
+  rememberFiles,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 
 /** So many files a node remembers having run. */
