@@ -5,9 +5,9 @@ import { EventRateLimiter } from "../../src/status/event_rate_limit.ts";
 const note = (rule: Note["rule"]): Note => ({ level: "warning", rule, text: "no", known: {} });
 
 Deno.test("events about refused clients are rate-limited, but the cluster's decisions are not", () => {
-  const strangers = new EventRateLimiter();
+  const limiter = new EventRateLimiter();
   const kept = (rule: Note["rule"], now: number) =>
-    Array.from({ length: 1000 }, () => strangers.limit(note(rule), now))
+    Array.from({ length: 1000 }, () => limiter.limit(note(rule), now))
       .filter(({ level }) => level !== "debug");
   const first = kept("tls-handshake", 5);
   assert.equal(first.length, 10);

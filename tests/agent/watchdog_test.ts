@@ -6,7 +6,7 @@ import type { Watchdog } from "../../src/os/device/watchdog.ts";
 const CONFIG: WatchdogConfig = { device: "/dev/watchdog0", timeout: 5000, required: false };
 
 /** A watchdog keeper with a fake device that records its commands. */
-class Stand {
+class Fixture {
   readonly told: string[] = [];
   readonly rules: string[] = [];
   readonly unfit: (string | null)[] = [];
@@ -76,34 +76,34 @@ class Stand {
 }
 
 Deno.test("the watchdog is fed by steps of the core, and by nothing else", () => {
-  const stand = new Stand();
-  assert.deepEqual(stand.steps(0, 3000), ["arm 5", "feed"]);
+  const fixture = new Fixture();
+  assert.deepEqual(fixture.steps(0, 3000), ["arm 5", "feed"]);
   // The core hangs for a while. A single late step feeds the watchdog again.
-  assert.deepEqual(stand.steps(7500, 7500), ["feed"]);
+  assert.deepEqual(fixture.steps(7500, 7500), ["feed"]);
 });
 
 Deno.test("the watchdog is disarmed while nothing runs, and armed before a group starts", () => {
-  const stand = new Stand();
-  stand.steps(0, 1000);
-  stand.active = false;
-  assert.deepEqual(stand.steps(1100, 9000), ["disarm"]);
-  assert.equal(stand.keeper.status?.state, "off");
-  stand.told.length = 0;
-  assert.equal(stand.keeper.arm(9100), null);
-  assert.deepEqual(stand.told, ["arm 5"]);
+  const fixture = new Fixture();
+  fixture.steps(0, 1000);
+  fixture.active = false;
+  assert.deepEqual(fixture.steps(1100, 9000), ["disarm"]);
+  assert.equal(fixture.keeper.status?.state, "off");
+  fixture.told.length = 0;
+  assert.equal(fixture.keeper.arm(9100), null);
+  assert.deepEqual(fixture.told, ["arm 5"]);
 });
 
 Deno.test("a watchdog that cannot be disarmed is fed as long as the agent runs", () => {
-  const stand = new Stand();
-  stand.stays = true;
-  stand.steps(0, 1000);
-  stand.active = false;
-  assert.deepEqual(stand.steps(1100, 4000), ["feed"]);
-  assert.ok(stand.rules.includes("watchdog-stays"));
+  const fixture = new Fixture();
+  fixture.stays = true;
+  fixture.steps(0, 1000);
+  fixture.active = false;
+  assert.deepEqual(fixture.steps(1100, 4000), ["feed"]);
+  assert.ok(fixture.rules.includes("watchdog-stays"));
 });
 
 Deno.test("a clean exit disarms the watchdog only if no resource is still running", () => {
-  const [clean, left] = [new Stand(), new Stand()];
+  const [clean, left] = [new Fixture(), new Fixture()];
   for (const { keeper } of [clean, left]) keeper.stepped(0);
   clean.active = false;
   clean.keeper.close();
@@ -114,113 +114,113 @@ Deno.test("a clean exit disarms the watchdog only if no resource is still runnin
 });
 
 Deno.test("a node runs no group until its required watchdog can be armed", () => {
-  const stand = new Stand({ required: true });
-  stand.missing = true;
-  stand.steps(0, 5000);
-  assert.match(stand.unfit.join(), /^the watchdog cannot be armed: there is none/);
-  assert.match(stand.keeper.arm(5100) ?? "", /there is none/);
-  assert.deepEqual(stand.rules, ["watchdog-failed"]);
-  stand.missing = false;
-  stand.steps(5200, 20_000);
-  assert.equal(stand.unfit.at(-1), null);
-  assert.equal(stand.keeper.status?.state, "armed");
+  const fixture = new Fixture({ required: true });
+  fixture.missing = true;
+  fixture.steps(0, 5000);
+  assert.match(fixture.unfit.join(), /^the watchdog cannot be armed: there is none/);
+  assert.match(fixture.keeper.arm(5100) ?? "", /there is none/);
+  assert.deepEqual(fixture.rules, ["watchdog-failed"]);
+  fixture.missing = false;
+  fixture.steps(5200, 20_000);
+  assert.equal(fixture.unfit.at(-1), null);
+  assert.equal(fixture.keeper.status?.state, "armed");
 });
 
 Deno.test("a missing optional watchdog does not prevent a start", () => {
-  const stand = new Stand();
-  stand.missing = true;
-  assert.equal(stand.keeper.arm(0), null);
-  assert.deepEqual(stand.unfit, []);
-  assert.equal(stand.keeper.status?.state, "failed");
+  const fixture = new Fixture();
+  fixture.missing = true;
+  assert.equal(fixture.keeper.arm(0), null);
+  assert.deepEqual(fixture.unfit, []);
+  assert.equal(fixture.keeper.status?.state, "failed");
 });
 
 Deno.test("the watchdog is no longer fed once a reset has been requested", async () => {
-  const stand = new Stand({ timeout: 1000 });
-  stand.keeper.stepped(0);
-  const survived = stand.keeper.reset(100);
-  assert.deepEqual(stand.steps(200, 5000), []);
-  assert.equal(stand.keeper.status?.state, "resetting");
+  const fixture = new Fixture({ timeout: 1000 });
+  fixture.keeper.stepped(0);
+  const survived = fixture.keeper.reset(100);
+  assert.deepEqual(fixture.steps(200, 5000), []);
+  assert.equal(fixture.keeper.status?.state, "resetting");
   await survived;
-  assert.deepEqual(stand.told, ["expire", "restart"]);
+  assert.deepEqual(fixture.told, ["expire", "restart"]);
 });
 
 Deno.test("a reset returns immediately if there is no watchdog", async () => {
-  const stand = new Stand();
-  stand.missing = true;
-  await stand.keeper.reset(0);
-  assert.deepEqual(stand.told, []);
+  const fixture = new Fixture();
+  fixture.missing = true;
+  await fixture.keeper.reset(0);
+  assert.deepEqual(fixture.told, []);
 });
 
 Deno.test("a watchdog with a shorter timeout than requested is fed in time", () => {
-  const stand = new Stand({ timeout: 600_000 });
-  stand.longest = 1;
-  assert.deepEqual(stand.steps(0, 600), ["arm 600", "feed"]);
-  assert.equal(stand.fedAt, 600);
+  const fixture = new Fixture({ timeout: 600_000 });
+  fixture.longest = 1;
+  assert.deepEqual(fixture.steps(0, 600), ["arm 600", "feed"]);
+  assert.equal(fixture.fedAt, 600);
 });
 
 Deno.test("a starting agent tests the watchdog, and leaves it disarmed while nothing runs", () => {
-  const stand = new Stand();
-  stand.active = false;
-  assert.deepEqual(stand.steps(0, 5000), ["arm 5", "disarm"]);
-  stand.keeper.close();
-  stand.restart();
-  assert.equal(stand.keeper.inherited, false);
+  const fixture = new Fixture();
+  fixture.active = false;
+  assert.deepEqual(fixture.steps(0, 5000), ["arm 5", "disarm"]);
+  fixture.keeper.close();
+  fixture.restart();
+  assert.equal(fixture.keeper.inherited, false);
 });
 
 Deno.test("the watchdog is disarmed at the first step after maintenance mode begins", () => {
-  const stand = new Stand();
-  stand.steps(0, 0);
-  stand.active = false;
-  stand.keeper.recheck();
-  assert.deepEqual(stand.steps(100, 100), ["disarm"]);
+  const fixture = new Fixture();
+  fixture.steps(0, 0);
+  fixture.active = false;
+  fixture.keeper.recheck();
+  assert.deepEqual(fixture.steps(100, 100), ["disarm"]);
 });
 
 Deno.test("a restarted agent feeds the watchdog that a crashed agent left armed", () => {
-  const stand = new Stand();
-  stand.steps(0, 1000);
-  stand.restart();
-  assert.equal(stand.keeper.inherited, true);
-  assert.deepEqual(stand.steps(4000, 5000), ["arm 5", "feed"]);
-  stand.active = false;
-  stand.steps(6000, 6000);
-  stand.restart();
-  assert.equal(stand.keeper.inherited, false);
+  const fixture = new Fixture();
+  fixture.steps(0, 1000);
+  fixture.restart();
+  assert.equal(fixture.keeper.inherited, true);
+  assert.deepEqual(fixture.steps(4000, 5000), ["arm 5", "feed"]);
+  fixture.active = false;
+  fixture.steps(6000, 6000);
+  fixture.restart();
+  assert.equal(fixture.keeper.inherited, false);
 });
 
 Deno.test("an agent in a crash loop stops feeding the watchdog while resources are running", () => {
   // Breaks when a service keeps running beside its copy on the new active node for as long as the
   // agent keeps crashing.
-  const stand = new Stand();
-  stand.steps(0, 1000);
+  const fixture = new Fixture();
+  fixture.steps(0, 1000);
   let now = 1000;
   const crash = (life: number) => {
-    stand.restart();
-    const told = stand.steps(now + 3000, now + 3000 + life).slice();
+    fixture.restart();
+    const told = fixture.steps(now + 3000, now + 3000 + life).slice();
     now += 3000 + life;
     return told;
   };
   for (let death = 1; death <= 5; death++) assert.equal(crash(500)[0], "arm 5");
   assert.deepEqual(crash(3000), []);
-  assert.ok(stand.rules.includes("watchdog-left"));
+  assert.ok(fixture.rules.includes("watchdog-left"));
   // The agent has stopped all resources before the watchdog fired.
-  stand.active = false;
-  assert.deepEqual(stand.steps(now + 100, now + 1100), ["arm 5", "disarm"]);
+  fixture.active = false;
+  assert.deepEqual(fixture.steps(now + 100, now + 1100), ["arm 5", "disarm"]);
 });
 
 Deno.test("crashes after a long uptime do not count as a crash loop", () => {
-  const stand = new Stand();
+  const fixture = new Fixture();
   for (let day = 0; day < 10; day++) {
-    assert.equal(stand.steps(day * 86_400_000, day * 86_400_000 + 40_000)[0], "arm 5");
-    stand.restart();
+    assert.equal(fixture.steps(day * 86_400_000, day * 86_400_000 + 40_000)[0], "arm 5");
+    fixture.restart();
   }
 });
 
 Deno.test("nearly the whole watchdog timeout remains whenever the agent dies", () => {
   // Breaks when a crash resets a machine on which the agent takes three seconds to start.
-  const stand = new Stand();
-  stand.steps(0, 900);
+  const fixture = new Fixture();
+  fixture.steps(0, 900);
   for (let death = 1000; death < 3000; death += 100) {
-    stand.steps(death, death);
-    assert.ok(death - stand.fedAt <= 300, `${death - stand.fedAt} ms`);
+    fixture.steps(death, death);
+    assert.ok(death - fixture.fedAt <= 300, `${death - fixture.fedAt} ms`);
   }
 });

@@ -39,7 +39,7 @@ const pids = async () => (await inspect(".State.Pid")).map(Number).filter(lives)
 const newKind = (context = testContext({ runtimeDir: DIR })) => new ComposeKind(CONFIG, context);
 const hears = async (group: GuardedGroup, start: string) => {
   await until(start, () => group.said.some((it) => it.startsWith(start) || /^failed/.test(it)));
-  return await group.hears(start);
+  return await group.waitFor(start);
 };
 
 async function startGroup(resource: ResourceConfig = CONFIG): Promise<GuardedGroup> {

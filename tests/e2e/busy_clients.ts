@@ -12,7 +12,7 @@ const PART = 1 << 20;
 const PROGRAM = new URL("reconnecting_client.py", import.meta.url).pathname;
 
 /** How the clients connect to the volume. */
-export interface Way {
+export interface Transport {
   /** The URI for libnbd. */
   readonly uri: string;
   /** The server options for QEMU's NBD driver. */
@@ -22,9 +22,9 @@ export interface Way {
 }
 
 /** The client implementations. */
-export type Make = "libnbd" | "qemu-img" | "fio" | "nbdkit" | "nbdfuse";
+export type ClientKind = "libnbd" | "qemu-img" | "fio" | "nbdkit" | "nbdfuse";
 
-function scripts({ uri, server, certificates }: Way): Record<Make, string> {
+function scripts({ uri, server, certificates }: Transport): Record<ClientKind, string> {
   const driver = `driver=nbd,${server},export=data,reconnect-delay=60,open-timeout=60`;
   const image = certificates === undefined ? driver : `${driver},tls-creds=tls ` +
     `--object tls-creds-x509,id=tls,endpoint=client,dir=${certificates}`;
@@ -68,7 +68,7 @@ export class BusyClients implements AsyncDisposable {
   readonly #codes = new Map<string, number>();
 
   /** Starts one client of each given implementation. */
-  constructor(cluster: Cluster, way: Way, makes: readonly Make[]) {
+  constructor(cluster: Cluster, way: Transport, makes: readonly ClientKind[]) {
     this.#cluster = cluster;
     const { network } = cluster;
     for (const name of makes) {
@@ -88,7 +88,7 @@ export class BusyClients implements AsyncDisposable {
   }
 
   /** Waits until each client has verified everything that it has written so far. */
-  async goOn(): Promise<void> {
+  async waitForProgress(): Promise<void> {
     const passes = (name: string) => this.#lines(name).filter((line) => line === "pass").length;
     for (const [name, before] of this.#names.map((name) => [name, passes(name)] as const)) {
       await this.#cluster.until(`${name} goes on`, () => {

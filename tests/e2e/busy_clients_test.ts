@@ -5,13 +5,13 @@
  */
 import assert from "node:assert/strict";
 import { makeCertificates } from "../dataplane/certificates.ts";
-import { BusyClients, type Make, type Way } from "./busy_clients.ts";
+import { BusyClients, type ClientKind, type Transport } from "./busy_clients.ts";
 import { CLIENT_ADDRESS, type Cluster, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 
 const ROUNDS = Number(Deno.env.get("BASCULE_CLIENT_ROUNDS") ?? 0);
-const MORE: Make[] = ROUNDS > 0 ? ["nbdkit", "nbdfuse"] : [];
+const MORE: ClientKind[] = ROUNDS > 0 ? ["nbdkit", "nbdfuse"] : [];
 
 type Event = (cluster: Cluster, owner: Node, round: number) => Promise<void>;
 
@@ -36,19 +36,19 @@ function link({ network }: Cluster): string {
   return `${network.directory}/owner.sock`;
 }
 
-function unix(cluster: Cluster): Way {
+function unix(cluster: Cluster): Transport {
   const path = link(cluster);
   return { uri: `nbd+unix:///data?socket=${path}`, server: `server.type=unix,server.path=${path}` };
 }
 
-function tcp(cluster: Cluster, tls = '"none"'): Way {
+function tcp(cluster: Cluster, tls = '"none"'): Transport {
   const where = `address = "tcp://${VIRTUAL_ADDRESS}:10809", allow = ["${CLIENT_ADDRESS}"]`;
   cluster.reconfigure(["[volumes.data]", `[volumes.data]\nexport = { ${where}, tls = ${tls} }`]);
   const server = `server.type=inet,server.host=${VIRTUAL_ADDRESS},server.port=10809`;
   return { uri: `nbd://${VIRTUAL_ADDRESS}/data`, server };
 }
 
-async function tls(cluster: Cluster): Promise<Way> {
+async function tls(cluster: Cluster): Promise<Transport> {
   const certificates = `${cluster.network.directory}/tls`;
   const { certificate, key } = (await makeCertificates(certificates, `IP:${VIRTUAL_ADDRESS}`)).tls;
   const { server } = tcp(cluster, `{ certificate = "${certificate}", key = "${key}" }`);
@@ -68,14 +68,14 @@ for (const [reach, only] of [[unix, restart], [tcp, move], [tls, powerCut]] as c
         let owner = cluster.alpha;
         await must(["ln", "-sf", owner.socket, link(cluster)]);
         await using clients = new BusyClients(cluster, way, ["libnbd", "qemu-img", "fio", ...MORE]);
-        await clients.goOn();
+        await clients.waitForProgress();
         for (let round = 0; round < (ROUNDS || 1); round++) {
           for (const event of ROUNDS > 0 ? [move, powerCut, restart] : [only]) {
             const before = clients.interruptions;
             await event(cluster, owner, round);
             owner = await cluster.waitForAnyOwner();
             await must(["ln", "-sf", owner.socket, link(cluster)]);
-            await clients.goOn();
+            await clients.waitForProgress();
             assert.ok(clients.interruptions > before, `${event.name}: nothing was in flight`);
             await cluster.waitInSync(owner);
           }

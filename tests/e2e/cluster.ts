@@ -79,7 +79,7 @@ export async function withCluster(
     cluster = new Cluster(network, executable, options);
     await test(cluster);
   } catch (error) {
-    const words = cluster?.lastWords() ?? "";
+    const words = cluster?.logTails() ?? "";
     throw new Error(`${errorMessage(error)}\n${words}`, {
       cause: error,
     });
@@ -264,7 +264,7 @@ sleep 0.2
   }
 
   /** The end of every agent's log. */
-  lastWords(): string {
+  logTails(): string {
     return this.nodes.map((node) => {
       return `--- log of ${node.name}\n${node.log.trimEnd().split("\n").slice(-25).join("\n")}`;
     }).join("\n");

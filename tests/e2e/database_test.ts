@@ -11,21 +11,21 @@ import { e2eTest } from "./network.ts";
 import type { Node } from "./node.ts";
 import { sized } from "../size.ts";
 
-const TAKEOVERS = Number(Deno.env.get("BASCULE_TAKEOVERS") ?? sized(2, 4));
+const FAILOVERS = Number(Deno.env.get("BASCULE_TAKEOVERS") ?? sized(2, 4));
 const SHOW = Deno.env.has("BASCULE_TAKEOVERS");
 
 /** The ways to make the group leave its node, each with the action that restores that node. */
 const ENDS: readonly {
   readonly what: string;
   end(owner: Node): Promise<unknown>;
-  mend(owner: Node): Promise<void>;
+  restore(owner: Node): Promise<void>;
 }[] = [
-  { what: "power cut", end: (owner) => owner.powerCut(), mend: (owner) => owner.powerOn() },
-  { what: "move", end: (owner) => owner.bascule("move", "web"), mend: () => Promise.resolve() },
+  { what: "power cut", end: (owner) => owner.powerCut(), restore: (owner) => owner.powerOn() },
+  { what: "move", end: (owner) => owner.bascule("move", "web"), restore: () => Promise.resolve() },
 ];
 
 e2eTest(
-  `PostgreSQL on a volume loses no committed row in ${TAKEOVERS} failovers`,
+  `PostgreSQL on a volume loses no committed row in ${FAILOVERS} failovers`,
   await databaseNeeds(),
   () =>
     withCluster({ sizeMiB: 192, resources: [database(SERVE_FILE)] }, async (cluster) => {
@@ -34,10 +34,10 @@ e2eTest(
       const writer = new Writer(cluster);
       try {
         let owner = cluster.alpha;
-        for (let n = 0; n < TAKEOVERS; n++) {
+        for (let n = 0; n < FAILOVERS; n++) {
           const before = writer.committed.length;
           await cluster.until("rows are committed", () => writer.committed.length > before + 20);
-          const { what, end, mend } = ENDS[n % ENDS.length]!;
+          const { what, end, restore } = ENDS[n % ENDS.length]!;
           const began = performance.now();
           await end(owner);
           const next = cluster.other(owner);
@@ -48,7 +48,7 @@ e2eTest(
             // deno-lint-ignore no-console -- a long run reports its progress
             console.log(`${n + 1}: ${what}, ${seconds} s, ${writer.committed.length} rows`);
           }
-          await mend(owner);
+          await restore(owner);
           await cluster.waitInSync(next);
           owner = next;
         }
@@ -58,5 +58,5 @@ e2eTest(
       await checkRows(cluster, writer.committed);
       await cluster.waitForSameData();
     }),
-  TAKEOVERS * 60_000,
+  FAILOVERS * 60_000,
 );

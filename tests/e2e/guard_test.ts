@@ -123,7 +123,7 @@ async function prepare(cluster: Cluster, cgroup: Cgroup | null): Promise<void> {
 }
 
 /** Injects a fault, and returns the function that repairs it. */
-async function inflict(cluster: Cluster, node: Node, fault: Fault): Promise<() => unknown> {
+async function injectFault(cluster: Cluster, node: Node, fault: Fault): Promise<() => unknown> {
   if (fault === "kill" || fault === "restart") {
     await node.kill();
     return () => node.start();
@@ -163,7 +163,7 @@ async function round(cluster: Cluster, ticks: Ticks, fault: Fault, lasts: number
     cluster.until(`${fault}: all has ended on ${owner.name}`, () => !pids.some(lives));
   const reports = () => owner.log.split("guard-ended").length;
   const before = reports();
-  const mend = await inflict(cluster, owner, fault);
+  const repair = await injectFault(cluster, owner, fault);
   try {
     if (fault === "restart" || fault === "stall") return await pause(lasts);
     await cluster.until(
@@ -175,7 +175,7 @@ async function round(cluster: Cluster, ticks: Ticks, fault: Fault, lasts: number
     }
     await (fault === "cut" ? cluster.waitForOwner(cluster.other(owner)) : ended());
   } finally {
-    await mend();
+    await repair();
   }
   await ended();
   await cluster.until(`${fault}: ${owner.name} tells what its guard did`, () => reports() > before);

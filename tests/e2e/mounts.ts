@@ -25,7 +25,7 @@ export const SERVE_FILE = serveFile('"$uri"');
  * Like {@linkcode SERVE_FILE}, but through nbdkit, which queues requests and reconnects once a
  * second.
  */
-export const SERVE_FILE_PATIENTLY = serveFile(
+export const SERVE_FILE_RECONNECTING = serveFile(
   '--command nbdkit --single --exit-with-parent --filter=retry nbd uri="$uri" ' +
     "retries=60 retry-delay=1 retry-exponential=no",
 );

@@ -18,12 +18,12 @@ export interface Outcome {
 }
 
 /** The timeout of a helper program, in milliseconds. It is far more than any of them needs. */
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 /**
  * Milliseconds by which a test may exceed its planned duration. A hung test then fails
  * individually, and the others continue.
  */
-const LONGEST = 15 * 60_000;
+const TEST_TIMEOUT_MS = 15 * 60_000;
 /** A script that cleans up after the test as soon as its standard input is closed. */
 const GUARDIAN = `read -r _
 directory=$1; shift
@@ -44,7 +44,7 @@ rm -rf "$directory"`;
  * Runs a program until it exits. On a timeout, it kills the program and rejects, without waiting
  * for descendants that hold the output open.
  */
-export async function run(command: readonly string[], patience = PATIENCE): Promise<Outcome> {
+export async function run(command: readonly string[], patience = TIMEOUT_MS): Promise<Outcome> {
   const [program = "", ...args] = command;
   const child = new Deno.Command(program, {
     args,
@@ -67,7 +67,7 @@ export async function run(command: readonly string[], patience = PATIENCE): Prom
 }
 
 /** Runs a program that must succeed; gives its standard output. */
-export async function must(command: readonly string[], patience = PATIENCE): Promise<string> {
+export async function must(command: readonly string[], patience = TIMEOUT_MS): Promise<string> {
   const { code, stdout, stderr } = await run(command, patience);
   if (code !== 0) throw new Error(`${command.join(" ")}: exit code ${code}: ${stdout}${stderr}`);
   return stdout;
@@ -85,7 +85,7 @@ export function e2eTest(
 ): void {
   // The compiler builds the launcher of the executable.
   const needs = namespacesMissing(["cc", ...tools]);
-  if (needs === undefined) Deno.test({ name, fn: test, timeout: LONGEST + asked });
+  if (needs === undefined) Deno.test({ name, fn: test, timeout: TEST_TIMEOUT_MS + asked });
   else Deno.test.ignore(`not run here (${needs}): ${name}`, () => {});
 }
 

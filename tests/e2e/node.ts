@@ -11,7 +11,7 @@ import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status
 import { type Network, type Outcome, run } from "./network.ts";
 
 /** How long an agent may take to hand over and end, milliseconds. */
-const STOP_PATIENCE = 60_000;
+const STOP_TIMEOUT_MS = 60_000;
 
 /** A node. Its agent can be started again after it ended. */
 export class Node {
@@ -215,7 +215,7 @@ export class Node {
     const timer = setTimeout(() => {
       late = true;
       send("SIGKILL");
-    }, STOP_PATIENCE);
+    }, STOP_TIMEOUT_MS);
     const { code } = await agent.status;
     clearTimeout(timer);
     this.#agent = null;

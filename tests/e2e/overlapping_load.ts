@@ -13,7 +13,7 @@ import assert from "node:assert/strict";
 import type { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 
 const SECTOR = 512;
-const LONGEST = 64 * 1024 / SECTOR;
+const MAX_SECTORS = 64 * 1024 / SECTOR;
 
 /** A change of sectors `[first, end)`. */
 interface Change {
@@ -27,7 +27,7 @@ interface Change {
   answered: number;
 }
 
-interface Look {
+interface PendingRead {
   readonly first: number;
   readonly end: number;
   /** The changes that began while this read was in flight. */
@@ -45,7 +45,7 @@ export class OverlappingLoad {
   readonly #random: () => number;
   /** For each sector, the changes whose data a read may return. */
   readonly #possible: Change[][];
-  readonly #looks = new Set<Look>();
+  readonly #looks = new Set<PendingRead>();
   #clock = 0;
   #changes = 0;
   #stopped = false;
@@ -80,8 +80,8 @@ export class OverlappingLoad {
 
   /** Verifies all sectors while no request is in flight. Later reads must return the same data. */
   async verify(nbd: NbdConnection): Promise<void> {
-    for (let first = 0; first < this.#sectors; first += LONGEST) {
-      const end = Math.min(this.#sectors, first + LONGEST);
+    for (let first = 0; first < this.#sectors; first += MAX_SECTORS) {
+      const end = Math.min(this.#sectors, first + MAX_SECTORS);
       const data = await nbd.read(this.#place(first), (end - first) * SECTOR);
       for (let sector = first; sector < end; sector++) {
         const found = this.#judge(sector, this.#possible[sector]!, data, sector - first);
@@ -94,7 +94,7 @@ export class OverlappingLoad {
   /** Issues one random request. Returns false if the connection has failed. */
   async #step(nbd: NbdConnection): Promise<boolean> {
     const first = Math.floor(this.#random() * this.#sectors);
-    const longest = Math.min(LONGEST, this.#sectors - first);
+    const longest = Math.min(MAX_SECTORS, this.#sectors - first);
     const count = 1 + Math.floor(this.#random() ** 2 * longest);
     const kind = this.#random();
     try {
@@ -130,7 +130,7 @@ export class OverlappingLoad {
   }
 
   async #read(nbd: NbdConnection, first: number, end: number): Promise<void> {
-    const look: Look = { first, end, meanwhile: [] };
+    const look: PendingRead = { first, end, meanwhile: [] };
     const before = this.#possible.slice(first, end).map((changes) => [...changes]);
     this.#looks.add(look);
     const data = await nbd.read(this.#place(first), (end - first) * SECTOR)

@@ -86,7 +86,7 @@ class Writer {
         await sleep(50);
         continue;
       }
-      const takeover = found.epoch > epoch;
+      const isFailover = found.epoch > epoch;
       let nbd;
       try {
         nbd = await found.node.nbd();
@@ -97,8 +97,8 @@ class Writer {
       }
       let ended = false;
       const work = (async () => {
-        if (takeover && epoch > 0) await this.ledger.verify(nbd);
-        if (takeover && epoch > 0) this.verified++;
+        if (isFailover && epoch > 0) await this.ledger.verify(nbd);
+        if (isFailover && epoch > 0) this.verified++;
         epoch = found.epoch;
         await this.ledger.load(nbd, BLOCKS);
       })().finally(() => ended = true);
@@ -168,7 +168,11 @@ function fault(cluster: Cluster, node: Node, random: SeededRandom): Fault {
 }
 
 /** Faults one after the other, some of them two at a time at different nodes. */
-async function wreak(cluster: Cluster, random: SeededRandom, story: string[]): Promise<void> {
+async function injectFaults(
+  cluster: Cluster,
+  random: SeededRandom,
+  story: string[],
+): Promise<void> {
   const end = performance.now() + SECONDS * 1000;
   const begun = Date.now();
   const say = (text: string) =>
@@ -206,7 +210,7 @@ async function live(cluster: Cluster, story: string[]): Promise<void> {
   const writer = new Writer();
   const writing = writer.run(cluster);
   try {
-    await Promise.race([wreak(cluster, new SeededRandom(SEED), story), writing]);
+    await Promise.race([injectFaults(cluster, new SeededRandom(SEED), story), writing]);
     // All faults have been repaired, so the cluster must recover without intervention.
     const owner = await cluster.waitForAnyOwner();
     await cluster.waitInSync(owner);

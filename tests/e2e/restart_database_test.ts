@@ -10,16 +10,16 @@ import assert from "node:assert/strict";
 import { lives } from "../resource/fixtures.ts";
 import { type Cluster, DEADTIME, VIRTUAL_ADDRESS, withCluster } from "./cluster.ts";
 import { BIN, checkRows, database, databaseNeeds, startDatabase, Writer } from "./database.ts";
-import { SERVE_FILE_PATIENTLY } from "./mounts.ts";
+import { SERVE_FILE_RECONNECTING } from "./mounts.ts";
 import { e2eTest, must } from "./network.ts";
 import { install, ROUNDS, say, show, startByLink } from "./restarts.ts";
 
 /** Seconds after which the loads end by themselves. */
-const LONGEST = 1800;
+const MAX_SECONDS = 1800;
 const PGBENCH = `${BIN}/pgbench -h ${VIRTUAL_ADDRESS} -U postgres`;
 const FIO = "fio --name=load --thread --filename=mnt/fio --size=2M --bs=4k --rw=randwrite " +
   "--direct=1 --verify=crc32c --verify_backlog=16 --verify_fatal=1 --verify_state_save=0 " +
-  `--rate_iops=200 --time_based --runtime=${LONGEST}`;
+  `--rate_iops=200 --time_based --runtime=${MAX_SECONDS}`;
 
 /** A resource that runs fio, which exits at its first error. */
 const LOAD = `{ kind = "process", name = "fio", restarts = 0, ` +
@@ -49,7 +49,7 @@ async function identities({ alpha, network }: Cluster): Promise<string[]> {
 /** Starts pgbench, which is killed when the client's namespace is removed. */
 async function startPgbench({ network }: Cluster): Promise<void> {
   const script = `cd ${network.directory} && ${PGBENCH} -i -q postgres && ` +
-    `{ ${PGBENCH} -n -c 2 -R 50 -T ${LONGEST} postgres >pgbench.log 2>&1 & echo $! >pgbench.pid; }`;
+    `{ ${PGBENCH} -n -c 2 -R 50 -T ${MAX_SECONDS} postgres >pgbench.log 2>&1 & echo $! >pgbench.pid; }`;
   await must(network.on("client", ["sh", "-c", script]), 120_000);
 }
 
@@ -57,7 +57,7 @@ async function startPgbench({ network }: Cluster): Promise<void> {
  * Disrupts alpha's agent, checks that the services survive, and returns the longest gap between
  * commits in milliseconds.
  */
-async function survives(cluster: Cluster, writer: Writer, blow: () => Promise<unknown>) {
+async function survives(cluster: Cluster, writer: Writer, disrupt: () => Promise<unknown>) {
   const { alpha, network } = cluster;
   const commits = async () => {
     const before = writer.committed.length;
@@ -66,7 +66,7 @@ async function survives(cluster: Cluster, writer: Writer, blow: () => Promise<un
   await commits();
   const [before, epoch] = [await identities(cluster), await cluster.epoch(alpha)];
   const first = writer.times.length;
-  await blow();
+  await disrupt();
   await cluster.waitForOwner(alpha);
   await commits();
   await cluster.waitInSync(alpha);
@@ -82,7 +82,7 @@ e2eTest(
   [...await databaseNeeds(), "nbdkit", "fio"],
   () =>
     withCluster(
-      { sizeMiB: 256, resources: [database(SERVE_FILE_PATIENTLY), LOAD] },
+      { sizeMiB: 256, resources: [database(SERVE_FILE_RECONNECTING), LOAD] },
       async (cluster) => {
         const { alpha } = cluster;
         cluster.reconfigure([`"${DEADTIME}ms"`, ROUNDS > 0 ? `"1s"` : `"20s"`]);
@@ -96,10 +96,12 @@ e2eTest(
           assert.equal(Deno.readLinkSync(`/proc/${alpha.pid}/exe`), path);
         };
         try {
-          for (const [blow, rounds] of [[restart, ROUNDS], [upgrade, ROUNDS / 2 || 1]] as const) {
+          for (
+            const [disrupt, rounds] of [[restart, ROUNDS], [upgrade, ROUNDS / 2 || 1]] as const
+          ) {
             const pauses = [];
-            while (pauses.length < rounds) pauses.push(await survives(cluster, writer, blow));
-            if (ROUNDS > 0) show(`pause of commits, ${blow.name}`, pauses);
+            while (pauses.length < rounds) pauses.push(await survives(cluster, writer, disrupt));
+            if (ROUNDS > 0) show(`pause of commits, ${disrupt.name}`, pauses);
           }
         } finally {
           await writer.stop();

@@ -61,7 +61,7 @@ async function refused(node: Node, why: RegExp, ...words: string[]): Promise<voi
  * Disrupts alpha's agent during writes, checks that the services survive, and returns the pause in
  * milliseconds.
  */
-async function survives(cluster: Cluster, blow: () => Promise<unknown>): Promise<number> {
+async function survives(cluster: Cluster, disrupt: () => Promise<unknown>): Promise<number> {
   const { alpha, network } = cluster;
   const [pids, epoch, ledger] = [pidsOf(alpha), await cluster.epoch(alpha), new Ledger()];
   let nbd = await alpha.nbd();
@@ -78,7 +78,7 @@ async function survives(cluster: Cluster, blow: () => Promise<unknown>): Promise
     await ledger.write(nbd, 64);
     return performance.now() - began;
   };
-  const [paused] = await Promise.all([writes(), pause(100).then(blow)]);
+  const [paused] = await Promise.all([writes(), pause(100).then(disrupt)]);
   await ledger.verify(nbd);
   await nbd.disconnect();
   await cluster.waitForOwner(alpha);
@@ -236,7 +236,7 @@ const MEASURED = [
   ["crash", "2s", ROUNDS / 2, crash],
 ] as const;
 
-for (const [name, deadtime, rounds, blow] of ROUNDS > 0 ? MEASURED : []) {
+for (const [name, deadtime, rounds, disrupt] of ROUNDS > 0 ? MEASURED : []) {
   e2eTest(
     `measures the pause of writes per ${name} at a deadtime of ${deadtime}`,
     [],
@@ -244,7 +244,7 @@ for (const [name, deadtime, rounds, blow] of ROUNDS > 0 ? MEASURED : []) {
       withServices(deadtime, async (cluster) => {
         const pauses = [];
         while (pauses.length < rounds) {
-          pauses.push(await survives(cluster, () => blow(cluster)));
+          pauses.push(await survives(cluster, () => disrupt(cluster)));
           // Reset the crash count, because a fourth crash would count as a crash loop.
           if (name === "crash" && pauses.length % 3 === 0) await say(cluster.alpha, "restart");
           await cluster.waitInSync(cluster.alpha);

@@ -265,10 +265,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const part = await mainPid("part");
     Deno.kill(part, "SIGKILL");
     await eventually("the part is back", async () => ![0, part].includes(await mainPid("part")));
-    await group.hears("resource-start");
+    await group.waitFor("resource-start");
     Deno.kill(await mainPid("web"), "SIGKILL");
-    assert.match(await group.hears("restart"), /web\.service is failed/);
-    await group.hears("resource-start");
+    assert.match(await group.waitFor("restart"), /web\.service is failed/);
+    await group.waitFor("resource-start");
     assert.equal(await group.stop(), "stopped clean");
     assert.equal(await shell("ls /run/systemd/system"), "");
     await eventually("its own setting is back", async () => {

@@ -40,7 +40,7 @@ function guardIn(dir: string): ResourceGuard {
 }
 
 /** Creates the resource as a restarted agent would. */
-export function newRun(dir: string) {
+export function afterAgentRestart(dir: string) {
   const context = testContext({ instance: dir, runtimeDir: dir, guard: guardIn(dir) });
   const command = sh(service(dir));
   const config = { kind: "process", id: ID, ...TIMES, environment: {}, command } as const;
@@ -50,7 +50,7 @@ export function newRun(dir: string) {
 if (import.meta.main) {
   const [dir = "", what, end] = Deno.args;
   reapInherited();
-  const { context, kind } = newRun(dir);
+  const { context, kind } = afterAgentRestart(dir);
   if (what === "process") await kind.start(never());
   else {
     const command = ["setsid", "-f", ...sh(service(dir))];

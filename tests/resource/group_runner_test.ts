@@ -52,7 +52,7 @@ function stage(resources: readonly ResourceConfig[], volume: Partial<VolumeContr
     startFailed: (epoch, reason) => told.push(`startFailed ${epoch}: ${reason}`),
     stopped: (epoch, clean) => told.push(`stopped ${epoch} ${clean ? "clean" : "unclean"}`),
     failed: (reason) => told.push(`failed: ${reason}`),
-    mended: () => told.push("mended"),
+    failureResolved: () => told.push("resolved"),
     note: (note) => notes.push(note),
   });
   return { runner, told, notes };
@@ -123,9 +123,9 @@ withDirectory("a missing prerequisite is polled, and reported when it appears", 
   await eventually("the stop", () => told.includes("stopped 1 clean"));
   await Deno.mkdir(path);
   await sleep(1_200);
-  assert.ok(!told.includes("mended"), "the source is not there yet");
+  assert.ok(!told.includes("resolved"), "the source is not there yet");
   await Deno.mkdir(device);
-  await eventually("the prerequisite is reported as present", () => told.at(-1) === "mended");
+  await eventually("the prerequisite is reported as present", () => told.at(-1) === "resolved");
   runner.close();
 });
 
@@ -140,7 +140,7 @@ withDirectory("a missing prerequisite of a replaced resource is no longer awaite
   await eventually("the stop", () => told.includes("stopped 1 clean"));
   const resources: readonly ResourceConfig[] = [{ ...mount, path: dir, options: "bind" }];
   runner.follow({ name: "web", resources } as GroupConfig);
-  await eventually("the end of the ban", () => told.includes("mended")).finally(() =>
+  await eventually("the end of the ban", () => told.includes("resolved")).finally(() =>
     runner.close()
   );
 });

@@ -55,7 +55,7 @@ async function seenPid(dir: string): Promise<number> {
   return pid;
 }
 
-function standsStill(pid: number): boolean {
+function isFrozen(pid: number): boolean {
   const cgroup = cgroupDirectory(cgroupNameOf(pid));
   return /^State:\tT/m.test(Deno.readTextFileSync(`/proc/${pid}/status`)) ||
     (cgroup !== null && Deno.readTextFileSync(`${cgroup}/cgroup.events`).includes("frozen 1"));
@@ -96,12 +96,12 @@ guardTest(
     await group.start();
     const pid = await seenPid(dir);
     group.lease(false);
-    await eventually("the daemon is frozen", () => standsStill(pid));
+    await eventually("the daemon is frozen", () => isFrozen(pid));
     Deno.kill(guardsOf(dir)[0]!, "SIGKILL");
-    await group.hears("guard-lost");
+    await group.waitFor("guard-lost");
     group.lease(true);
-    await eventually("the daemon is thawed", () => !standsStill(pid));
-    await group.hears("guard-froze");
+    await eventually("the daemon is thawed", () => !isFrozen(pid));
+    await group.waitFor("guard-froze");
     assert.equal(await group.stop(), "stopped clean");
     assert.equal(Deno.readTextFileSync(`${dir}/stops`), "7 0\n");
   },
@@ -119,7 +119,7 @@ guardTest(
     for (let turn = 0; turn < 1000 && lives(pid); turn++) Atomics.wait(cell, 0, 0, 10);
     assert.ok(!lives(pid));
     group.lease(true);
-    assert.match(await group.hears("guard-ended"), /2 processes.*the agent was unresponsive/);
+    assert.match(await group.waitFor("guard-ended"), /2 processes.*the agent was unresponsive/);
     await eventually("it runs again", async () => lives(await numberIn(`${dir}/pid`)));
     await seenPid(dir);
   },
@@ -136,7 +136,7 @@ for (const forced of [false, true]) {
       group.lease(false);
       assert.equal(await group.stop(forced), "stopped clean");
       assert.ok(!lives(pid));
-      await group.hears("guard-ended");
+      await group.waitFor("guard-ended");
       assert.equal(Deno.readTextFileSync(`${dir}/stops`), forced ? "7 1\n" : "7 0\n7 1\n");
     },
   );
@@ -154,11 +154,11 @@ guardTest("a daemon outside its cgroup follows a lease that comes and goes", asy
     group.guard.lease(0);
     await pause(lapse);
     group.guard.lease(Infinity);
-    await eventually("it runs after a short lapse", () => !standsStill(pid));
+    await eventually("it runs after a short lapse", () => !isFrozen(pid));
     group.guard.lease(0);
-    await eventually("it is frozen", () => standsStill(pid));
+    await eventually("it is frozen", () => isFrozen(pid));
     group.guard.lease(Infinity);
-    await eventually("it is thawed", () => !standsStill(pid));
+    await eventually("it is thawed", () => !isFrozen(pid));
   }
 });
 
@@ -185,7 +185,7 @@ guardTest("a stop waits for the lease no longer than its stop timeout", async (d
   await numberIn(`${dir}/pid`);
   group.lease(false);
   assert.equal(await group.stop(), "stopped clean");
-  await group.hears("guard-ended");
+  await group.waitFor("guard-ended");
 });
 
 guardTest("a start that times out while the group is frozen is retried", async (dir, make) => {
@@ -241,11 +241,11 @@ guardTest("a restart in place ends the workers of a killed master first", async 
   const master = sh(`${withWorker(dir)}; echo $$ >${dir}/pid; exec sleep 1000`);
   const group = make([program(master, { restarts: 1 })]);
   await group.start();
-  await group.hears("resource-start");
+  await group.waitFor("resource-start");
   const worker = await numberIn(`${dir}/worker`);
   Deno.kill(await numberIn(`${dir}/pid`), "SIGKILL");
-  assert.match(await group.hears("restart"), /terminated by SIGKILL/);
-  await group.hears("resource-start");
+  assert.match(await group.waitFor("restart"), /terminated by SIGKILL/);
+  await group.waitFor("resource-start");
   assert.ok(!lives(worker));
 });
 
@@ -319,7 +319,7 @@ for (const end of ["ends by an error", "is killed with its guard"]) {
         await eventually("it ends with the lease", () => !lives(pid));
       } else {
         agent.kill("SIGSTOP");
-        await eventually("the daemon is frozen", () => standsStill(pid));
+        await eventually("the daemon is frozen", () => isFrozen(pid));
         Deno.kill(guardsOf(dir)[0]!, "SIGKILL");
         agent.kill("SIGKILL");
       }
@@ -327,7 +327,7 @@ for (const end of ["ends by an error", "is killed with its guard"]) {
       const next = make([daemon(dir)]);
       const { removed, failed } = await next.runner.sweep(dir);
       assert.deepEqual([removed.length, failed, lives(pid)], [1, [], false]);
-      assert.match(await next.hears("guard-ended"), /1 process.*the agent was not running/);
+      assert.match(await next.waitFor("guard-ended"), /1 process.*the agent was not running/);
       assert.match(Deno.readTextFileSync(`${dir}/stops`), /^7 0\n/);
       assert.deepEqual(await next.runner.sweep(dir), { removed: [], failed: [] });
     },
@@ -344,7 +344,7 @@ guardTest(
       group.runner.setMaintenance(held);
       if (held) group.guard.lease(boottimeMs() + 200);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 350);
-      assert.ok(lives(pid) && !standsStill(pid));
+      assert.ok(lives(pid) && !isFrozen(pid));
     }
   },
 );

@@ -61,13 +61,13 @@ export class GuardedGroup {
       startFailed: (_, reason) => say(`failed ${reason}`),
       stopped: (_, clean) => say(clean ? "stopped clean" : "stopped unclean"),
       failed: (reason) => say(`failed ${reason}`),
-      mended() {},
+      failureResolved() {},
       note,
     });
   }
 
   /** Waits for a line with this prefix, and removes and returns it. */
-  async hears(start: string): Promise<string> {
+  async waitFor(start: string): Promise<string> {
     const find = () => this.said.findIndex((line) => line.startsWith(start));
     await eventually(start, () => find() >= 0).catch((cause) => {
       throw new Error(this.said.join("\n"), { cause });
@@ -85,13 +85,13 @@ export class GuardedGroup {
   async start(): Promise<void> {
     this.lease(true);
     this.runner.start({ version: 1, epoch: 7, owner: null, volumes: {} });
-    await this.hears("started");
+    await this.waitFor("started");
   }
 
   /** Stops the group, and resolves to "stopped clean" or "stopped unclean". */
   stop(forced = false): Promise<string> {
     this.runner.stop({ epoch: 7, forced });
-    return this.hears("stopped");
+    return this.waitFor("stopped");
   }
 }
 

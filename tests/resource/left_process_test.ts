@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { identityOf } from "../../src/os/process/process.ts";
 import { leaveOutlets, resumeReading } from "../../src/resource/process/output/outlet.ts";
 import { PidFile } from "../../src/resource/process/pid_file.ts";
-import { ID, newRun } from "./earlier_run.ts";
+import { afterAgentRestart, ID } from "./earlier_run.ts";
 import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
 import { installLauncher } from "./guarded_group.ts";
 
@@ -33,7 +33,7 @@ for (const end of ["kill", "throw"] as const) {
     // Breaks when SIGPIPE or the runtime ends it, or a second copy is started.
     const pid = ends(await leftBy(dir, "process", end));
     await say(dir, "to nobody");
-    const { kind, context } = newRun(dir);
+    const { kind, context } = afterAgentRestart(dir);
     await kind.start(never());
     assert.deepEqual(await kind.monitor(never()), { state: "running" });
     assert.ok(lives(pid));
@@ -59,7 +59,7 @@ test(
 
 test("a stop shuts down a leftover process gracefully, even without a start", async (dir, ends) => {
   const pid = ends(await leftBy(dir, "process", "kill"));
-  const { kind, context } = newRun(dir);
+  const { kind, context } = afterAgentRestart(dir);
   assert.deepEqual(await kind.stop(never(), false), { clean: true });
   assert.equal(lives(pid), false);
   assert.equal(context.lines.at(-1), `output ${ID}: bye`);
@@ -70,7 +70,7 @@ test(
   "a leftover process whose pid was never recorded is killed before the next start",
   async (dir, ends) => {
     const pid = ends(await leftBy(dir, "process", "kill"));
-    const { kind, context } = newRun(dir);
+    const { kind, context } = afterAgentRestart(dir);
     new PidFile(ID, context).write("unknown");
     await kind.start(never());
     assert.equal(lives(pid), false);
@@ -82,7 +82,7 @@ test(
 test("an unrelated process with the recorded pid is neither adopted nor killed", async (dir) => {
   await using stranger = new Deno.Command("sleep", { args: ["60"], detached: true }).spawn();
   for (const other of [{ startTime: "1" }, { bootId: "another" }]) {
-    const { kind, context } = newRun(dir);
+    const { kind, context } = afterAgentRestart(dir);
     new PidFile(ID, context).write({ ...identityOf(stranger.pid)!, ...other });
     assert.equal((await kind.monitor(never())).state, "stopped");
     await kind.stop(never(), false);
@@ -97,7 +97,7 @@ test(
     // More than an ordinary pipe holds.
     const said = Array.from({ length: 2000 }, (_, index) => `${index}`.padEnd(100, "."));
     await say(dir, said.join("\n"));
-    const { context } = newRun(dir);
+    const { context } = afterAgentRestart(dir);
     assert.deepEqual(resumeReading(context, ID), resumeReading(context, ID));
     await resumeReading(context, ID)[0]!.drained();
     leaveOutlets();

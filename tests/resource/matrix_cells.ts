@@ -95,7 +95,7 @@ async function cell(kind: string, fault: string): Promise<string> {
     startFailed: () => said.push("failed"),
     failed: () => said.push("given up"),
     stopped: (_, clean) => said.push("stopped", clean ? "clean" : "unclean"),
-    mended() {},
+    failureResolved() {},
     note: ({ rule, text }) => said.push(rule, text),
   });
   const until = async (...words: string[]) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
 import { runCommand } from "../../src/resource/process/child.ts";
-import { checkPresence, findProgram, Missing } from "../../src/resource/process/program.ts";
+import { checkPresence, findProgram, ProgramNotFound } from "../../src/resource/process/program.ts";
 import { never } from "./fixtures.ts";
 
 Deno.test("programs are found as by execvp, with different errors for missing and non-executable files", () => {
@@ -15,8 +15,12 @@ Deno.test("programs are found as by execvp, with different errors for missing an
     assert.equal(findProgram(`${directory}/bin/tool`, ""), `${directory}/bin/tool`);
     assert.equal(findProgram("bin/tool", "", directory), `${directory}/bin/tool`);
     assert.throws(() => findProgram("text", path), Deno.errors.PermissionDenied);
-    assert.throws(() => findProgram("other", path), Missing);
-    assert.throws(() => findProgram("bin", directory), Missing, "a directory is no program");
+    assert.throws(() => findProgram("other", path), ProgramNotFound);
+    assert.throws(
+      () => findProgram("bin", directory),
+      ProgramNotFound,
+      "a directory is no program",
+    );
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
@@ -33,11 +37,11 @@ Deno.test("programs and directories must exist unless they are on one of the gro
       "a prefix of the name must not match",
     );
     Deno.mkdirSync(`${directory}/opt`);
-    await assert.rejects(checkPresence(tool), Missing);
+    await assert.rejects(checkPresence(tool), ProgramNotFound);
     Deno.writeTextFileSync(`${directory}/opt/tool`, "#!/bin/sh\n", { mode: 0o755 });
     await checkPresence(tool);
     await checkPresence({ command: ["sh"] });
-    await assert.rejects(checkPresence({ command: ["no-such-program"] }), Missing);
+    await assert.rejects(checkPresence({ command: ["no-such-program"] }), ProgramNotFound);
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }

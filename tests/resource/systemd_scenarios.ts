@@ -358,7 +358,10 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     await numberIn("/run/stopped");
     const next = new GuardedGroup(dir, [config]);
     assert.deepEqual((await next.runner.sweep(dir)).failed, []);
-    assert.match(await next.hears("guard-ended"), /web.service, part@one.service.*was not running/);
+    assert.match(
+      await next.waitFor("guard-ended"),
+      /web.service, part@one.service.*was not running/,
+    );
     assert.equal(Deno.readTextFileSync("/run/pids"), `${pid}\n`);
   },
 

@@ -1,7 +1,7 @@
 /** How the agent reads libvirt's states and XML, and what it changes in a definition. */
 import assert from "node:assert/strict";
 import { times } from "../../src/config/groups/resource_context.ts";
-import { Orders } from "../../src/resource/runner/runner_orders.ts";
+import { EffectCollector } from "../../src/resource/runner/runner_orders.ts";
 import { slotOf } from "../../src/resource/runner/runner_types.ts";
 import { originOf, withOrigin } from "../../src/resource/vm/marks.ts";
 import { withLastingTpm } from "../../src/resource/vm/definition.ts";
@@ -84,6 +84,6 @@ Deno.test("vm: a short stop_timeout does not limit the exit of a killed QEMU", (
     id: "vm:g",
     suspends: false,
   });
-  new Orders([slot]).run(0, 0, "forcedStop");
+  new EffectCollector([slot]).run(0, 0, "forcedStop");
   assert.ok(slot.operation!.deadline > 43_000);
 });

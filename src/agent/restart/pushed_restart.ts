@@ -29,12 +29,12 @@ export async function restartInTurn(
   wait = () => pause(POLL_MS),
 ): Promise<string | null> {
   const before = nodesBefore(state);
-  const isThrough = (node: string) => {
+  const hasRestarted = (node: string) => {
     const peer = state.membership.peers.get(node);
     return peer !== undefined && isAlive(peer) && peer.heartbeat?.configHash === pushed.hash &&
       peer.heartbeat.phase === "running";
   };
-  for (let look = 0; look < POLLS_PER_NODE * before.length && !before.every(isThrough); look++) {
+  for (let poll = 0; poll < POLLS_PER_NODE * before.length && !before.every(hasRestarted); poll++) {
     await wait();
   }
   for (let attempts = 0;;) {

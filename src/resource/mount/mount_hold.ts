@@ -42,8 +42,8 @@ export async function whenNotHeld(
     if (error instanceof Deno.errors.NotFound) return null;
     throw error;
   });
-  for (let look = 0; file !== null && !file.tryLockSync(true); look++) {
-    if (look === 0) waits();
+  for (let poll = 0; file !== null && !file.tryLockSync(true); poll++) {
+    if (poll === 0) waits();
     file.truncateSync(signal.aborted ? 0 : 1);
     if (signal.aborted) {
       throw new Error('"bascule volume format" or "bascule volume fsck" is still running');

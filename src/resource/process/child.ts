@@ -22,7 +22,7 @@ import { launcherProgram } from "./launcher.ts";
 import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { endGroup, POLL_MS } from "./process_group.ts";
-import { Missing } from "./program.ts";
+import { ProgramNotFound } from "./program.ts";
 import { programOf, type Reaped } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
 import { runningMs } from "../../os/process/running_time.ts";
@@ -365,7 +365,7 @@ async function feed(stdin: WritableStream<Uint8Array>, input: string): Promise<v
 
 function cannotRun(program: string, directory: string | undefined, error: unknown): string {
   const where = directory === undefined ? "" : ` in ${directory}`;
-  if (error instanceof Deno.errors.NotFound || error instanceof Missing) {
+  if (error instanceof Deno.errors.NotFound || error instanceof ProgramNotFound) {
     return `${program} cannot be run${where}: no such program or directory. Install it or correct ` +
       "its path";
   }

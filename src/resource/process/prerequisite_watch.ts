@@ -19,7 +19,7 @@ export class MissingPrerequisite extends Error {
  * The polling intervals in milliseconds: `first` for the initial number of polls, and `later`
  * indefinitely after that.
  */
-const PAUSES = { first: 1_000, looks: 60, later: 10_000 } as const;
+const PAUSES = { first: 1_000, polls: 60, later: 10_000 } as const;
 /** The timeout of one check, in milliseconds. */
 const TIMEOUT_MS = 5_000;
 
@@ -38,23 +38,23 @@ export class PrerequisiteWatch {
 
   /**
    * Called when the group has failed. Returns false if no prerequisite was missing. Otherwise it
-   * polls, and calls `tell` once when all prerequisites are present, unless `forget` is called
+   * polls, and calls `onReady` once when all prerequisites are present, unless `forget` is called
    * first.
    *
-   * @param mayLook whether the group has stopped, so that its resources can be checked
+   * @param mayCheck whether the group has stopped, so that its resources can be checked
    */
-  watch(mayLook: () => boolean, tell: () => void): boolean {
+  watch(mayCheck: () => boolean, onReady: () => void): boolean {
     if (this.#lacking.size === 0) return false;
     this.#stopWatch();
     const watch = this.#watch;
-    const look = async (nth: number) => {
-      const isThere = mayLook() && await this.#isThere();
+    const poll = async (nth: number) => {
+      const isPresent = mayCheck() && await this.#isPresent();
       if (watch !== this.#watch) return;
-      if (isThere) return tell();
-      const wait = nth < PAUSES.looks ? PAUSES.first : PAUSES.later;
-      this.#timer = setTimeout(() => void look(nth + 1), wait);
+      if (isPresent) return onReady();
+      const wait = nth < PAUSES.polls ? PAUSES.first : PAUSES.later;
+      this.#timer = setTimeout(() => void poll(nth + 1), wait);
     };
-    this.#timer = setTimeout(() => void look(1), PAUSES.first);
+    this.#timer = setTimeout(() => void poll(1), PAUSES.first);
     return true;
   }
 
@@ -74,7 +74,7 @@ export class PrerequisiteWatch {
     clearTimeout(this.#timer);
   }
 
-  async #isThere(): Promise<boolean> {
+  async #isPresent(): Promise<boolean> {
     try {
       for (const resource of this.#lacking) {
         await withTimeout(TIMEOUT_MS, (signal) => resource.ready!(signal));

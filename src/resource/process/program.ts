@@ -1,14 +1,14 @@
 /** Finds a program in the same way as execvp(3). */
 
 /** The error for a program or working directory that does not exist. */
-export class Missing extends Error {
-  override readonly name = "Missing";
+export class ProgramNotFound extends Error {
+  override readonly name = "ProgramNotFound";
 }
 
 /** Whether something could not be run because it is not there, or not executable. */
 export function isAbsence(error: unknown): boolean {
   const cause = error instanceof Error ? error.cause : undefined;
-  return cause instanceof Missing || cause instanceof Deno.errors.NotFound ||
+  return cause instanceof ProgramNotFound || cause instanceof Deno.errors.NotFound ||
     cause instanceof Deno.errors.PermissionDenied;
 }
 
@@ -29,7 +29,7 @@ export async function checkPresence(
   const comes = (path: string) => mounts.some((mount) => `${path}/`.startsWith(`${mount}/`));
   if (directory !== undefined && !comes(directory)) {
     const { isDirectory } = await Deno.stat(directory);
-    if (!isDirectory) throw new Missing(`${directory} is not a directory`);
+    if (!isDirectory) throw new ProgramNotFound(`${directory} is not a directory`);
   }
   const from = program.startsWith("/") ? program : directory ?? "/";
   if (program.includes("/") && comes(from)) return;
@@ -37,7 +37,7 @@ export async function checkPresence(
 }
 
 /**
- * The path of a program. Throws {@linkcode Missing}, or Deno's PermissionDenied for one that may not be
+ * The path of a program. Throws {@linkcode ProgramNotFound}, or Deno's PermissionDenied for one that may not be
  * executed.
  *
  * @param path directories, separated by colons, in which a name without a slash is looked for
@@ -79,7 +79,7 @@ function* searchProgram(
     refused = true;
   }
   if (refused) throw new Deno.errors.PermissionDenied(`${program} is not executable`);
-  throw new Missing(`${program} was not found`);
+  throw new ProgramNotFound(`${program} was not found`);
 }
 
 function statOf(path: string): Deno.FileInfo | null {

@@ -1,6 +1,6 @@
 /** Counts the results of a resource's health checks against its `fall` and `rise`. Pure. */
 
-import type { Orders } from "./runner_orders.ts";
+import type { EffectCollector } from "./runner_orders.ts";
 import type { Slot } from "./runner_types.ts";
 import type { Caveat } from "../caveat.ts";
 
@@ -14,7 +14,12 @@ export function beginCounting(slot: Slot): void {
 }
 
 /** Counts a successful check. In maintenance mode, an administrator may have repaired the resource. */
-export function countSuccess(slot: Slot, resource: number, orders: Orders, caveat?: Caveat): void {
+export function countSuccess(
+  slot: Slot,
+  resource: number,
+  orders: EffectCollector,
+  caveat?: Caveat,
+): void {
   slot.caveat = caveat;
   slot.awaited = Math.max(0, slot.awaited - 1);
   // Otherwise a resource whose checks alternate could remain in the state "starting" for ever.
@@ -31,7 +36,7 @@ export function countSuccess(slot: Slot, resource: number, orders: Orders, cavea
 export function countFailure(
   slot: Slot,
   resource: number,
-  orders: Orders,
+  orders: EffectCollector,
   { why, hard }: { readonly why: string; readonly hard: boolean | undefined },
 ): boolean {
   const { id, fall = 1, rise = 1 } = slot.config;

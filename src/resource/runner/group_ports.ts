@@ -26,7 +26,7 @@ export interface GroupCallbacks {
    * An earlier failure no longer applies, because the missing prerequisite has appeared or the
    * resources have been replaced.
    */
-  mended(): void;
+  failureResolved(): void;
   /**
    * Called after each step. `epoch` is the current epoch if all resources are up and none is
    * starting or stopping, and otherwise 0.

@@ -311,7 +311,7 @@ export class GroupRunner {
         ({ config: this.#config, resources: this.#resources } = this.#next!);
         this.#context.guard?.follow(this.#config.resources.map(({ id }) => id));
         [this.#next, this.#adopts] = [null, false];
-        return this.#callbacks.mended();
+        return this.#callbacks.failureResolved();
       case "started":
         this.#adopts = false;
         return this.#callbacks.started(this.#startEpoch);
@@ -341,7 +341,7 @@ export class GroupRunner {
       resource: this.#resources[resource]!,
       config,
       guard: runsPrograms(config) ? this.#context.guard : undefined,
-      lacks: this.#prerequisites,
+      prerequisites: this.#prerequisites,
       onlyAdopts: left === true && !providesVolume(config.kind),
       excuse: () => this.#feed({ type: "lost", resources: [resource] }),
       extend: (milliseconds) => this.#feed({ type: "stalled", operation, milliseconds }),
@@ -353,7 +353,10 @@ export class GroupRunner {
 
   /** Starts polling for any missing prerequisite, and returns the failure message for the group. */
   #watchPrerequisites(reason: string): string {
-    const isAwaited = this.#prerequisites.watch(() => this.isIdle, () => this.#callbacks.mended());
+    const isAwaited = this.#prerequisites.watch(
+      () => this.isIdle,
+      () => this.#callbacks.failureResolved(),
+    );
     return isAwaited
       ? `${reason}. ${this.#context.node} can run the group again as soon as this is fixed`
       : reason;

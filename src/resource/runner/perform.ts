@@ -14,7 +14,7 @@ export interface Performer {
   readonly config: ResourceBase;
   /** Undefined if the resource runs no programs or the group has no guard. */
   readonly guard: GroupGuard | undefined;
-  readonly lacks: PrerequisiteWatch;
+  readonly prerequisites: PrerequisiteWatch;
   /** Whether a start may only adopt a running resource, and must fail if it is not running. */
   readonly onlyAdopts: boolean;
   /** Called when a start may have failed because the group was frozen. */
@@ -25,7 +25,7 @@ export interface Performer {
 
 /** Performs an operation, and returns its result as the runner expects it. Never rejects. */
 export async function perform(
-  { resource, config, guard, lacks, onlyAdopts, excuse, extend }: Performer,
+  { resource, config, guard, prerequisites: lacks, onlyAdopts, excuse, extend }: Performer,
   action: Action,
   signal: AbortSignal,
 ): Promise<Finished> {

@@ -13,7 +13,7 @@ import type { Rule } from "../../journal/rules.ts";
 /** The milliseconds for which a large guest may free its memory, however short its `stop_timeout` is. */
 const GUEST_EXIT_TIME = 120_000;
 
-export class Orders {
+export class EffectCollector {
   readonly #slots: readonly Slot[];
   readonly #effects: RunnerEffect[] = [];
   #nextOperation = 1;
