@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { identityOf } from "../../src/os/process/process.ts";
 import { leaveOutlets, resumeReading } from "../../src/resource/process/output/outlet.ts";
 import { PidFile } from "../../src/resource/process/pid_file.ts";
-import { afterAgentRestart, ID } from "./earlier_run.ts";
+import { afterAgentRestart, ID } from "./previous_agent.ts";
 import { eventually, lives, never, numberIn, withDirectory } from "./fixtures.ts";
 import { installLauncher } from "./guarded_group.ts";
 
@@ -12,7 +12,7 @@ const test: typeof withDirectory = (name, body) => withDirectory(name, body, { n
 /** Runs a fake agent until it ends, and returns the pid of the service that it left. */
 async function leftBy(dir: string, what: string, end: "kill" | "throw" | "exec"): Promise<number> {
   await installLauncher(dir);
-  const args = ["run", "-A", `${import.meta.dirname}/earlier_run.ts`, dir, what, end];
+  const args = ["run", "-A", `${import.meta.dirname}/previous_agent.ts`, dir, what, end];
   const { code, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   assert.equal(code, { kill: 137, throw: 1, exec: 0 }[end], new TextDecoder().decode(stderr));
   return await numberIn(`${dir}/pids`);

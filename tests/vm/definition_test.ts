@@ -1,7 +1,7 @@
 /** How the agent reads libvirt's states and XML, and what it changes in a definition. */
 import assert from "node:assert/strict";
 import { times } from "../../src/config/groups/resource_context.ts";
-import { EffectCollector } from "../../src/resource/runner/runner_orders.ts";
+import { EffectCollector } from "../../src/resource/runner/effect_collector.ts";
 import { slotOf } from "../../src/resource/runner/runner_types.ts";
 import { originOf, withOrigin } from "../../src/resource/vm/marks.ts";
 import { withLastingTpm } from "../../src/resource/vm/definition.ts";

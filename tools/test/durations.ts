@@ -135,7 +135,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/e2e/stall_test.ts": 8,
   "tests/e2e/start_test.ts": 15,
   "tests/e2e/status_port_test.ts": 10,
-  "tests/e2e/takeover_test.ts": 14,
+  "tests/e2e/failover_test.ts": 14,
   "tests/e2e/update_test.ts": 20,
   "tests/e2e/upgrade_test.ts": 25,
   "tests/e2e/volume_set_test.ts": 9,

@@ -32,7 +32,7 @@ export interface Job {
 /** These files are in the quick set despite the rules below. The first two perform real failovers. */
 export const ALWAYS_QUICK: readonly string[] = [
   "tests/demo/demo_test.ts",
-  "tests/e2e/takeover_test.ts",
+  "tests/e2e/failover_test.ts",
   "tests/cluster/frames_test.ts",
   "tests/cluster/in_sync_set_test.ts",
   "tests/cluster/ownership_test.ts",

@@ -1,6 +1,6 @@
 /** Counts the results of a resource's health checks against its `fall` and `rise`. Pure. */
 
-import type { EffectCollector } from "./runner_orders.ts";
+import type { EffectCollector } from "./effect_collector.ts";
 import type { Slot } from "./runner_types.ts";
 import type { Caveat } from "../caveat.ts";
 

@@ -30,7 +30,7 @@ import {
   statusOf,
 } from "./runner_types.ts";
 import { claimRestart, forgetCauses } from "./restart_window.ts";
-import { EffectCollector } from "./runner_orders.ts";
+import { EffectCollector } from "./effect_collector.ts";
 import * as counts from "./check_counts.ts";
 
 /** Drives the resources of one group. */
@@ -60,11 +60,11 @@ export class Runner {
   #lost = false;
   #retryAt = 0;
   #replacement: Replacement | null = null;
-  readonly #effects: EffectCollector;
+  readonly #out: EffectCollector;
 
   constructor(resources: readonly RunnerResource[]) {
     this.#slots = resources.map(slotOf);
-    this.#effects = new EffectCollector(this.#slots);
+    this.#out = new EffectCollector(this.#slots);
   }
 
   /** Handles an event, and returns the effects in the order in which they must be carried out. */
@@ -73,7 +73,7 @@ export class Runner {
     this.#checkDeadlines(now);
     this.#advance(now);
     forgetCauses(this.#slots, (index) => this.#goal === "up" && this.#isWanted(index));
-    return this.#effects.take();
+    return this.#out.take();
   }
 
   /** When the next tick is due; Infinity when only events matter. */
@@ -124,7 +124,7 @@ export class Runner {
       case "died":
         return this.#handleDied(now, event.resource, event.reason);
       case "stalled":
-        return this.#effects.extend(event.operation, event.milliseconds);
+        return this.#out.extend(event.operation, event.milliseconds);
       case "lost":
         return this.#handleLost(now, event.resources);
     }
@@ -136,7 +136,7 @@ export class Runner {
       return;
     }
     if (this.#goal === "up" && !this.#halted) {
-      if (this.#started) this.#effects.add({ type: "started" });
+      if (this.#started) this.#out.add({ type: "started" });
       return;
     }
     this.#goal = "up";
@@ -166,11 +166,11 @@ export class Runner {
     }
     this.#goal = "down";
     for (const slot of this.#slots) {
-      this.#effects.dropMonitor(slot, "the group is stopping");
+      this.#out.dropMonitor(slot, "the group is stopping");
       const running = slot.operation;
-      if (running?.action === "start") this.#effects.abort(now, running, "the group is stopping");
+      if (running?.action === "start") this.#out.abort(now, running, "the group is stopping");
       if (running?.action === "stop" && forced && !this.#forced) {
-        this.#effects.abort(now, running, "the group must stop immediately");
+        this.#out.abort(now, running, "the group must stop immediately");
       }
     }
     this.#forced ||= forced;
@@ -180,11 +180,11 @@ export class Runner {
     this.#slots.forEach((slot, resource) => {
       // A resource that has failed, or whose stop hangs, may still be reachable.
       const there = slot.state !== "stopped" || slot.operation?.action === "start";
-      if (there && slot.config.suspends) this.#effects.add({ type: "suspend", resource });
+      if (there && slot.config.suspends) this.#out.add({ type: "suspend", resource });
     });
     if (this.#goal === "down") return;
     this.#suspended = true;
-    for (const slot of this.#slots) this.#effects.dropMonitor(slot, "the group is frozen");
+    for (const slot of this.#slots) this.#out.dropMonitor(slot, "the group is frozen");
   }
 
   #handleResume(now: number): void {
@@ -195,7 +195,7 @@ export class Runner {
       // too.
       const there = slot.state === "running" || slot.operation?.action === "start" ||
         (this.#held && slot.state === "failed");
-      if (there && slot.config.suspends) this.#effects.add({ type: "resume", resource });
+      if (there && slot.config.suspends) this.#out.add({ type: "resume", resource });
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
     });
     this.#handlePending(now);
@@ -219,7 +219,7 @@ export class Runner {
     const slot = this.#slots[resource];
     if (slot?.state !== "running" || slot.operation !== null) return;
     counts.markFailed(slot);
-    this.#effects.dropMonitor(slot, "it exited");
+    this.#out.dropMonitor(slot, "it exited");
     if (this.#suspended) slot.pending = reason;
     else this.#fail(now, resource, reason);
   }
@@ -230,7 +230,7 @@ export class Runner {
     for (const slot of resources.map((resource) => this.#slots[resource]!)) {
       if (slot.state === "running" || slot.state === "left") slot.state = "failed";
       slot.pending = null;
-      this.#effects.dropMonitor(slot, "it exited");
+      this.#out.dropMonitor(slot, "it exited");
     }
     this.#rewindTo(now, Math.min(...resources), "the lease expired");
   }
@@ -246,8 +246,8 @@ export class Runner {
       const why = slot.monitor.aborted ?? failure;
       slot.monitor = null;
       slot.nextMonitor = now + slot.config.monitorInterval;
-      if (why === undefined) return counts.countSuccess(slot, resource, this.#effects, caveat);
-      if (!counts.countFailure(slot, resource, this.#effects, { why, hard })) return;
+      if (why === undefined) return counts.countSuccess(slot, resource, this.#out, caveat);
+      if (!counts.countFailure(slot, resource, this.#out, { why, hard })) return;
       counts.markFailed(slot);
       return this.#fail(now, resource, why, hard);
     }
@@ -277,10 +277,10 @@ export class Runner {
     if (why === undefined) {
       counts.beginCounting(slot);
       slot.upSince ??= now;
-      this.#effects.noteEnd(now, resource, operation, "resource-start", "started");
+      this.#out.noteEnd(now, resource, operation, "resource-start", "started");
       slot.nextMonitor = now + (slot.config.monitorInterval || Infinity);
       if (this.#suspended && slot.config.suspends) {
-        this.#effects.add({ type: "suspend", resource });
+        this.#out.add({ type: "suspend", resource });
       }
       return;
     }
@@ -292,8 +292,8 @@ export class Runner {
     if (this.#started) return this.#fail(now, resource, `${PHRASE.startFailed}: ${why}`);
     const reason = `${slot.config.id} ${PHRASE.startFailed}: ${why}`;
     this.#halted = true;
-    this.#effects.note("error", "start-failed", resource, reason);
-    this.#effects.add({ type: "startFailed", reason });
+    this.#out.note("error", "start-failed", resource, reason);
+    this.#out.add({ type: "startFailed", reason });
   }
 
   #stopEnded(
@@ -305,18 +305,13 @@ export class Runner {
     const slot = this.#slots[resource]!;
     if (failure === undefined) {
       slot.state = "stopped";
-      return this.#effects.noteEnd(now, resource, operation, "resource-stop", "stopped");
+      return this.#out.noteEnd(now, resource, operation, "resource-stop", "stopped");
     }
     slot.state = "failed";
     if (this.#forced) return;
     const why = operation.aborted ?? failure;
-    this.#effects.note(
-      "warning",
-      "stop-failed",
-      resource,
-      `${slot.config.id} did not stop: ${why}`,
-    );
-    this.#effects.run(now, resource, "forcedStop");
+    this.#out.note("warning", "stop-failed", resource, `${slot.config.id} did not stop: ${why}`);
+    this.#out.run(now, resource, "forcedStop");
   }
 
   #forcedStopEnded(
@@ -328,20 +323,14 @@ export class Runner {
     const slot = this.#slots[resource]!;
     if (failure === undefined) {
       slot.state = "stopped";
-      return this.#effects.noteEnd(
-        now,
-        resource,
-        operation,
-        "resource-forcedStop",
-        "stopped by force",
-      );
+      return this.#out.noteEnd(now, resource, operation, "resource-forcedStop", "stopped by force");
     }
     slot.state = "unclean";
     slot.givenUp = true;
     this.#clean = false;
     const why = operation.aborted ?? failure;
     const reason = `${slot.config.id} survived a forced stop and may still be running: ${why}`;
-    this.#effects.note("error", "stop-unclean", resource, reason);
+    this.#out.note("error", "stop-unclean", resource, reason);
     if (this.#goal === "up") this.#halt(reason);
   }
 
@@ -357,28 +346,28 @@ export class Runner {
     if (this.#held) {
       slot.pending = reason;
       const text = `${id}: ${reason}. No action is taken until maintenance mode ends`;
-      return this.#effects.note("error", "failed-held", resource, text);
+      return this.#out.note("error", "failed-held", resource, text);
     }
     const { attempt, text } = claimRestart(slot, now, reason, hard);
     if (attempt === null) {
-      this.#effects.note("error", "restarts-used-up", resource, text);
+      this.#out.note("error", "restarts-used-up", resource, text);
       return this.#halt(text);
     }
     this.#retryAt = Math.max(this.#retryAt, now + backoff(attempt));
-    this.#effects.note("warning", "restart", resource, text);
+    this.#out.note("warning", "restart", resource, text);
     this.#rewindTo(now, resource, `${id}, which it depends on, failed`);
   }
 
   #rewindTo(now: number, resource: number, reason: string): void {
     this.#rewind = Math.min(this.#rewind, resource);
     for (const { operation } of this.#slots.slice(resource)) {
-      if (operation?.action === "start") this.#effects.abort(now, operation, reason);
+      if (operation?.action === "start") this.#out.abort(now, operation, reason);
     }
   }
 
   #halt(reason: string): void {
     this.#halted = true;
-    this.#effects.add({ type: this.#started ? "failed" : "startFailed", reason });
+    this.#out.add({ type: this.#started ? "failed" : "startFailed", reason });
   }
 
   #checkDeadlines(now: number): void {
@@ -387,7 +376,7 @@ export class Runner {
         if (operation === null || now < operation.deadline) continue;
         if (operation.aborted === null) {
           const seconds = (now - operation.began) / 1000;
-          this.#effects.abort(now, operation, `${PHRASE.timedOut} after ${seconds.toFixed(1)} s`);
+          this.#out.abort(now, operation, `${PHRASE.timedOut} after ${seconds.toFixed(1)} s`);
         } else {
           operation.aborted += " and could not be aborted";
           this.#handleFinished(now, operation.id, { failure: operation.aborted, unclean: true });
@@ -405,15 +394,13 @@ export class Runner {
     // blocked until its volume is served.
     const left = this.#slots.findIndex(({ state }) => state === "left");
     if (left >= 0 && !this.#stopping) {
-      if (this.#goal === "up" && !this.#suspended) this.#effects.run(now, left, "start");
+      if (this.#goal === "up" && !this.#suspended) this.#out.run(now, left, "start");
       return;
     }
     const resource = this.#slots.findLastIndex((slot, index) =>
       index >= down && slot.state !== "stopped" && !slot.givenUp
     );
-    if (resource >= 0) {
-      return this.#effects.run(now, resource, this.#forced ? "forcedStop" : "stop");
-    }
+    if (resource >= 0) return this.#out.run(now, resource, this.#forced ? "forcedStop" : "stop");
     this.#replace();
     if (this.#goal === "down") return this.#finishStop(now);
     if (this.#suspended) return;
@@ -425,18 +412,18 @@ export class Runner {
       const next = this.#slots.findIndex((slot, index) =>
         slot.state === "stopped" && this.#isWanted(index)
       );
-      if (next >= 0 && !this.#slots.some(isRising)) return this.#effects.run(now, next, "start");
+      if (next >= 0 && !this.#slots.some(isRising)) return this.#out.run(now, next, "start");
     }
     const isUp = this.#slots.every((slot, index) =>
       slot.state === "running" || (this.#held && slot.pending !== null) || !this.#isWanted(index)
     );
     if (!this.#started && isUp && !this.#slots.some(isRising)) {
       this.#started = true;
-      this.#effects.add({ type: "started" });
+      this.#out.add({ type: "started" });
     }
     this.#slots.forEach((slot, index) => {
       if (slot.monitor === null && this.#mayMonitor(slot) && now >= slot.nextMonitor) {
-        this.#effects.run(now, index, "monitor");
+        this.#out.run(now, index, "monitor");
       }
     });
   }
@@ -451,7 +438,7 @@ export class Runner {
     if (this.#slots.slice(from).some(({ state }) => state !== "stopped")) return;
     this.#replacement = null;
     this.#slots.splice(from, Infinity, ...resources.slice(from).map(slotOf));
-    this.#effects.add({ type: "replaced", from });
+    this.#out.add({ type: "replaced", from });
   }
 
   #finishStop(now: number): void {
@@ -461,7 +448,7 @@ export class Runner {
     this.#started = false;
     this.#halted = false;
     this.#suspended = false;
-    this.#effects.add({ type: "stopped", clean: this.#clean });
+    this.#out.add({ type: "stopped", clean: this.#clean });
     for (const slot of this.#slots) slot.pending = null;
     const again = this.#queuedStart;
     if (again === null) return;
