@@ -252,7 +252,7 @@ export class Lab {
   async until(what: string, probe: () => Promise<boolean>): Promise<void> {
     const deadline = performance.now() + TIMEOUT_MS;
     while (!await probe()) {
-      assert.ok(performance.now() < deadline, `waited ${TIMEOUT_MS / 1000} s in vain: ${what}`);
+      assert.ok(performance.now() < deadline, `timed out after ${TIMEOUT_MS / 1000} s: ${what}`);
       // Poll slowly, because each request takes CPU time away from the guests.
       await this.sleep(1);
     }

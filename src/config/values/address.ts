@@ -12,13 +12,13 @@ import type { IpNetwork } from "../types.ts";
 /** An IP address. */
 export interface IpAddress {
   readonly family: 4 | 6;
-  /** 4 or 16 bytes, network order. */
+  /** The 4 or 16 bytes of the address, in network order. */
   readonly bytes: readonly number[];
   /** Canonical text: dotted decimal, or RFC 5952. */
   readonly text: string;
 }
 
-/** Where a socket listens. */
+/** An IP address with a port. */
 export interface Endpoint {
   readonly ip: IpAddress;
   readonly port: number;
@@ -26,13 +26,13 @@ export interface Endpoint {
   readonly text: string;
 }
 
-/** An address within its network. */
+/** A host address with the prefix length of its network. */
 export interface IpPrefix {
   readonly ip: IpAddress;
   readonly prefix: number;
 }
 
-/** The outcome of reading an address: the value, or what is wrong with the text. */
+/** A parsed value or an error message. */
 export type Read<T> = { readonly value: T } | { readonly error: string };
 
 /** Reads an IPv4 (dotted decimal, no leading zeros) or IPv6 (RFC 4291, no zone) address. */
@@ -43,8 +43,8 @@ export function parseIp(text: string): IpAddress | undefined {
 }
 
 /**
- * Reads `HOST:PORT`, HOST being an IPv4 address or an IPv6 address in brackets. `any`: may it be the
- * unspecified address, which stands for all addresses of a node?
+ * Parses `HOST:PORT`, where HOST is an IPv4 address or an IPv6 address in brackets. A wildcard
+ * address is accepted only with `any`.
  */
 export function parseEndpoint(text: string, { any = false } = {}): Read<Endpoint> {
   const match = /^(?:\[([^\]]*)\]|([^:[\]]*)):(\d{1,5})$/.exec(text);
@@ -73,7 +73,7 @@ export function parseEndpoint(text: string, { any = false } = {}): Read<Endpoint
   return { value: { ip, port, text: canonical } };
 }
 
-/** Reads `NETWORK/PREFIX`, or a single address, which is a network of its own. */
+/** Reads `NETWORK/PREFIX`, or a single address, which is treated as a /32 or /128 network. */
 export function parseNetwork(text: string): Read<IpNetwork> {
   const slash = text.indexOf("/");
   const ip = parseIp(slash < 0 ? text : text.slice(0, slash));
@@ -97,24 +97,24 @@ export function parseNetwork(text: string): Read<IpNetwork> {
   return { value: { bytes: network, prefix } };
 }
 
-/** `192.0.2.0/24`: the network as it is written. */
+/** Formats a network in CIDR notation, such as `192.0.2.0/24`. */
 export function formatNetwork({ bytes, prefix }: IpNetwork): string {
   return `${formatIp(bytes)}/${prefix}`;
 }
 
-/** Is this address, 4 or 16 bytes, in the network? */
+/** Whether a network contains the address with these 4 or 16 bytes. */
 export function inNetwork(bytes: readonly number[], network: IpNetwork): boolean {
   if (bytes.length !== network.bytes.length) return false;
   const masked = networkBytes(bytes, network.prefix);
   return networkBytes(network.bytes, network.prefix).every((byte, at) => byte === masked[at]);
 }
 
-/** Is it an address that only this machine itself can reach: 127.0.0.0/8 or ::1? */
+/** Whether an address is in 127.0.0.0/8 or is ::1. */
 export function isLoopback(ip: IpAddress): boolean {
   return ip.family === 4 ? ip.bytes[0] === 127 : ip.text === "::1";
 }
 
-/** Does it stand for all addresses of a machine: 0.0.0.0 or ::? */
+/** Whether an address is the wildcard `0.0.0.0` or `::`. */
 export function isUnspecified(ip: IpAddress): boolean {
   return ip.bytes.every((byte) => byte === 0);
 }
@@ -126,7 +126,7 @@ function networkBytes(bytes: readonly number[], prefix: number): number[] {
   });
 }
 
-/** Reads `ADDRESS/PREFIX` of a host, so not the address of the network or its broadcast. */
+/** Parses the `ADDRESS/PREFIX` of a host. Network and broadcast addresses are rejected. */
 export function parsePrefix(text: string, hasInterface = false): Read<IpPrefix> {
   const slash = text.indexOf("/");
   const ip = parseIp(slash < 0 ? text : text.slice(0, slash));
@@ -156,7 +156,7 @@ export function parsePrefix(text: string, hasInterface = false): Read<IpPrefix> 
   return { value: { ip, prefix } };
 }
 
-/** Why no host can own this address anywhere, or nothing. */
+/** Returns the reason why an address can never be assigned to a host, or undefined if it can. */
 export function whyNoHost(ip: IpAddress): string | undefined {
   const [first = 0] = ip.bytes;
   if (isUnspecified(ip)) return "is the unspecified address";
@@ -177,12 +177,14 @@ export function whyNoHost(ip: IpAddress): string | undefined {
   return undefined;
 }
 
-/** In fe80::/10 (RFC 4291 §2.5.6). */
+/** Whether an address is in fe80::/10 (RFC 4291 §2.5.6). */
 export function isLinkLocal({ family, bytes: [first, second = 0] }: IpAddress): boolean {
   return family === 6 && first === 0xfe && (second & 0xc0) === 0x80;
 }
 
-/** Why no host can own this address in a network of that prefix (RFC 919, 3021, 4291 §2.6.1). */
+/**
+ * Returns the reason why an address is reserved within its network (RFC 919, 3021, 4291 §2.6.1).
+ */
 function whyNoHostIn(ip: IpAddress, prefix: number): string | undefined {
   const hostBits = ip.bytes.length * 8 - prefix;
   if (hostBits < 2) return undefined;

@@ -11,7 +11,7 @@ export interface AgentDraft {
   /** The parameters whose values are in files, with the paths of these files. */
   readonly files: ReadonlyMap<string, string>;
   readonly action?: "off" | "reboot" | undefined;
-  /** The duration is in milliseconds. */
+  /** The timeout of the fence agent, in milliseconds. */
   readonly timeout?: number | undefined;
   readonly monitorInterval?: number | undefined;
 }

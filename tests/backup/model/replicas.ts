@@ -60,7 +60,7 @@ export class Replicas {
   /** Lets time pass until the condition holds. */
   until(what: string, condition: () => boolean): void {
     for (let round = 0; round === 0 || !condition(); round++) {
-      assert.ok(round < 2000, `waited in vain for ${what}`);
+      assert.ok(round < 2000, `timed out waiting for ${what}`);
       this.pair.settle(20);
     }
   }

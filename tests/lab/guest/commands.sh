@@ -1,20 +1,20 @@
 #!/bin/bash
-# Runs what the test sends through the port. ID and COMMAND are answered with ID, CODE, OUTPUT
-# and ERRORS, each ended by a NUL. Each runs on its own, so that one that hangs holds up no other.
-# Only what bash has built in is used: to start a program takes an emulated processor long.
+# Runs the commands that the test sends. A request is ID and COMMAND. Its reply is ID, CODE, OUTPUT
+# and ERRORS. Each field ends with a NUL. Commands run concurrently, so a hung one blocks no other.
+# The script uses bash builtins, because starting a program is slow on an emulated processor.
 shopt -s nullglob
 port=(/dev/vport* /dev/ttyS0)
 shopt -u nullglob
 exec 3<>"${port[0]}"
 if [ -t 3 ]; then
-  # User-mode Linux has a terminal for it, whose modes bash would change with each read.
+  # In User-mode Linux the port is a terminal, whose modes bash would change with each read.
   stty raw -echo <&3
   exec 5< <(exec cat <&3)
 else
   exec 5<&3
 fi
 answers=$(mktemp -d -p /run)
-# Who has read the one line of this pipe may answer.
+# This pipe is a lock: only the process that has read its single line may send a reply.
 mkfifo "$answers/turn"
 exec 4<>"$answers/turn"
 echo >&4
@@ -30,6 +30,6 @@ answer() {
   echo >&4
 }
 
-# An answer to no question says that it listens.
+# An unsolicited reply tells the test that the guest is ready.
 answer 0 :
 while read -r -d '' -u 5 id && IFS= read -r -d '' -u 5 command; do answer "$id" "$command" & done

@@ -1,5 +1,5 @@
 #!/bin/busybox sh
-# The first program of a guest: finds its disks and cards, gives it its addresses, hands over to systemd.
+# The init program of a guest. It sets up the disks and the network, and then starts systemd.
 /bin/busybox --install -s /bin
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
