@@ -11,7 +11,7 @@ const TIMES: Readonly<Record<string, readonly number[]>> = {
 /**
  * Registers a test that a resource is parsed as `expected`, with the default timeouts of its kind.
  */
-function good(written: string, expected: Partial<ResourceConfig>): void {
+function accepts(written: string, expected: Partial<ResourceConfig>): void {
   Deno.test(`the configuration check accepts ${written}`, () => {
     const [read] = configOf(edited(['"ip:192.0.2.3/24"', written])).groups[0]!.resources.slice(2);
     const { startTimeout, stopTimeout, monitorInterval, monitorTimeout, ...rest } = read!;
@@ -30,38 +30,38 @@ function refused(written: string, problems: readonly string[]): void {
   reports(written, [['"ip:192.0.2.3/24"', written]], full);
 }
 
-good('"systemd:nginx"', { kind: "systemd", id: "systemd:nginx", unit: "nginx.service" });
-good('"systemd:my.app"', { kind: "systemd", id: "systemd:my.app", unit: "my.app.service" });
-good('"systemd:getty@tty1.service"', {
+accepts('"systemd:nginx"', { kind: "systemd", id: "systemd:nginx", unit: "nginx.service" });
+accepts('"systemd:my.app"', { kind: "systemd", id: "systemd:my.app", unit: "my.app.service" });
+accepts('"systemd:getty@tty1.service"', {
   kind: "systemd",
   id: "systemd:getty@tty1",
   unit: "getty@tty1.service",
 });
-good('{ kind = "systemd", unit = "web.socket" }', {
+accepts('{ kind = "systemd", unit = "web.socket" }', {
   kind: "systemd",
   id: "systemd:web.socket",
   unit: "web.socket",
 });
-good('"lsb:nginx"', { kind: "lsb", id: "lsb:nginx", script: "/etc/init.d/nginx" });
-good('{ kind = "lsb", script = "/opt/web//init" }', {
+accepts('"lsb:nginx"', { kind: "lsb", id: "lsb:nginx", script: "/etc/init.d/nginx" });
+accepts('{ kind = "lsb", script = "/opt/web//init" }', {
   kind: "lsb",
   id: "lsb:/opt/web/init",
   script: "/opt/web/init",
 });
-good('"heartbeat:Filesystem::/dev/sda1::/data1::::ext2"', {
+accepts('"heartbeat:Filesystem::/dev/sda1::/data1::::ext2"', {
   kind: "heartbeat",
   id: "heartbeat:Filesystem::/dev/sda1::/data1::ext2",
   script: "Filesystem",
   args: ["/dev/sda1", "/data1", "ext2"],
 });
-good('{ kind = "heartbeat", script = "Delay", args = ["1", "0"], directory = "/opt/ha" }', {
+accepts('{ kind = "heartbeat", script = "Delay", args = ["1", "0"], directory = "/opt/ha" }', {
   kind: "heartbeat",
   id: "heartbeat:Delay::1::0",
   script: "Delay",
   args: ["1", "0"],
   directory: "/opt/ha",
 });
-good('"ocf:heartbeat:Dummy"', {
+accepts('"ocf:heartbeat:Dummy"', {
   kind: "ocf",
   id: "ocf:Dummy",
   provider: "heartbeat",
@@ -71,7 +71,7 @@ good('"ocf:heartbeat:Dummy"', {
   checkLevel: 0,
   advised: ["start", "stop", "monitor"],
 });
-good(
+accepts(
   '{ kind = "ocf", agent = "ocf:heartbeat:apache", name = "web", check_level = 10, ' +
     'parameters = { port = 80, configfile = "/etc/a", testregex = "", on = true } }',
   {
@@ -158,8 +158,8 @@ for (const written of ["heartbeat:192.0.2.7/24/eth0", "heartbeat:IPaddr::192.0.2
   ]);
 }
 
-good('"container:web"', { kind: "container", id: "container:web", name: "web" });
-good('{ kind = "container", name = "web", engine = "docker" }', {
+accepts('"container:web"', { kind: "container", id: "container:web", name: "web" });
+accepts('{ kind = "container", name = "web", engine = "docker" }', {
   kind: "container",
   id: "container:web",
   name: "web",

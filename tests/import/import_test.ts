@@ -29,19 +29,19 @@ function imports(
   });
 }
 
-const TALK = sample("2005", "ha.cf", "authkeys", "haresources", "drbd.conf");
+const HEARTBEAT_FILES = sample("2005", "ha.cf", "authkeys", "haresources", "drbd.conf");
 /**
  * Simulates running the import on a node of that cluster, where host names and devices can be
  * resolved.
  */
-const SERVEUR_A: HostFacts = {
+const ON_OLD_NODE: HostFacts = {
   addressesOf: (
     host,
   ) => ({ "serveur-a": ["130.66.201.1"], "serveur-b": ["130.66.201.2"] }[host] ?? []),
   sizeOf: (device) => device === "/dev/drbd0" ? 20 * 2 ** 30 + 512 : undefined,
 };
-imports("heartbeat-and-drbd-elsewhere", TALK, NOWHERE, { ...WITNESS, sizes: ["20GiB"] });
-imports("heartbeat-and-drbd", TALK, SERVEUR_A, WITNESS);
+imports("heartbeat-and-drbd-elsewhere", HEARTBEAT_FILES, NOWHERE, { ...WITNESS, sizes: ["20GiB"] });
+imports("heartbeat-and-drbd", HEARTBEAT_FILES, ON_OLD_NODE, WITNESS);
 imports("drbd-9", sample("drbd9", "drbd.conf"), NOWHERE, { sizes: ["web-0=1GiB", "web-1=2GiB"] });
 imports("keepalived", sample("keepalived", "a.conf", "b.conf"), NOWHERE, WITNESS);
 imports("pacemaker", sample("pacemaker", "cib.xml", "corosync.conf", "shop.res"), NOWHERE, {

@@ -115,7 +115,7 @@ export async function compare(lab: Lab, count: number): Promise<void> {
 export async function bench(rounds: number, emulated: boolean): Promise<void> {
   const lab = await Lab.create(BENCH, emulated);
   try {
-    await lab.explained(async () => {
+    await lab.withLogsOnFailure(async () => {
       await lab.settle();
       await startDrbd(lab);
       const processors = (await lab.a.must("nproc")).trim();

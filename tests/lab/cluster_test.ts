@@ -4,7 +4,7 @@
  * `BASCULE_LAB` is set.
  */
 import assert from "node:assert/strict";
-import { Lab, lackForLab } from "./lab.ts";
+import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "./plan.ts";
 import { keepWriting, SyncedFiles } from "./synced_files.ts";
 
@@ -14,7 +14,7 @@ const NAME = "two servers and a witness run and fail over on real kernels";
  * User-mode Linux needs less than half the time of emulation. Its Linux 6.1 assumes a fixed size for the
  * processor's register state, which the AMX registers exceed.
  */
-const EMULATED = lackForLab(false) !== "" ||
+const EMULATED = missingLabPrerequisites(false) !== "" ||
   /\bamx_tile\b/.test(Deno.readTextFileSync("/proc/cpuinfo"));
 
 const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
@@ -22,7 +22,7 @@ const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
     // Breaks when the unit file does not match the agent, or the executable needs something that a
     // minimal Debian lacks. The witness learns the state one heartbeat later, so this polls.
     await lab.until("the witness reports a healthy cluster", async () => {
-      const text = await lab.whenAnswered(lab.witness, "bascule status");
+      const text = await lab.runWithRetry(lab.witness, "bascule status");
       return text.includes("quorum, 3 of 3 votes") && /^web +node1 +running/m.test(text) &&
         !/offline|Connecting|Inconsistent/.test(text);
     });
@@ -69,13 +69,13 @@ async function play(context: Deno.TestContext): Promise<void> {
     for (const [name, scene] of Object.entries(SCENES)) {
       const settled = () => lab.settle().then(() => scene(lab));
       // Skip the remaining steps, which would fail for the same reason.
-      if (!await context.step(name, () => lab.explained(settled))) break;
+      if (!await context.step(name, () => lab.withLogsOnFailure(settled))) break;
     }
   } finally {
     await lab.remove();
   }
 }
 
-const needs = Deno.env.has("BASCULE_LAB") ? lackForLab(EMULATED) : "BASCULE_LAB=quick";
+const needs = Deno.env.has("BASCULE_LAB") ? missingLabPrerequisites(EMULATED) : "BASCULE_LAB=quick";
 if (needs === "") Deno.test({ name: NAME, fn: play, timeout: 30 * 60_000 });
 else Deno.test.ignore(`not run here (needs ${needs}): ${NAME}`, () => {});

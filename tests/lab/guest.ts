@@ -8,7 +8,7 @@ import { shellQuote } from "../../src/base/quote.ts";
 import { must as mustRun, type Outcome } from "../e2e/network.ts";
 import { commandOf, control, type Hardware } from "./hardware.ts";
 import { Machine } from "./machine.ts";
-import type { Room } from "./network.ts";
+import type { NetworkNamespace } from "./network.ts";
 import { dirname } from "node:path";
 
 /** The timeout of one command. It is long because guests are slow and may have to boot first. */
@@ -18,17 +18,21 @@ const TIMEOUT_MS = 600_000;
 export class Guest {
   readonly name: string;
   readonly #hardware: Hardware;
-  readonly #room: Room;
+  readonly #namespace: NetworkNamespace;
   #machine: Machine | null = null;
 
-  private constructor(hardware: Hardware, room: Room) {
+  private constructor(hardware: Hardware, namespace: NetworkNamespace) {
     this.name = hardware.name;
     this.#hardware = hardware;
-    this.#room = room;
+    this.#namespace = namespace;
   }
 
   /** Creates the guest's directory, and its data disks with the size `bytes`. */
-  static async create(hardware: Hardware, bytes: number, room: Room): Promise<Guest> {
+  static async create(
+    hardware: Hardware,
+    bytes: number,
+    namespace: NetworkNamespace,
+  ): Promise<Guest> {
     const { directory, emulated, image, disks } = hardware;
     await Deno.mkdir(directory);
     const root = ["-f", "qcow2", "-F", "raw", "-b", image.root, `${directory}/root.qcow2`];
@@ -37,13 +41,16 @@ export class Guest {
       await Deno.writeFile(disk, new Uint8Array());
       await Deno.truncate(disk, bytes);
     }
-    return new Guest(hardware, room);
+    return new Guest(hardware, namespace);
   }
 
   /** Powers the guest on. The first command waits until it has booted. */
   powerOn(): void {
     if (this.#machine !== null) throw new Error(`${this.name} has power already`);
-    this.#machine = new Machine([...this.#room.enter, ...commandOf(this.#hardware)], this.#console);
+    this.#machine = new Machine(
+      [...this.#namespace.enter, ...commandOf(this.#hardware)],
+      this.#console,
+    );
   }
 
   /** Cuts the guest's power if it is on. */
@@ -58,7 +65,7 @@ export class Guest {
     const { directory, disks } = this.#hardware;
     const bytes = disks.length === 0 ? 0 : (await Deno.stat(this.disk)).size;
     await Deno.remove(directory, { recursive: true });
-    await Guest.create(this.#hardware, bytes, this.#room);
+    await Guest.create(this.#hardware, bytes, this.#namespace);
   }
 
   /** Shuts the guest down cleanly. Rejects if the power has to be cut instead. */
@@ -101,16 +108,18 @@ export class Guest {
   }
 
   /** Runs a bash command in the guest, and waits for it to finish. */
-  async run(command: string, patience = TIMEOUT_MS): Promise<Outcome> {
+  async run(command: string, timeoutMs = TIMEOUT_MS): Promise<Outcome> {
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(() => {
       const end = this.console.split("\n").slice(-15).join("\n");
       late.reject(
         new Error(
-          `${this.name}: timed out after ${patience / 1000} s: ${command}\n--- its console\n${end}`,
+          `${this.name}: timed out after ${
+            timeoutMs / 1000
+          } s: ${command}\n--- its console\n${end}`,
         ),
       );
-    }, patience);
+    }, timeoutMs);
     try {
       return await Promise.race([this.#running.run(command), late.promise]);
     } finally {

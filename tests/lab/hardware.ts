@@ -57,7 +57,7 @@ export async function control({ directory }: Hardware, command: "stop" | "cont")
   throw new Error(`the machine ended before it could ${command}`);
 }
 
-function kernelWords({ name, cards }: Hardware): string[] {
+function kernelArguments({ name, cards }: Hardware): string[] {
   const addresses = cards.map(({ address }) => `lab.address=${address}`);
   return ["quiet", "panic=1", "net.ifnames=0", `systemd.hostname=${name}`, ...addresses];
 }
@@ -77,7 +77,7 @@ function qemu(hardware: Hardware): string[] {
     ...["-smp", `${hardware.processors ?? 1}`],
     ...["-nodefaults", "-display", "none", "-device", "virtio-rng-pci", "-device", "i6300esb"],
     ...["-kernel", image.kernel, "-initrd", image.initrd, "-serial", "file:/dev/stderr"],
-    ...["-append", [`console=${console}`, ...kernelWords(hardware), ...quick].join(" ")],
+    ...["-append", [`console=${console}`, ...kernelArguments(hardware), ...quick].join(" ")],
     ...["-monitor", `unix:${directory}/monitor,server=on,wait=off`],
     ...["-chardev", "stdio,id=commands,signal=off", "-device", "virtio-serial-pci"],
     ...["-device", "virtserialport,chardev=commands"],
@@ -108,7 +108,7 @@ function userMode(hardware: Hardware): string[] {
     // User-mode Linux keeps the guest's memory in a file in TMPDIR.
     ...["env", "TMPDIR=/dev/shm", ...image.userMode ?? [USER_MODE]],
     ...[`mem=${memoryMiB}M`, `uml_dir=${directory}`],
-    ...[`initrd=${image.initrd}`, ...kernelWords(hardware)],
+    ...[`initrd=${image.initrd}`, ...kernelArguments(hardware)],
     ...["con=null", "con0=null,fd:2", "ssl=null", "ssl0=fd:0,fd:1"],
     ...[`ubd0=${directory}/root.cow,${image.root}`, `ubd1r=${programs}`],
     ...disks.map((path, index) => `ubd${2 + index}=${path}`),

@@ -25,7 +25,7 @@ import { Guest } from "./guest.ts";
 import { EMULATORS, type Hardware, USER_MODE } from "./hardware.ts";
 import { guestImage } from "./image.ts";
 import { installedImage } from "./installed_image.ts";
-import { Room, Switch } from "./network.ts";
+import { NetworkNamespace, Switch } from "./network.ts";
 import { configuration, type Plan, VIRTUAL_ADDRESS } from "./plan.ts";
 
 /** The timeout of every wait. It is generous because no test depends on the actual duration. */
@@ -42,13 +42,13 @@ const GUARDIAN = 'read -r _; rm -rf "$1"';
  * Prints the leftovers of a stopped group: mounts, devices, links, its address, and processes
  * blocked on I/O.
  */
-const LEFT = `shopt -s nullglob
+const LIST_LEFTOVERS = `shopt -s nullglob
 echo /sys/block/nbd*/pid /sys/block/loop*/loop /run/bascule/*.dev
 grep -h -s -E ' /srv |^[0-9]+ \\(.*\\) D ' /proc/mounts /proc/[0-9]*/stat
 ip -o address show to ${VIRTUAL_ADDRESS}`;
 
 /** Returns the missing prerequisites for this kind of lab, or "" if there are none. */
-export function lackForLab(emulated: boolean, plan?: Plan): string {
+export function missingLabPrerequisites(emulated: boolean, plan?: Plan): string {
   const tools = [
     ...TOOLS,
     ...plan?.tools ?? [],
@@ -73,14 +73,19 @@ export class Lab {
   sizeMiB: number;
   /** The client network and the replication network. */
   readonly networks: readonly [Switch, Switch];
-  readonly #room: Room;
+  readonly #namespace: NetworkNamespace;
   readonly #directory: string;
   readonly #guardian: Deno.ChildProcess;
   #guests: Guest[] = [];
 
-  private constructor(plan: Plan, directory: string, room: Room, networks: [Switch, Switch]) {
+  private constructor(
+    plan: Plan,
+    directory: string,
+    namespace: NetworkNamespace,
+    networks: [Switch, Switch],
+  ) {
     this.plan = plan;
-    this.#room = room;
+    this.#namespace = namespace;
     this.networks = networks;
     this.sizeMiB = plan.sizeMiB;
     this.#directory = directory;
@@ -99,17 +104,17 @@ export class Lab {
     const image =
       await (plan.installed ? installedImage(plan.installed) : guestImage(plan.packages));
     const executable = await Deno.readFile(await basculeExecutable());
-    const room = await Room.create();
-    const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }), room, [
-      await Switch.create(room, "lan"),
-      await Switch.create(room, "own"),
+    const namespace = await NetworkNamespace.create();
+    const lab = new Lab(plan, await Deno.makeTempDir({ prefix: "bsc-lab-" }), namespace, [
+      await Switch.create(namespace, "lan"),
+      await Switch.create(namespace, "own"),
     ]);
     try {
       const servers = { emulated, image, programs: await lab.#makePrograms(executable, "servers") };
       await lab.#makeGuests(servers, plan.witness ? await lab.#platformOf(plan.witness) : servers);
       createKeyFile(`${lab.#directory}/key`);
       await Promise.all(lab.#guests.map((guest) => lab.#install(guest)));
-      if (!plan.fresh) await lab.explained(() => lab.#format());
+      if (!plan.fresh) await lab.withLogsOnFailure(() => lab.#format());
       return lab;
     } catch (error) {
       await lab.remove();
@@ -145,7 +150,7 @@ export class Lab {
 
   /** Starts or stops dropping all packets of a guest on both networks. */
   async isolate({ name }: Guest, isolated: boolean): Promise<void> {
-    for (const network of this.networks) await network.lose(name, isolated);
+    for (const network of this.networks) await network.dropPackets(name, isolated);
   }
 
   /** Waits until both replicas are up to date, and moves the group to server a if necessary. */
@@ -157,7 +162,7 @@ export class Lab {
   /** Moves the group, and then clears the move target so that the group is not pinned. */
   async move(to: Guest): Promise<void> {
     const group = this.plan.type === "ocfs2" ? "@data" : "web";
-    const tell = (what: object) => this.#ask(to, "POST /v1/command", { ...what, group });
+    const tell = (what: object) => this.#request(to, "POST /v1/command", { ...what, group });
     let answer = "";
     // Retry, because the cluster correctly abandons a move to a guest that is starved of CPU for
     // seconds.
@@ -175,7 +180,7 @@ export class Lab {
 
   /** Returns the status from a guest's agent, or null if it does not respond. */
   async status(guest: Guest): Promise<StatusDocument | null> {
-    const body = (await this.#ask(guest, "GET /v1/status")).split("\r\n\r\n")[1];
+    const body = (await this.#request(guest, "GET /v1/status")).split("\r\n\r\n")[1];
     return body === undefined ? null : JSON.parse(body);
   }
 
@@ -204,7 +209,7 @@ export class Lab {
     let left = "";
     await this.until(
       "nothing is left",
-      async () => (left = (await server.must(LEFT)).trim()) === "",
+      async () => (left = (await server.must(LIST_LEFTOVERS)).trim()) === "",
     )
       .catch((error) => assert.fail(`${error.message} on ${server.name}: ${left}`));
   }
@@ -262,16 +267,16 @@ export class Lab {
    * Runs a command that must succeed, and retries it if its initial request to the agent times out.
    * On a busy host, an emulated agent can be slower than the command line's timeout.
    */
-  async whenAnswered(guest: Guest, command: string): Promise<string> {
-    let said = "";
+  async runWithRetry(guest: Guest, command: string): Promise<string> {
+    let output = "";
     await this.until(`the agent answers ${command}`, async () => {
       const { code, stdout, stderr } = await guest.run(command);
       if (code !== 0 && stderr.includes("did not respond within 5 s")) return false;
       assert.equal(code, 0, `${guest.name}: ${command}: exit code ${code}: ${stdout}${stderr}`);
-      said = stdout;
+      output = stdout;
       return true;
     });
-    return said;
+    return output;
   }
 
   sleep(seconds: number): Promise<void> {
@@ -279,17 +284,17 @@ export class Lab {
   }
 
   /** Runs `act`, and appends the end of every agent's log to any error. */
-  async explained(act: () => Promise<void>): Promise<void> {
+  async withLogsOnFailure(act: () => Promise<void>): Promise<void> {
     try {
       await act();
     } catch (cause) {
       const text = errorMessage(cause);
-      throw new Error(`${text}\n${await this.lastWords()}`, { cause });
+      throw new Error(`${text}\n${await this.recentLogs()}`, { cause });
     }
   }
 
   /** Returns the last log lines of every guest that is still reachable. */
-  async lastWords(): Promise<string> {
+  async recentLogs(): Promise<string> {
     const words = await Promise.all(this.#guests.map(async (guest) => {
       const log = guest.run(
         "dmesg | tail -n 8; journalctl --no-pager -o short-iso -n 20 -t systemd; " +
@@ -306,7 +311,7 @@ export class Lab {
   /** Powers off all guests, and deletes their networks and files. */
   async remove(): Promise<void> {
     for (const guest of this.#guests) await guest.powerCut();
-    await this.#room.remove();
+    await this.#namespace.remove();
     await this.#guardian.stdin.close();
     await this.#guardian.status;
   }
@@ -326,7 +331,7 @@ export class Lab {
    * Sends an API request with socat, because an emulated guest needs many seconds to start the
    * command line.
    */
-  async #ask(guest: Guest, request: string, body?: unknown): Promise<string> {
+  async #request(guest: Guest, request: string, body?: unknown): Promise<string> {
     const text = body === undefined ? "" : JSON.stringify(body);
     const whole = `${request} HTTP/1.0\r\nContent-Length: ${text.length + 1}\r\n\r\n${text}`;
     const to = "UNIX:/run/bascule/agent.sock,shut-none";
@@ -335,7 +340,7 @@ export class Lab {
 
   async #format(): Promise<void> {
     const format = `bascule volume format data --type ${this.plan.type} --yes`;
-    if (!this.plan.ownMount) await this.whenAnswered(this.a, format);
+    if (!this.plan.ownMount) await this.runWithRetry(this.a, format);
     else {
       const failed = async () => (await this.status(this.a))?.groups[0]?.failed ?? {};
       await this.until("it has failed", async () => Object.keys(await failed()).length === 2);
@@ -354,7 +359,10 @@ export class Lab {
     for (const [index, name] of ["node1", "node2", "witness"].entries()) {
       const cards = [];
       for (const [number, network] of this.networks.entries()) {
-        cards.push({ address: `10.89.${number}.${index + 1}/24`, tap: await network.lay(name) });
+        cards.push({
+          address: `10.89.${number}.${index + 1}/24`,
+          tap: await network.addPort(name),
+        });
       }
       const directory = `${this.#directory}/${index}`;
       const disks = ["data", ...spareDisk ? ["spare"] : []].map((it) => `${directory}/${it}.img`);
@@ -362,7 +370,7 @@ export class Lab {
         ? { ...witness, memoryMiB: 384, disks: [] }
         : { ...servers, memoryMiB, processors, disks };
       const hardware = { ...own, name, cards, directory };
-      this.#guests.push(await Guest.create(hardware, (sizeMiB + 40) * MIB, this.#room));
+      this.#guests.push(await Guest.create(hardware, (sizeMiB + 40) * MIB, this.#namespace));
     }
   }
 

@@ -36,7 +36,7 @@ export class Ledger {
   }
 
   /** The rounds that have not passed yet. */
-  open(trial: Trial): number[] {
+  remainingRounds(trial: Trial): number[] {
     const passed = new Set(this.#passed(trial).map(({ round }) => round));
     const length = trial.rounds?.[this.#long ? 1 : 0] ?? 1;
     return Array.from({ length }, (_, index) => index + 1).filter((round) => !passed.has(round));
@@ -53,7 +53,9 @@ export class Ledger {
     const names = new Set(passed.flatMap(({ figures }) => Object.keys(figures)));
     return [
       `${trial.name}: ${trial.about}`,
-      `  ${passed.length} passed, ${failures.length} failed, ${this.open(trial).length} to go`,
+      `  ${passed.length} passed, ${failures.length} failed, ${
+        this.remainingRounds(trial).length
+      } to go`,
       ...[...names].map((name) => {
         const all = passed.flatMap(({ figures }) => figures[name] ?? []).sort((a, b) => a - b);
         const median = (all[(all.length - 1) >> 1]! + all[all.length >> 1]!) / 2;

@@ -12,7 +12,7 @@ Deno.test("the lab's ledger resumes unfinished rounds, summarizes them and keeps
     first.add({ trial: "cuts", round: 1, figures: { outage: 2 } });
     first.add({ trial: "cuts", round: 2, figures: {}, failure: "one lost" });
     const second = new Ledger(path, false);
-    assert.deepEqual(second.open(trial), [2, 3]);
+    assert.deepEqual(second.remainingRounds(trial), [2, 3]);
     second.add({ trial: "cuts", round: 2, figures: { outage: 3 } });
     assert.deepEqual(new Ledger(path, true).report(trial), [
       "cuts: none lost",

@@ -10,14 +10,14 @@ import type { Outcome } from "../e2e/network.ts";
  * A command prefix that kills all of the guest's processes when the test process exits for any
  * reason.
  */
-const MORTAL = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child"];
+const KILL_WITH_PARENT = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child"];
 
 /** A guest that is powered on, and may be paused. */
 export class Machine {
   readonly #process: Deno.ChildProcess;
   readonly #commands: WritableStreamDefaultWriter<Uint8Array>;
   readonly #answering: Promise<void>;
-  readonly #asked = new Map<string, PromiseWithResolvers<Outcome>>();
+  readonly #pending = new Map<string, PromiseWithResolvers<Outcome>>();
   /** Resolves when the guest's shell is ready. The terminal would corrupt any earlier input. */
   readonly #booted = Promise.withResolvers<void>();
   #isOff = false;
@@ -27,12 +27,12 @@ export class Machine {
   /** Powers the guest on. The standard error of `command` is written to the file `console`. */
   constructor(command: readonly string[], console: string) {
     this.#process = new Deno.Command("sh", {
-      args: ["-c", 'exec "$@" 2>"$0"', console, ...MORTAL, ...command],
+      args: ["-c", 'exec "$@" 2>"$0"', console, ...KILL_WITH_PARENT, ...command],
       stdin: "piped",
       stdout: "piped",
     }).spawn();
     this.#commands = this.#process.stdin.getWriter();
-    this.#answering = this.#hearAnswers();
+    this.#answering = this.#readResults();
   }
 
   /** How often the guest has finished booting. A reboot does not end the process. */
@@ -46,7 +46,7 @@ export class Machine {
     if (this.#isOff) throw new Error("the power was cut");
     const id = `${++this.#count}`;
     const answer = Promise.withResolvers<Outcome>();
-    this.#asked.set(id, answer);
+    this.#pending.set(id, answer);
     // The write fails after a power cut, which also rejects the pending result.
     this.#commands.write(new TextEncoder().encode(`${id}\0${script}\0`)).catch(() => {});
     return await answer.promise;
@@ -69,20 +69,20 @@ export class Machine {
    * Reads command results until the power is cut, and then rejects the commands that are still
    * pending.
    */
-  async #hearAnswers(): Promise<void> {
+  async #readResults(): Promise<void> {
     let fields = [""];
     for await (const text of this.#process.stdout.pipeThrough(new TextDecoderStream())) {
       fields = [...fields.slice(0, -1), ...(fields.at(-1) + text).split("\0")];
       while (fields.length > 4) {
         const [id = "", code, stdout = "", stderr = ""] = fields.splice(0, 4);
-        if (!this.#asked.has(id)) this.#boots++;
+        if (!this.#pending.has(id)) this.#boots++;
         this.#booted.resolve();
-        this.#asked.get(id)?.resolve({ code: Number(code), stdout, stderr });
-        this.#asked.delete(id);
+        this.#pending.get(id)?.resolve({ code: Number(code), stdout, stderr });
+        this.#pending.delete(id);
       }
     }
     this.#isOff = true;
     this.#booted.resolve();
-    for (const answer of this.#asked.values()) answer.reject(new Error("the power was cut"));
+    for (const answer of this.#pending.values()) answer.reject(new Error("the power was cut"));
   }
 }

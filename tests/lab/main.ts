@@ -11,7 +11,7 @@ import { ROOT } from "../../tools/source_tree.ts";
 import { basculeExecutable } from "../executable.ts";
 import { bench } from "./bench.ts";
 import { DEBIAN, type Debian } from "./debian.ts";
-import { Lab, lackForLab } from "./lab.ts";
+import { Lab, missingLabPrerequisites } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
 import { type Figures, secondsOf, type Trial } from "./trial.ts";
 import { ARM_WITNESSES } from "./trials/arm_witness.ts";
@@ -110,7 +110,7 @@ async function playRound(lab: Lab, trial: Trial, round: number, ledger: Ledger):
   let figures: Figures = {};
   try {
     const seconds = await secondsOf(() =>
-      lab.explained(async () => {
+      lab.withLogsOnFailure(async () => {
         if (!trial.plan.fresh) await lab.waitInSync();
         figures = await trial.play(lab, round) ?? {};
       })
@@ -140,7 +140,7 @@ async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): P
   let lab: Lab | null = null;
   try {
     for (const trial of trials) {
-      for (const round of ledger.open(trial)) {
+      for (const round of ledger.remainingRounds(trial)) {
         if (performance.now() > end) return;
         lab ??= await Lab.create(trial.plan, trial.emulated === true)
           .catch((error) => noteFailure(ledger, trial, round, error));
@@ -159,10 +159,10 @@ async function playAll(trials: readonly Trial[], ledger: Ledger, end: number): P
 async function main({ trials, long, end, ...how }: ReturnType<typeof settings>): Promise<number> {
   const makes = Map.groupBy(trials, ({ emulated }) => emulated === true);
   const lack = how.isBench
-    ? lackForLab(how.emulated) || undefined
-    : trials.map(({ emulated, plan }) => lackForLab(emulated === true, plan)).find((tools) =>
-      tools !== ""
-    );
+    ? missingLabPrerequisites(how.emulated) || undefined
+    : trials.map(({ emulated, plan }) => missingLabPrerequisites(emulated === true, plan)).find((
+      tools,
+    ) => tools !== "");
   if (lack !== undefined) {
     printError(`the lab needs ${lack}; as root: apt install ${Lab.PACKAGES}`);
     return 1;

@@ -19,20 +19,20 @@ const HOLDER = "echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6; echo; read
  * The network namespace of the bridges and guests. It disappears when this process exits for any
  * reason.
  */
-export class Room {
+export class NetworkNamespace {
   readonly #holder: Deno.ChildProcess;
 
   private constructor(holder: Deno.ChildProcess) {
     this.#holder = holder;
   }
 
-  static async create(): Promise<Room> {
+  static async create(): Promise<NetworkNamespace> {
     const holder = new Deno.Command("unshare", {
       args: ["--net", "sh", "-c", HOLDER],
       stdin: "piped",
       stdout: "piped",
     }).spawn();
-    for await (const _ of holder.stdout) return new Room(holder);
+    for await (const _ of holder.stdout) return new NetworkNamespace(holder);
     throw new Error("no network namespace can be made: see above");
   }
 
@@ -55,45 +55,45 @@ export class Room {
 
 /** An Ethernet switch. */
 export class Switch {
-  readonly #room: Room;
+  readonly #namespace: NetworkNamespace;
   readonly #bridge: string;
 
-  private constructor(room: Room, bridge: string) {
-    this.#room = room;
+  private constructor(namespace: NetworkNamespace, bridge: string) {
+    this.#namespace = namespace;
     this.#bridge = bridge;
   }
 
   /** Creates a switch without ports. `bridge` must have at most five characters. */
-  static async create(room: Room, bridge: string): Promise<Switch> {
-    await room.ip(`link add ${bridge} up type bridge`);
-    return new Switch(room, bridge);
+  static async create(namespace: NetworkNamespace, bridge: string): Promise<Switch> {
+    await namespace.ip(`link add ${bridge} up type bridge`);
+    return new Switch(namespace, bridge);
   }
 
   /**
    * Adds a port for a guest, and returns its tap device. The device is reused after each power
    * cycle.
    */
-  async lay(name: string): Promise<string> {
+  async addPort(name: string): Promise<string> {
     const tap = this.#tap(name);
-    await this.#room.ip(`tuntap add ${tap} mode tap`);
-    await this.#room.ip(`link set ${tap} up master ${this.#bridge}`);
+    await this.#namespace.ip(`tuntap add ${tap} mode tap`);
+    await this.#namespace.ip(`link set ${tap} up master ${this.#bridge}`);
     return tap;
   }
 
   /** Gives the switch an address. Returns the words that run a server of this machine behind it. */
   async host(address: string): Promise<string[]> {
-    await this.#room.ip("link set lo up");
-    await this.#room.ip(`address replace ${address} dev ${this.#bridge}`);
-    return this.#room.enter;
+    await this.#namespace.ip("link set lo up");
+    await this.#namespace.ip(`address replace ${address} dev ${this.#bridge}`);
+    return this.#namespace.enter;
   }
 
   /**
    * Starts or stops dropping all packets of a guest's port in both directions. The carrier stays
    * up.
    */
-  lose(name: string, everything: boolean): Promise<void> {
-    const where = everything ? "nomaster" : `master ${this.#bridge}`;
-    return this.#room.ip(`link set ${this.#tap(name)} ${where}`);
+  dropPackets(name: string, drop: boolean): Promise<void> {
+    const where = drop ? "nomaster" : `master ${this.#bridge}`;
+    return this.#namespace.ip(`link set ${this.#tap(name)} ${where}`);
   }
 
   #tap(name: string): string {

@@ -14,7 +14,7 @@ export const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout 
  * Reduces the agent's load. With real-time priority, it would starve the many services of an
  * installed guest.
  */
-const MODEST = 'keepalive = "3s"\nrealtime = false';
+const LOW_LOAD_SETTINGS = 'keepalive = "3s"\nrealtime = false';
 
 /** A cluster with one volume, mounted on /srv by group web. */
 export interface Plan {
@@ -89,7 +89,7 @@ export function configuration(
 [cluster]
 name = "lab"
 key_file = "/etc/bascule/key"
-${installed ? MODEST : 'keepalive = "1s"'}
+${installed ? LOW_LOAD_SETTINGS : 'keepalive = "1s"'}
 deadtime = "${deadtime}s"
 quorum = "majority"
 [nodes.node1]

@@ -33,7 +33,7 @@ export const NFS_OPTIONS = "rw,sync,insecure,no_root_squash,no_subtree_check";
  * Disables systemd's watchdog, because with this many services an emulated agent stalls beyond its
  * timeout.
  */
-export const UNHURRIED = {
+export const NO_SYSTEMD_WATCHDOG = {
   "/etc/systemd/system/bascule.service.d/slow.conf": "[Service]\nWatchdogSec=0\n",
 };
 

@@ -96,8 +96,8 @@ export class Site {
     for (; this.#isOpen; await sleep(pause)) await this.attempt(work);
   }
 
-  /** Runs a shell command on a machine, and presses Ctrl-C after `patience` milliseconds. */
-  async run(machine: Machine, line: string, patience = 70_000): Promise<Outcome> {
+  /** Runs a shell command on a machine, and presses Ctrl-C after `timeoutMs` milliseconds. */
+  async run(machine: Machine, line: string, timeoutMs = 70_000): Promise<Outcome> {
     if (!machine.isOn) return { code: 255, stdout: "", stderr: "the machine is off" };
     const title = `${machine.name}$ ${line}`;
     this.report.log(title);
@@ -107,7 +107,7 @@ export class Site {
       ...{ stdin: "null", stdout: "piped", stderr: "piped", detached: true } as const,
     }).spawn();
     const ending = child.output();
-    if (!await within(patience, ending)) {
+    if (!await within(timeoutMs, ending)) {
       this.report.log(`${title}: Ctrl-C`);
       this.report.count("interrupted commands");
       signal(-child.pid, "SIGINT");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DEBIAN } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
-import { UNHURRIED } from "../services.ts";
+import { NO_SYSTEMD_WATCHDOG } from "../services.ts";
 import { keepWriting, SyncedFiles } from "../synced_files.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
@@ -23,7 +23,7 @@ async function failOver(lab: Lab): Promise<number> {
     "the witness reports the failover",
     async () =>
       new RegExp(`quorum, 2 of 3 votes[^]*^web +${heir.name} +running`, "m")
-        .test(await lab.whenAnswered(lab.witness, "bascule status")),
+        .test(await lab.runWithRetry(lab.witness, "bascule status")),
   );
   victim.powerOn();
   await lab.waitInSync();
@@ -37,7 +37,7 @@ function witnessOn(flavour: string, pageKiB: number): Trial {
     plan: {
       ...PLAIN,
       deadtime: 30,
-      files: { ...PLAIN.files, ...UNHURRIED },
+      files: { ...PLAIN.files, ...NO_SYSTEMD_WATCHDOG },
       witness: { debian: DEBIAN[13], architecture: "arm64", flavour },
     },
     async play(lab) {

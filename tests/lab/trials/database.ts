@@ -67,12 +67,12 @@ export async function assertPresent(lab: Lab, rows: readonly { id: string }[]): 
 async function play(lab: Lab): Promise<Figures> {
   await waitForCommits(lab);
   const victim = await lab.owner();
-  const heir = lab.other(victim);
+  const survivor = lab.other(victim);
   const page = crypto.randomUUID();
   await victim.must(`echo ${page} >/srv/page && sync /srv/page /srv`);
   const before = (await committed(lab)).length;
-  const log = await lab.logFromNow(heir);
-  const cut = Number(await heir.must("echo $EPOCHREALTIME"));
+  const log = await lab.logFromNow(survivor);
+  const cut = Number(await survivor.must("echo $EPOCHREALTIME"));
   await victim.powerCut();
   await waitForCommits(lab);
 

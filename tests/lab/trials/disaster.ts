@@ -128,7 +128,7 @@ async function play(lab: Lab): Promise<Figures> {
   }
   await lab.everywhere("systemctl start bascule");
   for (const volume of Object.keys(DISKS)) {
-    await lab.whenAnswered(lab.a, `bascule volume format ${volume} --type ext4 --yes`);
+    await lab.runWithRetry(lab.a, `bascule volume format ${volume} --type ext4 --yes`);
   }
   await waitForLoad(lab);
   // Frequent checkpoints recycle the log, so that a log of another moment would be useless.

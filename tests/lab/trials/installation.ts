@@ -4,7 +4,7 @@ import { quickStartSteps } from "../../docs/quick_start.ts";
 import type { Debian } from "../debian.ts";
 import type { Lab } from "../lab.ts";
 import { PLAIN, VIRTUAL_ADDRESS } from "../plan.ts";
-import { UNHURRIED } from "../services.ts";
+import { NO_SYSTEMD_WATCHDOG } from "../services.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
 /** A slow guest may not answer the first attempt in time, and the message then says to try again. */
@@ -26,7 +26,7 @@ const HERE = [
 
 /** Lets root log in from node1 to the other nodes, and disables the systemd watchdog of the agent. */
 export async function prepareSsh(lab: Lab): Promise<void> {
-  for (const [path, text] of Object.entries(UNHURRIED)) {
+  for (const [path, text] of Object.entries(NO_SYSTEMD_WATCHDOG)) {
     await Promise.all(lab.guests.map((guest) => guest.write(path, text)));
   }
   const key = await lab.a.must(
@@ -134,13 +134,13 @@ export const cableOn = (debian: Debian): Trial => ({
     await serves(lab, "page");
     const logs = [await lab.logFromNow(owner), await lab.logFromNow(lab.other(owner))] as const;
     const outage = await secondsOf(async () => {
-      await lab.networks[0]!.lose(owner.name, true);
+      await lab.networks[0]!.dropPackets(owner.name, true);
       const page = await lab.witness.must(
         `for _ in {1..600}; do curl -fs --connect-timeout 0.3 http://${VIRTUAL_ADDRESS}/word && break; sleep 0.1; done`,
       );
       assert.equal(page, "page\n");
     });
-    await lab.networks[0]!.lose(owner.name, false);
+    await lab.networks[0]!.dropPackets(owner.name, false);
     await lab.waitForOwner(lab.other(owner));
     const [left, taken] = [await logs[0](), await logs[1]()];
     const service = timeOf(left, "released") - timeOf(left, "stop") +

@@ -7,7 +7,14 @@ import type { Debian } from "../debian.ts";
 import type { Guest } from "../guest.ts";
 import type { Lab } from "../lab.ts";
 import { type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
-import { NFS_OPTIONS, SEED, type Service, SERVICES, UNHURRIED, WRITER } from "../services.ts";
+import {
+  NFS_OPTIONS,
+  NO_SYSTEMD_WATCHDOG,
+  SEED,
+  type Service,
+  SERVICES,
+  WRITER,
+} from "../services.ts";
 import { killAgent, supervise } from "../supervision.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
@@ -40,7 +47,7 @@ function planOf(debian: Debian, services: readonly Service[], resources: readonl
     deadtime: 40,
     resources,
     files: Object.assign(
-      { "/etc/seed": SEED, ...UNHURRIED },
+      { "/etc/seed": SEED, ...NO_SYSTEMD_WATCHDOG },
       ...services.map(({ files }) => files),
     ),
     packages: [],
@@ -62,7 +69,7 @@ async function answers(lab: Lab, command: string, expected = ""): Promise<void> 
   }).catch((error) => assert.fail(`${error.message}: ${said}`));
 }
 
-async function leaveWord(lab: Lab, owner: Guest, services: readonly Service[]): Promise<string> {
+async function storeToken(lab: Lab, owner: Guest, services: readonly Service[]): Promise<string> {
   const word = crypto.randomUUID();
   await owner.must(`word=${word}; ${WRITER}`);
   for (const { writer } of services) if (writer) await answers(lab, `word=${word}; ${writer}`);
@@ -88,7 +95,7 @@ function failoverTrial(
     async play(lab, round) {
       const from = await lab.owner();
       const to = lab.other(from);
-      const word = await leaveWord(lab, from, services);
+      const word = await storeToken(lab, from, services);
       const logs = [await lab.logFromNow(to)];
       const isCut = round % 3 === 0;
       if (!isCut) logs.push(await lab.logFromNow(from));
@@ -132,7 +139,7 @@ const GUARDED: Omit<Trial, "plan"> = {
   about: "a killed container restarts at once, and all services stop if their agent stays dead",
   async play(lab) {
     const owner = await lab.owner();
-    const word = await leaveWord(lab, owner, []);
+    const word = await storeToken(lab, owner, []);
     await owner.must("kill -KILL $(podman inspect --format '{{.State.Pid}}' site)");
     const back = await secondsOf(() => answers(lab, container.client, word));
     await lab.waitForOwner(owner);

@@ -54,7 +54,7 @@ export const MACHINES: readonly Trial[] = [{
     const files = new SyncedFiles();
     const { ended } = await keepWriting(lab, files);
     const [clients, servers] = lab.networks;
-    await clients.lose("node1", true);
+    await clients.dropPackets("node1", true);
     await lab.until("the link is seen as lost", async () => {
       const node = (await lab.status(lab.b))?.nodes.find(({ name }) => name === "node1");
       return node?.links.some(({ up }) => !up) === true;
@@ -63,7 +63,7 @@ export const MACHINES: readonly Trial[] = [{
     await lab.until("files are still written", () => Promise.resolve(files.count > before));
     await lab.waitForOwner(lab.a);
 
-    await servers.lose("node1", true);
+    await servers.dropPackets("node1", true);
     await lab.until("the other server has the address", () => hasAddress(lab.b));
     assert.ok(!await hasAddress(lab.a), "both servers have the address");
     await lab.waitForOwner(lab.b);

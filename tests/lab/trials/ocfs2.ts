@@ -231,7 +231,7 @@ export const OCFS2: readonly Trial[] = [
     async play(lab) {
       await lab.move(lab.b);
       return await underLoad(lab, lab.a, async (survivorWrites) => {
-        await lab.networks[1].lose(lab.a.name, true);
+        await lab.networks[1].dropPackets(lab.a.name, true);
         await survivorWrites();
         await reconnect(lab, lab.a);
       });

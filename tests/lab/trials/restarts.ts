@@ -9,7 +9,7 @@ import { PLAIN, type Plan, VIRTUAL_ADDRESS } from "../plan.ts";
 import { killAgent } from "../supervision.ts";
 import type { Figures, Trial } from "../trial.ts";
 import { BIN, committed, PLAN as DATABASE, waitForCommits } from "./database.ts";
-import { TROUBLE } from "./stops.ts";
+import { KERNEL_IO_ERRORS } from "./stops.ts";
 
 const PGBENCH = `${BIN}/pgbench -h ${VIRTUAL_ADDRESS} -U nobody`;
 const FIO =
@@ -49,7 +49,7 @@ function identities(server: Guest): Promise<string> {
   );
 }
 
-async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise<Figures> {
+async function play(lab: Lab, restartAgent: (owner: Guest) => Promise<unknown>): Promise<Figures> {
   await waitForCommits(lab);
   await lab.witness.must(
     `[ -e /run/pgbench ] || { ${PGBENCH} -i -q -I dtGp postgres; ` +
@@ -58,7 +58,7 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   const owner = await lab.owner();
   const [before, first] = [await identities(owner), (await committed(lab)).length];
   const log = await lab.logFromNow(owner);
-  await blow(owner);
+  await restartAgent(owner);
   // `systemctl reload` succeeds even if the restart was refused, so check the log.
   assert.doesNotMatch(await log(), /the agent was not restarted/);
   await lab.until(
@@ -68,7 +68,7 @@ async function play(lab: Lab, blow: (owner: Guest) => Promise<unknown>): Promise
   await waitForCommits(lab);
   await lab.waitInSync();
   assert.equal(await identities(owner), before);
-  assert.doesNotMatch(await owner.must("dmesg"), TROUBLE);
+  assert.doesNotMatch(await owner.must("dmesg"), KERNEL_IO_ERRORS);
   assert.doesNotMatch(await log(), /not-adopted|leftover|verify/);
   // pgbench exits at its first error or lost connection, so it must still be running.
   assert.doesNotMatch(

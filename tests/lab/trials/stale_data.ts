@@ -34,13 +34,13 @@ async function moveAway(lab: Lab): Promise<void> {
  * Kills or isolates a server, usually the active one. It is restored either soon, or after the
  * other server has written.
  */
-async function blowAndReturn(lab: Lab, chance: SeededRandom): Promise<void> {
+async function failAndRecover(lab: Lab, chance: SeededRandom): Promise<void> {
   const owner = await lab.owner();
   const victim = chance.is(0.85) ? owner : lab.other(owner);
-  const mend = chance.is(0.5) ? await kill(victim) : await cut(lab, victim);
+  const restore = chance.is(0.5) ? await kill(victim) : await cut(lab, victim);
   if (chance.is(0.3)) await lab.sleep(chance.between(0, 1.5 * lab.plan.deadtime));
   else await lab.waitForOwner(lab.other(victim)).then(() => waitForCount(lab));
-  await mend();
+  await restore();
   await lab.waitInSync();
 }
 
@@ -48,15 +48,15 @@ async function blowAndReturn(lab: Lab, chance: SeededRandom): Promise<void> {
  * Leaves the agent dead with its stale mount, and isolates the new active node, so that only the
  * stale node could answer the client.
  */
-async function killForGood(lab: Lab, chance: SeededRandom): Promise<void> {
+async function leaveStaleMount(lab: Lab, chance: SeededRandom): Promise<void> {
   const victim = await lab.owner();
   const start = await kill(victim);
   await lab.waitForOwner(lab.other(victim));
   await waitForCount(lab);
-  const mend = await cut(lab, lab.other(victim));
+  const restore = await cut(lab, lab.other(victim));
   await lab.witness.must("ip neighbour flush all");
   await lab.sleep(chance.between(0.5, 1.5) * lab.plan.deadtime);
-  await mend();
+  await restore();
   await waitForCount(lab);
   // Restart the agent, because the next round needs both servers.
   await start();
@@ -67,8 +67,8 @@ async function play(lab: Lab, round: number): Promise<void> {
   const chance = SeededRandom.named(round, lab.plan.type);
   await waitForCount(lab);
   if (chance.is(0.2)) await moveAway(lab);
-  if (chance.is(0.2)) await blowAndReturn(lab, chance);
-  await (round % 3 === 0 ? killForGood : blowAndReturn)(lab, chance);
+  if (chance.is(0.2)) await failAndRecover(lab, chance);
+  await (round % 3 === 0 ? leaveStaleMount : failAndRecover)(lab, chance);
   // Usually move the group back to the node that had the stale mount.
   await (chance.is(0.6) ? moveAway : waitForCount)(lab);
   await lab.waitUntilNothingIsLeft(lab.other(await lab.owner()));

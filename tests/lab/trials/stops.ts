@@ -6,7 +6,8 @@ import { killAgent, supervise } from "../supervision.ts";
 import { secondsOf, type Trial } from "../trial.ts";
 
 /** Matches I/O and file system errors in a kernel log. */
-export const TROUBLE = /I\/O error|Aborting journal|Remounting filesystem read-only|shut down/;
+export const KERNEL_IO_ERRORS =
+  /I\/O error|Aborting journal|Remounting filesystem read-only|shut down/;
 
 /**
  * Checks that a stop is clean by writing a file without syncing it. The file survives only a clean
@@ -86,7 +87,7 @@ export const STOPS: readonly Trial[] = [...ALL_AGENTS, {
     const write = owner.run("echo late >/srv/late && sync /srv/late");
     const ended = await Promise.race([write, lab.sleep(180)]);
     assert.equal(ended, undefined, "a write did not wait");
-    assert.doesNotMatch(await owner.must("dmesg"), TROUBLE);
+    assert.doesNotMatch(await owner.must("dmesg"), KERNEL_IO_ERRORS);
     for (const guest of lab.guests) await lab.isolate(guest, false);
     const recovery = await secondsOf(() => waitForCount(lab));
     // The other server may take over before the old active node's heartbeats arrive again.
