@@ -29,7 +29,7 @@ export interface Hunt {
   readonly worlds: number;
   /** The names of the saved worlds that violated a guarantee, each `SEED` or `THEME-SEED`. */
   readonly broken: readonly string[];
-  /** The journal rules that some world reached. */
+  /** The event rules that some world reached. */
   readonly rules: ReadonlySet<string>;
 }
 
@@ -101,7 +101,7 @@ async function save(program: readonly string[], world: string[], file: string): 
   );
 }
 
-/** The report on the journal rules that the simulated code can write and that are not among `reached`. */
+/** The report on the event rules that the simulated code can write and that are not among `reached`. */
 export function unreachedRules(reached: ReadonlySet<string>): string[] {
   const code = filesUnder().filter((path) => SIMULATED.test(path)).map(textOf).join("\n");
   const isSimulated = (rule: string) =>

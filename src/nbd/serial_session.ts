@@ -41,7 +41,7 @@ export class SerialSession {
     return this.#session.negotiated!;
   }
 
-  /** It must be called only when the previous step is complete. */
+  /** Returns the next step. The previous one must be complete. */
   next(): SerialStep {
     const [session, input] = [this.#session, this.#input];
     if (!session.closed && session.resume() && input.length > 0) {

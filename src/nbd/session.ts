@@ -41,7 +41,7 @@ const NO_BYTES = new Uint8Array(0);
 
 /**
  * A pure state machine: bytes in through {@link NbdSession.consume} (or, for WRITE payloads,
- * received by the caller straight into the target and told by {@link NbdSession.received}),
+ * received by the caller straight into the target and reported by {@link NbdSession.received}),
  * requests out through the {@link NbdSink}. It buffers one request header, nothing else, once the
  * handshake is over; back-pressure is the caller not reading.
  *

@@ -10,9 +10,9 @@ import { isInstance } from "../config/constraints/instances.ts";
 import type { Operation } from "./checks/history.ts";
 import { RequestKind } from "../volume/types.ts";
 
-/** A mount is dead when so many reads in a row, half a deadtime apart, find the same heartbeat. */
+/** A mount is dead when this many reads in a row, half a deadtime apart, find the same heartbeat. */
 const DEAD_AFTER = 6;
-/** A mount has at most so many requests in progress, apart from its heartbeats. */
+/** A mount has at most this many requests in progress, apart from its heartbeats. */
 const DEPTH = 12;
 
 /** Reads and writes through all mounts of one volume. */

@@ -14,7 +14,7 @@ import type { World } from "./world.ts";
 
 /** The mean time between two actions, in deadtimes. */
 const INTERVAL = 0.05;
-/** A repaired store must work again within so many milliseconds. It is tried every 30 s. */
+/** A repaired store must work again within this many milliseconds. It is tried every 30 s. */
 const RECOVERY = 40_000;
 /** The most chunks of a snapshot that one action reads. */
 const READ_CHUNKS = 8;

@@ -33,7 +33,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
 };
 
-/** Every operation ends within so many milliseconds. */
+/** Every operation ends within this many milliseconds. */
 const DURATION = 400;
 const FAILURES = ["crash", "power", "isolation"] as const;
 

@@ -11,7 +11,7 @@ import type { World } from "../../src/sim/world.ts";
 /** The layouts with an instance on every node, and with one group that prefers n3. */
 export const LAYOUTS = { everywhere: "web@*=data,job1", single: "web@n3=data,job1" } as const;
 
-/** It is healthy when it has been constructed. Every broken guarantee throws. */
+/** The constructor runs the cluster until it is healthy. Any violated guarantee throws. */
 export class SharedWorld {
   readonly world: World;
   readonly injector: Injector;

@@ -54,7 +54,7 @@ export async function fill(uri: string): Promise<void> {
   ]);
 }
 
-/** Runs a workload for so many seconds. */
+/** Runs a workload for this many seconds. */
 export async function measure(
   uri: string,
   workload: Workload,

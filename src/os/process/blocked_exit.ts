@@ -7,7 +7,7 @@ import { PHRASE } from "../../base/phrases.ts";
 import { statOf } from "./process.ts";
 import { sleep } from "./timers.ts";
 
-/** A thread counts as blocked if it is in state D at so many checks, so many milliseconds apart. */
+/** A thread counts as blocked if it is in state D at this many checks, this many milliseconds apart. */
 const CHECKS = 5;
 const INTERVAL = 50;
 

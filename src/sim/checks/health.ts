@@ -47,7 +47,7 @@ function sameNodes(one: readonly NodeConfig[], other: readonly NodeConfig[]): bo
     one.every(({ name }) => other.some((node) => node.name === name));
 }
 
-/** Whether an edit has replaced this machine. Nobody starts it again. */
+/** Whether an edit has replaced this machine. It is then never restarted. */
 export function isRetired({ options, config, file }: Observed, { name }: Machine): boolean {
   return options.layout !== "" && hasNode(config, name) && !hasNode(file, name);
 }

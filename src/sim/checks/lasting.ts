@@ -22,7 +22,7 @@ const PATIENCE = 25;
  * each node.
  */
 const PATIENCE_IN_ORDER = 100;
-/** The cluster is at rest when nothing has changed for so many deadtimes. */
+/** The cluster is at rest when nothing has changed for this many deadtimes. */
 const REST = 6;
 /** A group flaps if it is started or resumed more often than this under the same faults. */
 const MOST_STARTS = 5;
@@ -71,9 +71,9 @@ class GroupWatch {
   readonly #group: GroupConfig;
   /** The time since which the group has been down although it could run. */
   #downSince: number | null = null;
-  /** Since when it has had its place, under the present faults. */
+  /** The time since which the group has stayed on its node under the current faults. */
   #placedAt = 0;
-  /** Since when it has run on a node that its checks or its network rule out. */
+  /** The time since which the group has run on a node that checks or a lost network rule out. */
   #misplacedSince: number | null = null;
   #place = "";
   #starts = 0;
@@ -93,7 +93,7 @@ class GroupWatch {
     }).join(" and ");
   }
 
-  /** Returns whether the group is as it must be. `isNew`: the faults have changed since the last look. */
+  /** Returns whether the group is in its required state. `isNew` means that the faults have changed. */
   look(isNew: boolean): boolean {
     const { now, options: { deadtime } } = this.#world;
     const { name, after } = this.#group;

@@ -27,7 +27,7 @@ export interface Watched extends CheckedWorld {
 
 /** A node that could serve the group now; undefined: the group need not run. */
 export function ableToRun(world: Watched, group: GroupConfig): Machine | undefined {
-  // There may be no room for it beside a more important group.
+  // A `never_with` constraint may leave no node for the group beside a more important one.
   if (group.neverWith !== undefined || !isAgreedOn(world, group)) return undefined;
   const partners = world.file.groups.filter(({ name, togetherWith }) =>
     name === group.name || group.togetherWith?.includes(name) ||

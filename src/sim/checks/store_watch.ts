@@ -23,12 +23,12 @@ export type Image = Map<number, number>;
 
 /** The writes that the volume has submitted under one tag. */
 export interface Change {
-  /** How many of them are not complete. */
+  /** The number of these writes that have not completed. */
   left: number;
   readonly blocks: Image;
 }
 
-/** Follows one store through all runs of its agent. */
+/** Follows one store across restarts of its agent. */
 export class StoreWatch {
   readonly store: StoreDisk;
   /** Null if the latest agent runs without the store. */

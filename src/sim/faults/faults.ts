@@ -173,7 +173,7 @@ export type Fault =
     readonly newest: number;
     readonly down: number;
   }
-  /** The wall clock of a node jumps by so many milliseconds. */
+  /** The wall clock of a node jumps by this many milliseconds. */
   | { readonly fault: "wallJump"; readonly node: string; readonly by: number }
   /** An administrator ends maintenance mode and standby mode, and runs a cleanup of every group. */
   | { readonly fault: "pardon" }

@@ -13,7 +13,7 @@ import type { ScheduleFault } from "./drawn_faults.ts";
 import type { Fault } from "./faults.ts";
 import { CHECKS } from "../ground/configuration.ts";
 
-/** All three steps are over after so many deadtimes. */
+/** All three steps are over after this many deadtimes. */
 export const LAST_FAULTS_TIME = 8;
 
 interface Scene {
@@ -23,7 +23,7 @@ interface Scene {
   /** The server that runs the group, or would, and another one. */
   readonly owner: string;
   readonly standby: string;
-  /** One of the two. */
+  /** Either `owner` or `standby`, chosen at random. */
   readonly node: string;
 }
 
@@ -58,7 +58,7 @@ const WEAKENINGS: readonly Step[] = [
       : { fault: "readings", node, unplugged: true, for: null },
 ];
 
-/** An operation, and the journal rules that mark its decisive moments. */
+/** An operation, and the event rules that mark its decisive moments. */
 interface Operation {
   readonly begin: Step;
   readonly moments: readonly Rule[];

@@ -32,9 +32,9 @@ interface Sketch extends Partial<Options> {
   readonly sometimes: readonly FaultName[];
 }
 
-/** A new cluster has so many deadtimes to start before anything goes wrong. */
+/** A new cluster has this many deadtimes to start before anything goes wrong. */
 export const QUIET_START = 4;
-/** An edit of the file with its restarts takes at most so many deadtimes. */
+/** An edit of the file with its restarts takes at most this many deadtimes. */
 export const EDIT_TIME = 12;
 /** The length of the fault phase in a world without edits, in deadtimes. */
 const TROUBLE = 12;
@@ -254,7 +254,7 @@ export function drawThemed(theme: Theme, seed: number): Options {
   };
 }
 
-/** Draws a world of a theme or, without one, a world with `duration` milliseconds of any trouble. */
+/** Draws a world of a theme or, without one, a world with `duration` milliseconds of random faults. */
 export function drawWorld(seed: number, duration: number, theme?: Theme): Options {
   return theme === undefined ? drawOptions(seed, duration) : drawThemed(theme, seed);
 }

@@ -16,7 +16,7 @@ import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 /** The milliseconds that a message takes between the threads. */
 const BETWEEN_THREADS = 0.3;
 
-/** One run's attachment to one shared volume. */
+/** One agent process's attachment to one shared volume. */
 export class AttachmentShell implements EndHolder, SimulatedResource {
   readonly machine: PlaneHost;
   readonly volume: string;

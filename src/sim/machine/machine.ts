@@ -152,7 +152,7 @@ export class Machine {
     if (this.world.options.newGroup) this.replaceFile(this.variant);
   }
 
-  /** Starts an agent after so many milliseconds, if none runs by then. */
+  /** Starts an agent after this many milliseconds, if none runs by then. */
   startAfter(delay: number): void {
     this.world.schedule.after(delay, () => {
       if (this.agent === null) this.start();

@@ -1,7 +1,7 @@
 /** What uses an attachment on a simulated machine, such as a mounted file system. */
 import type { ClientRequest } from "./client_request.ts";
 
-/** It lasts from the start of its group to the stop, including adoptions by later runs. */
+/** A mount lasts from the start of its group to the stop, even if a later agent adopts it. */
 export interface Mount {
   readonly volume: string;
   readonly group: string;

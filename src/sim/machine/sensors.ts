@@ -17,13 +17,13 @@ export interface Readings {
   readonly failing: readonly string[];
   /** The interfaces with virtual IP addresses have lost their carrier. */
   readonly unplugged: boolean;
-  /** It may run no group, as with a required watchdog that cannot be armed. */
+  /** The node may run no group, as with a required watchdog that cannot be armed. */
   readonly unfit: boolean;
   /** A program of its groups is missing. That is reported and decides nothing. */
   readonly unready: boolean;
 }
 
-/** Nothing is wrong. */
+/** The readings of a healthy machine. */
 export const GOOD_READINGS: Readings = {
   unreachable: 0,
   failing: [],
@@ -61,7 +61,7 @@ export class Sensors {
     });
   }
 
-  /** Some readings change. */
+  /** Changes some readings and reports them to the agent. */
   set(change: Partial<Readings>): void {
     const before = this.readings;
     this.readings = { ...before, ...change };

@@ -8,7 +8,7 @@ import type { Cluster, Contender } from "./contender.ts";
 import { NodeSandbox } from "./node_sandbox.ts";
 import type { NodeName, Site } from "./site.ts";
 
-/** keepalived that advertises every so many milliseconds. */
+/** keepalived that advertises every this many milliseconds. */
 export function keepalived(advertisement: number): Contender {
   return {
     name: "keepalived",

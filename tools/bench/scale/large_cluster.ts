@@ -133,7 +133,7 @@ export class LargeCluster implements AsyncDisposable {
     await request(`${this.#runtime}/${node}`, "POST", "/v1/command", command);
   }
 
-  /** Waits until all groups run on a node, and each volume has so many replicas in sync. */
+  /** Waits until all groups run on a node, and each volume has this many replicas in sync. */
   async runsOn(node: Node, replicas: 1 | 2): Promise<void> {
     for (const end = performance.now() + PATIENCE;; await pause(POLL)) {
       const status = await request(`${this.#runtime}/${node}`, "GET", "/v1/status")
