@@ -32,9 +32,7 @@ export function obstacleTo(form: typeof FORMS[number]): string | null {
 
 /** The place of an attached backup does not depend on a configuration file. */
 export class Attachment {
-  /**
-   * Whether the attachment exists, as it does from the start of `attach` until the end of `detach`.
-   */
+  /** The directory exists from the start of `attach` until the end of `detach`. */
   readonly directory: string;
   readonly socket: string;
   readonly image: string;

@@ -14,7 +14,7 @@ import { renumberings } from "../groups/ocfs2.ts";
 import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } from "../types.ts";
 import { formatDuration, formatSize } from "../syntax/units.ts";
 
-/** How a change is taken over, or why it cannot be. */
+/** How a change takes effect, or the reason why it is refused. */
 type Way = "live" | "restart" | { readonly refused: string };
 
 const WHOLE = "to make this change, stop the agents on all nodes, copy the configuration file to " +
@@ -24,7 +24,7 @@ const PAIR = "to replace a node, give the new machine the old node's name, and i
   "automatically; otherwise stop both agents, copy the configuration file to both nodes, and " +
   "start the agents again";
 
-/** Keys of `[cluster]` that a running agent takes over; all others need more. */
+/** How each key of `[cluster]` takes effect. A change to any other key is refused. */
 const CLUSTER: Readonly<Record<string, Way>> = {
   alert: "live",
   pingInterval: "live",
@@ -38,7 +38,7 @@ const CLUSTER: Readonly<Record<string, Way>> = {
   watchdog: "restart",
 };
 
-/** Keys of a group that a running agent takes over. */
+/** The keys of a group that can change without a restart of the agent. */
 const GROUP_LIVE = [
   "prefer",
   "failback",
@@ -120,8 +120,9 @@ function wayOfVolume(running: Config, next: Config, { name, key }: EntryChange, 
 }
 
 /**
- * A running data plane turns to other addresses of its peer, or to the node that replaces it. Not away from one
- * that stays in the cluster: that may be the Primary, and has to hand over first.
+ * Classifies a change of a volume's replicas. A running data plane can switch to a new address of
+ * its peer, or to a replacement node. Taking a replica from a node that stays in the cluster
+ * requires a restart, because that node may be the Primary and must hand over first.
  */
 function wayOfReplicas(running: Config, next: Config, volume: string, node: string): Way {
   const replicasIn = ({ volumes }: Config) => volumes.find(({ name }) => name === volume)!.replicas;
@@ -154,7 +155,7 @@ function groupsDiffer(
     }
     if (is === undefined) return add("restart", change);
     if (was === undefined) {
-      // Only an agent that may run a group opens the watchdog, at its start.
+      // An agent opens the watchdog only at startup, and only if it is a candidate for some group.
       const isFirst = is.candidates.includes(node) &&
         running.groups.every(({ candidates }) => !candidates.includes(node));
       if (isFirst && running.cluster.watchdog !== undefined) return add("restart", change);
@@ -178,8 +179,9 @@ function howResourcesDiffer(before: GroupConfig, after: GroupConfig): string {
 }
 
 /**
- * Resources that leave a group and enter another. Where agents are restarted for that, a new group and a volume
- * wait until they all run the same file.
+ * Finds the resources that would move from this group to another, and so could run twice. Volumes
+ * are exempt, as are new target groups if the change requires a restart, because both wait until
+ * all agents run the same configuration.
  */
 function movesOut(
   running: Config,
@@ -236,7 +238,7 @@ function hooksDiffer({ hooks: before = [] }: Config, { hooks: after = [] }: Conf
     : changes;
 }
 
-/** `[power]`, with each UPS as one word. */
+/** Returns `[power]` with each UPS formatted as `NAME@HOST:PORT`. */
 function powerOf({ power }: Config): object {
   if (power === undefined) return {};
   const ups = Object.entries(power.ups).map(([node, all]) => [
@@ -246,7 +248,7 @@ function powerOf({ power }: Config): object {
   return { ...power, ups: Object.fromEntries(ups) };
 }
 
-/** `[status]` as it is written. */
+/** Returns `[status]` in the notation of the configuration file. */
 function statusOf({ status }: Config): object {
   if (status === undefined) return {};
   const { listen, allow, names } = status;
@@ -323,11 +325,11 @@ function shown(key: string, value: unknown): string {
   return JSON.stringify(discreet(key, asWritten(key, value)), discreet);
 }
 
-/** Keys whose numbers are milliseconds. */
+/** Matches the keys whose numeric values are durations in milliseconds. */
 const DURATION =
   /^(keepalive|initdead|timeout|interval|delay|reminder)$|time$|(Timeout|Interval|Window|Settle|Delay|After)$|^freezeLimit$/;
 
-/** A value in the words of the file, without what was made of it. */
+/** Converts a parsed value back to the notation of the file, without derived fields. */
 function asWritten(key: string, value: unknown): unknown {
   if (typeof value === "number" && DURATION.test(key)) return formatDuration(value);
   if (typeof value === "number" && key === "size") return formatSize(value);
@@ -360,13 +362,15 @@ function writtenExport({ address, access, tcp, connections }: ExportConfig): unk
   return Object.keys(more).length === 0 ? address : { address, ...more };
 }
 
-/** Command lines of which only the program is told, and values that only their names are told of. */
+/** For these keys only the program is shown, and for `SECRETS` only the names of the entries. */
 const COMMAND_LINES = ["command", "start", "stop", "status", "health"];
 const SECRETS = ["environment", "parameters", "commands"];
 
-/** What a text may say of a value: it goes to logs, to the other nodes, and to whoever looks at `status`. */
+/**
+ * Redacts possible secrets, because changes are logged, sent to other nodes and shown by `status`.
+ */
 function discreet(key: string, value: unknown): unknown {
-  // Those of a mount may hold a password.
+  // Mount options may contain a password.
   if (key === "options") return "…";
   if (/^(url|endpoint|proxy)$/.test(key) && typeof value === "string") return discreetUrl(value);
   if (Array.isArray(value) && value.length > 1) {

@@ -6,7 +6,10 @@ import { isPrimaryGroup } from "../constraints/shared.ts";
 
 type Resources = readonly ResourceConfig[];
 
-/** Index of the first resource that differs, comes or goes: all behind it stand on it. Null: none does. */
+/**
+ * Returns the index of the first resource that is changed, added or removed, or null if there is
+ * none. All later resources depend on it.
+ */
 export function firstChanged(before: Resources, after: Resources): number | null {
   for (let index = 0; index < Math.max(before.length, after.length); index++) {
     if (textOf(before[index]) !== textOf(after[index])) return index;
@@ -14,7 +17,10 @@ export function firstChanged(before: Resources, after: Resources): number | null
   return null;
 }
 
-/** Whether a running group can go from one list to the other: a volume is Primary only once in an epoch. */
+/**
+ * Whether a running group can switch lists without restarting a volume, which can be promoted only
+ * once per epoch.
+ */
 export function keepsVolumes(before: Resources, after: Resources): boolean {
   const from = firstChanged(before, after) ?? Infinity;
   return [...before.slice(from), ...after.slice(from)].every(({ kind }) => !providesVolume(kind));
