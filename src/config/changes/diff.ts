@@ -15,9 +15,10 @@ import type { Config, ExportConfig, GroupConfig, NodeConfig, ReplicaConfig } fro
 import { formatDuration, formatSize } from "../syntax/units.ts";
 
 /** How a change takes effect, or the reason why it is refused. */
-type Way = "live" | "restart" | { readonly refused: string };
+type ApplyMode = "live" | "restart" | { readonly refused: string };
 
-const WHOLE = "to make this change, stop the agents on all nodes, copy the configuration file to " +
+const FULL_RESTART_ADVICE =
+  "to make this change, stop the agents on all nodes, copy the configuration file to " +
   "every node, and start the agents again";
 
 const PAIR = "to replace a node, give the new machine the old node's name, and it is admitted " +
@@ -25,7 +26,7 @@ const PAIR = "to replace a node, give the new machine the old node's name, and i
   "start the agents again";
 
 /** How each key of `[cluster]` takes effect. A change to any other key is refused. */
-const CLUSTER: Readonly<Record<string, Way>> = {
+const CLUSTER: Readonly<Record<string, ApplyMode>> = {
   alert: "live",
   pingInterval: "live",
   pingSettle: "live",
@@ -69,15 +70,15 @@ const SHRINKS =
 /** Compares two configurations, and classifies the changes for the agent of `node`. */
 export function diffConfigs(running: Config, next: Config, node: string): Differences {
   const found = { live: [] as Change[], restart: [] as Change[], refused: [] as Change[] };
-  const add = (way: Way, change: Change) => {
-    if (way === "live" || way === "restart") found[way].push(change);
-    else found.refused.push({ ...change, refusal: way.refused });
+  const add = (mode: ApplyMode, change: Change) => {
+    if (mode === "live" || mode === "restart") found[mode].push(change);
+    else found.refused.push({ ...change, refusal: mode.refused });
   };
   for (const change of diffKeys("cluster", running.cluster, next.cluster)) {
     const why = change.key === "deadtime"
       ? "while nodes use different lease durations, a group could be active on two nodes"
       : "nodes with different values for this key cannot work together";
-    add(CLUSTER[change.key] ?? { refused: `${why}; ${WHOLE}` }, change);
+    add(CLUSTER[change.key] ?? { refused: `${why}; ${FULL_RESTART_ADVICE}` }, change);
   }
   nodesDiffer(running, next, node, add);
   for (const change of diffEntries("volumes", running.volumes, next.volumes)) {
@@ -86,7 +87,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   groupsDiffer(running, next, node, add);
   for (const text of renumberings(running.groups, next.groups)) {
     add(
-      { refused: `two nodes could use the same number for a moment; ${WHOLE}` },
+      { refused: `two nodes could use the same number for a moment; ${FULL_RESTART_ADVICE}` },
       other("ocfs2", text),
     );
   }
@@ -111,8 +112,13 @@ function other(section: string, text: string): Change {
   return { kind: "other", section, text };
 }
 
-function wayOfVolume(running: Config, next: Config, { name, key }: EntryChange, node: string): Way {
-  if (key === "replicas") return wayOfReplicas(running, next, name, node);
+function wayOfVolume(
+  running: Config,
+  next: Config,
+  { name, key }: EntryChange,
+  node: string,
+): ApplyMode {
+  if (key === "replicas") return replicaApplyMode(running, next, name, node);
   if (key === "shared" && changesSharing(running, next, name)) return { refused: SHARING };
   if (key !== "size") return "restart";
   const sizeIn = ({ volumes }: Config) => volumes.find((each) => each.name === name)?.size ?? 0;
@@ -124,7 +130,7 @@ function wayOfVolume(running: Config, next: Config, { name, key }: EntryChange, 
  * its peer, or to a replacement node. Taking a replica from a node that stays in the cluster
  * requires a restart, because that node may be the Primary and must hand over first.
  */
-function wayOfReplicas(running: Config, next: Config, volume: string, node: string): Way {
+function replicaApplyMode(running: Config, next: Config, volume: string, node: string): ApplyMode {
   const replicasIn = ({ volumes }: Config) => volumes.find(({ name }) => name === volume)!.replicas;
   const [before, after] = [replicasIn(running), replicasIn(next)];
   const [was, is] = [before, after].map((all) => all.find((replica) => replica.node === node));
@@ -139,7 +145,7 @@ function groupsDiffer(
   running: Config,
   next: Config,
   node: string,
-  add: (way: Way, change: Change) => void,
+  add: (mode: ApplyMode, change: Change) => void,
 ): void {
   diffEntries("groups", running.groups, next.groups).forEach((change) => {
     const { name, key } = change;
@@ -263,7 +269,7 @@ function nodesDiffer(
   running: Config,
   next: Config,
   self: string,
-  add: (way: Way, change: Change) => void,
+  add: (mode: ApplyMode, change: Change) => void,
 ): void {
   const isPair = running.cluster.quorum !== "majority";
   diffEntries("nodes", running.nodes, next.nodes).forEach((change) => {
@@ -322,7 +328,7 @@ function diffKeys(section: string, before: object, after: object): (Change & { k
 function shown(key: string, value: unknown): string {
   if (value === undefined) return "not set";
   if (value === Infinity) return '"never"';
-  return JSON.stringify(discreet(key, asWritten(key, value)), discreet);
+  return JSON.stringify(redact(key, asWritten(key, value)), redact);
 }
 
 /** Matches the keys whose numeric values are durations in milliseconds. */
@@ -369,7 +375,7 @@ const SECRETS = ["environment", "parameters", "commands"];
 /**
  * Redacts possible secrets, because changes are logged, sent to other nodes and shown by `status`.
  */
-function discreet(key: string, value: unknown): unknown {
+function redact(key: string, value: unknown): unknown {
   // Mount options may contain a password.
   if (key === "options") return "…";
   if (/^(url|endpoint|proxy)$/.test(key) && typeof value === "string") return discreetUrl(value);
