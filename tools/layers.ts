@@ -68,7 +68,6 @@ export function layerOf(path: string): string {
 export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   "src": [...LAYERS.keys()],
   "src/cluster": [
-    "power",
     "ownership",
     "state",
     "other_self.ts",

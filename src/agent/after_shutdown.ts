@@ -1,6 +1,6 @@
 /** Tells systemd what has to follow a planned shutdown, after the agent has stopped its groups. */
-import type { ClusterState } from "../cluster/cluster.ts";
-import type { UpsMemory } from "../cluster/power/supply.ts";
+import type { ReadonlyState } from "../cluster/queries.ts";
+import type { UpsMemory } from "../protocol/power_supply.ts";
 import type { PowerConfig } from "../config/power_types.ts";
 import type { BatteryEnding, ShutdownAction } from "../protocol/shutdown_plan.ts";
 import { cgroupNameOf } from "../os/process/cgroup.ts";
@@ -22,7 +22,7 @@ export interface BatteryOutcome {
 export type Ending = ShutdownAction | BatteryOutcome | "stopped" | "parked";
 
 /** The way in which the core's shutdown has ended. */
-export function endingOf({ shutdown, config, power }: ClusterState): Ending {
+export function endingOf({ shutdown, config, power }: ReadonlyState): Ending {
   const { action = "stopped", ending = "wait" } = shutdown?.plan ?? {};
   return action === "battery" ? { ending, config: config.power, ups: power.ups } : action;
 }

@@ -5,11 +5,16 @@
  *
  * @module
  */
-import { type ClusterState, step, tickPeriod, wakeAt } from "../cluster/cluster.ts";
-import { EffectQueue, type PromptEffect } from "../cluster/effect_queue.ts";
-import { EventQueue } from "../cluster/event_queue.ts";
-import { runsAt } from "../cluster/groups/placement/facts.ts";
-import { isAlive } from "../cluster/state/peer_state.ts";
+import {
+  type ClusterState,
+  EffectQueue,
+  EventQueue,
+  type PromptEffect,
+  step,
+  tickPeriod,
+  wakeAt,
+} from "../cluster/cluster.ts";
+import { isAlive, type ReadonlyState, runsAt } from "../cluster/queries.ts";
 import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
 import type { MigrationEffect } from "../protocol/migration.ts";
 import type {
@@ -104,7 +109,8 @@ export interface ClusterPorts {
 
 /** The cluster core, together with its queues of pending events and effects. */
 export class ClusterShell {
-  readonly state: ClusterState;
+  readonly state: ReadonlyState;
+  readonly #writableState: ClusterState;
   readonly failovers = new FailoverObserver();
   readonly #ports: ClusterPorts;
   readonly #now: () => number;
@@ -120,7 +126,7 @@ export class ClusterShell {
    * @param running a clock, in milliseconds, that stops while the agent is paused
    */
   constructor(state: ClusterState, ports: ClusterPorts, now: () => number, running = runningMs) {
-    this.state = state;
+    this.state = this.#writableState = state;
     this.#ports = ports;
     this.#now = now;
     this.#events = new EventQueue(state);
@@ -183,7 +189,9 @@ export class ClusterShell {
       this.#effects.drain();
       for (let batch; (batch = this.#events.take(this.#now())) !== null;) {
         this.#deadline = null;
-        for (const effect of step(this.state, this.#now(), ...batch)) this.#effects.add(effect);
+        for (const effect of step(this.#writableState, this.#now(), ...batch)) {
+          this.#effects.add(effect);
+        }
         this.#effects.drain();
         for (const move of this.failovers.observe(this.state, Date.now())) {
           this.#ports.note(moveNote(move));

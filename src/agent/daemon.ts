@@ -6,7 +6,7 @@
 import { errorMessage } from "../base/errors.ts";
 import { pause } from "../os/process/timers.ts";
 import type { Note } from "../protocol/messages.ts";
-import { copiedVoter } from "../cluster/voters/copied_voter.ts";
+import { copiedVoter } from "../cluster/queries.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";

@@ -1,6 +1,5 @@
 /** Notifies the agent of a pushed configuration that requires a restart. */
-import type { ClusterState } from "../cluster/cluster.ts";
-import { pushedConfig } from "../cluster/groups/conditions/missed_push.ts";
+import { pushedConfig, type ReadonlyState } from "../cluster/queries.ts";
 import type { Config } from "../config/types.ts";
 
 /** Reports once that a pushed configuration requires a restart. */
@@ -14,7 +13,7 @@ export class PushWatch {
   }
 
   /** Checks for a newly pushed configuration. Called after each step of the core. */
-  observe(state: ClusterState): void {
+  observe(state: ReadonlyState): void {
     const pushed = pushedConfig(state);
     if (pushed !== null && pushed !== state.pushed && pushed !== this.#reported) {
       this.#waits(pushed);

@@ -5,15 +5,19 @@
  * @module
  */
 import meta from "../../deno.json" with { type: "json" };
-import { missedPush } from "../cluster/groups/conditions/missed_push.ts";
-import type { ClusterState } from "../cluster/cluster.ts";
-import { powerOf } from "../cluster/groups/conditions/power_risk.ts";
-import { searchingNodes } from "../cluster/groups/failures/search.ts";
+import {
+  type ClusterView,
+  type GroupView,
+  hasJustStarted,
+  knownGroup,
+  missedPush,
+  powerOf,
+  type ReadonlyState,
+  searchingNodes,
+  view,
+} from "../cluster/queries.ts";
 import { formatDifferences } from "../config/changes/change_text.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
-import { hasJustStarted } from "../cluster/register/silent_voters.ts";
-import { knownGroup } from "../cluster/state/cluster_state.ts";
-import { type ClusterView, type GroupView, view } from "../cluster/view.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
 import type { LatencyStatus } from "../status/io_status.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../status/types.ts";
@@ -31,7 +35,7 @@ import type { Links } from "./links/links.ts";
 import type { Volumes } from "./volumes/volumes.ts";
 import { splitResults } from "../config/constraints/check_results.ts";
 import { isInstance, writtenName } from "../config/constraints/instances.ts";
-import { lowBatteries } from "../cluster/power/supply.ts";
+import { lowBatteries } from "../protocol/power_supply.ts";
 
 /** The connection states, from worst to best. */
 const CONNECTIONS: readonly ConnectionState[] = [
@@ -47,7 +51,7 @@ const CONNECTIONS: readonly ConnectionState[] = [
 /** Builds the status document that the API serves. `now` is the time on the core's clock. */
 export function statusDocument(
   config: Config,
-  state: ClusterState,
+  state: ReadonlyState,
   now: number,
   volumes:
     & Pick<Volumes, "report" | "failure">
@@ -108,7 +112,7 @@ export function statusDocument(
 
 function nodeStatuses(
   config: Config,
-  core: ClusterState,
+  core: ReadonlyState,
   seen: ClusterView,
   own: Pick<Links, "bound" | "isNarrow">,
 ): NodeStatus[] {
@@ -136,7 +140,7 @@ function nodeStatuses(
 }
 
 /** The limit of `initdead` keeps a disk that hangs from looking like a start forever. */
-function isOpening(state: ClusterState, node: string, reported: object): boolean {
+function isOpening(state: ReadonlyState, node: string, reported: object): boolean {
   const since = state.membership.peers.get(node)?.aliveSince ?? state.startedAt;
   return state.now - since < state.timing.initdead &&
     state.config.volumes.some(({ name, replicas }) =>
@@ -146,7 +150,7 @@ function isOpening(state: ClusterState, node: string, reported: object): boolean
 
 /** What a node reported about itself in its last heartbeat. */
 function announced(
-  state: ClusterState,
+  state: ReadonlyState,
   node: string,
 ): Pick<NodeStatus, "stopping" | "findings" | "power" | "interfaceFaults"> {
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
@@ -164,7 +168,7 @@ function announced(
 
 /** The local voter's copy of the in-sync set is the only hint that a node without quorum has. */
 function storedMembers(
-  state: ClusterState,
+  state: ReadonlyState,
   { name, replicas }: VolumeConfig,
 ): Pick<VolumeStatus, "lastUpToDate"> {
   const group = [...state.groups.values()].find(({ volumes }) =>
@@ -190,7 +194,7 @@ function storedMembers(
 }
 
 function surroundings(
-  state: ClusterState,
+  state: ReadonlyState,
   name: string,
 ): Pick<GroupStatus, "searching" | "ties" | "requiresFence" | "checks" | "instanceOf"> {
   const group = state.groups.get(name)!;

@@ -105,6 +105,9 @@ import { handleFenced } from "./voters/fencing.ts";
 import { votesOf } from "./voters/seen_votes.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
+export { EffectQueue, type PromptEffect } from "./effect_queue.ts";
+export { EventQueue } from "./event_queue.ts";
+export { countRun } from "./groups/failures/withdrawal.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
 
 /** Rounds of local messages within one step; more would be a loop. */

@@ -11,7 +11,7 @@ import type { Heartbeat, RegisterName, VoterLogRecord } from "../protocol/messag
 import { ownEra } from "./register/era.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { leasesAlone } from "./register/pair_quorum.ts";
-import { type ClusterState, groupRegister } from "./state/cluster_state.ts";
+import { groupRegister, type ReadonlyState } from "./state/cluster_state.ts";
 
 /** An effect that is carried out at once when its turn comes. */
 export type PromptEffect = Exclude<ClusterEffect, { type: "persist" }>;
@@ -38,7 +38,7 @@ const PATIENCE = 5000;
 
 /** Effects of one agent's core. */
 export class EffectQueue {
-  readonly #state: ClusterState;
+  readonly #state: ReadonlyState;
   readonly #ports: EffectPorts;
   readonly #now: () => number;
   readonly #running: () => number;
@@ -67,7 +67,7 @@ export class EffectQueue {
    * @param now milliseconds of the core's clock
    * @param running milliseconds of a clock that stops while the agent is paused
    */
-  constructor(state: ClusterState, ports: EffectPorts, now: () => number, running = now) {
+  constructor(state: ReadonlyState, ports: EffectPorts, now: () => number, running = now) {
     this.#state = state;
     this.#ports = ports;
     this.#now = now;
@@ -271,7 +271,7 @@ export class EffectQueue {
  * The register that an effect concerns. Effects on the whole node concern `cluster`. Messages concern
  * none, and neither does a promise: whether a record is chosen depends only on accepted values.
  */
-function subjectOf(state: ClusterState, effect: ClusterEffect): RegisterName | undefined {
+function subjectOf(state: ReadonlyState, effect: ClusterEffect): RegisterName | undefined {
   if (effect.type === "send" || effect.type === "commandDone") return undefined;
   if (effect.type === "persist") {
     if (effect.record.kind === "promise") return undefined;

@@ -6,23 +6,23 @@
  * expire meanwhile. To the protocol, an event that waits here is only a message that arrives later.
  */
 import type { ClusterEvent } from "../protocol/events.ts";
-import type { ClusterState } from "./state/cluster_state.ts";
+import type { ReadonlyState } from "./state/cluster_state.ts";
 
 /** Events wait one millisecond for so many groups. In a smaller cluster they do not wait at all. */
 const GROUPS_PER_MILLISECOND = 8;
 
 /** How long an event of one group may wait for further events, in milliseconds. */
-export function batchTime({ groups, timing }: ClusterState): number {
+export function batchTime({ groups, timing }: ReadonlyState): number {
   return Math.min(Math.floor(groups.size / GROUPS_PER_MILLISECOND), timing.keepalive / 8);
 }
 
 /** The events that the core has not seen yet. Their order never changes. */
 export class EventQueue {
-  readonly #state: ClusterState;
+  readonly #state: ReadonlyState;
   readonly #events: ClusterEvent[] = [];
   #dueAt = Infinity;
 
-  constructor(state: ClusterState) {
+  constructor(state: ReadonlyState) {
     this.#state = state;
   }
 

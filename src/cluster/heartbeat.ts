@@ -37,17 +37,18 @@ import {
   groupOfRegister,
   isRetired,
   note,
+  type ReadonlyState,
   recordHeartbeat,
 } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
-import type { Register } from "./state/register_state.ts";
+import type { ReadonlyRegister } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
 
 /** Milliseconds between two heartbeats that ask for a hold: the restart begins with a fresh one. */
 const HOLD_SPACING = 50;
 
 /** Milliseconds from the last heartbeat to the next. News do not wait, but what changes at once is told in one. */
-export function heartbeatSpacing(state: ClusterState): number {
+export function heartbeatSpacing(state: ReadonlyState): number {
   const { timing: { keepalive }, heartbeatRequested, restart } = state;
   // A heartbeat lists every group, so one for each piece of news would overload a large cluster.
   const spacing = heartbeatRequested ? Math.max(keepalive / 40, 8 * batchTime(state)) : keepalive;
@@ -55,7 +56,7 @@ export function heartbeatSpacing(state: ClusterState): number {
 }
 
 /** Whether a heartbeat is due. */
-export function heartbeatDue(state: ClusterState): boolean {
+export function heartbeatDue(state: ReadonlyState): boolean {
   return state.now - state.lastHeartbeat >= heartbeatSpacing(state);
 }
 
@@ -107,7 +108,7 @@ export function sendHeartbeat(state: ClusterState): void {
   recordHeartbeat(state);
 }
 
-function heardFrames(state: ClusterState): Heartbeat["heard"] {
+function heardFrames(state: ReadonlyState): Heartbeat["heard"] {
   const heard: Record<string, { incarnation: number; seq: number }> = {};
   for (const { node, incarnation, highest } of state.membership.peers.values()) {
     if (incarnation > 0) heard[node] = { incarnation, seq: highest };
@@ -115,7 +116,7 @@ function heardFrames(state: ClusterState): Heartbeat["heard"] {
   return heard;
 }
 
-function knownVersions(state: ClusterState): Heartbeat["known"] {
+function knownVersions(state: ReadonlyState): Heartbeat["known"] {
   const versions: Record<string, { version: number; ballot: Ballot }> = {};
   for (const [name, { known }] of state.registers) {
     if (known?.record && known.ballot && !isRetired(state, name)) {
@@ -126,7 +127,7 @@ function knownVersions(state: ClusterState): Heartbeat["known"] {
 }
 
 /** Registers of which the own voter holds nothing, though they have a record or may have one. */
-function lackedRegisters(state: ClusterState): number {
+function lackedRegisters(state: ReadonlyState): number {
   let lacked = 0;
   for (const { name, known } of state.registers.values()) {
     const isEmpty = known !== null && known.record === null;
@@ -186,7 +187,7 @@ function hearVersion(state: ClusterState, name: RegisterName, version: number): 
  * Not all at once: each read costs every voter a promise, and rivals refuse each other. Who runs the
  * group, or may run it next, goes first.
  */
-function readDelay(state: ClusterState, register: Register): number {
+function readDelay(state: ReadonlyState, register: ReadonlyRegister): number {
   const { keepalive } = state.timing;
   const group = groupOfRegister(state, register.name);
   if (group && (group.phase !== "idle" || group.leftoverEpoch !== null)) return 0;

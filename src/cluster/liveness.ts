@@ -8,7 +8,12 @@
  * incarnation, so frames recorded before this agent started cannot make a peer appear alive.
  */
 import type { Frame, Heartbeat } from "../protocol/messages.ts";
-import { forgetSecondMachine, heardBeside, isSecondMachine, sayOtherSelf } from "./other_self.ts";
+import {
+  forgetSecondMachine,
+  heardBeside,
+  rejectSecondMachine,
+  sayOtherSelf,
+} from "./other_self.ts";
 import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
 import {
   createLinks,
@@ -64,15 +69,15 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
     return null;
   }
   if (frame.incarnation > peer.incarnation) {
-    if (isSecondMachine(state, peer, frame)) return null;
+    if (rejectSecondMachine(state, peer, frame)) return null;
     beginRun(state, peer, frame.incarnation);
   }
-  if (hasOtherDeadtime(state, peer, frame)) {
+  if (rejectOtherDeadtime(state, peer, frame)) {
     counters.otherDeadtime++;
     return null;
   }
   if (frame.body.type === "HEARTBEAT") sayOtherSelf(state, peer, frame.body);
-  if (!isFresh(state, peer, link, frame.seq)) return null;
+  if (!acceptSequenceNumber(state, peer, link, frame.seq)) return null;
   const newest = frame.seq > peer.highest;
   if (newest) peer.highest = frame.seq;
   if (frame.body.type === "HEARTBEAT" && frame.seq > peer.heartbeatSeq) {
@@ -106,7 +111,7 @@ function keepHeartbeat(state: ClusterState, peer: Peer, seq: number, heartbeat: 
 }
 
 /** A run never changes its deadtime, so the first heartbeat tells about all its frames. */
-function hasOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): boolean {
+function rejectOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): boolean {
   const { deadtime } = state.timing;
   if (body.type !== "HEARTBEAT" || body.deadtime === deadtime || peer.otherDeadtime) {
     return peer.otherDeadtime;
@@ -189,7 +194,7 @@ export function endRun(state: ClusterState, peer: Peer): void {
 }
 
 /** Whether this number was not processed before; keeps the window and the state of the link. */
-function isFresh(state: ClusterState, peer: Peer, link: number, seq: number): boolean {
+function acceptSequenceNumber(state: ClusterState, peer: Peer, link: number, seq: number): boolean {
   const { counters } = state.membership;
   const via = peer.links[link];
   const again = via !== undefined && seq <= via.lastSeq;

@@ -15,7 +15,11 @@ const SILENT = 1.5;
  * Whether a later run is another machine's, as far as can be seen: the present one has been heard until now.
  * Where that went on beside the later one, only its silence for deadtime ends it.
  */
-export function isSecondMachine(state: ClusterState, peer: Peer, { incarnation }: Frame): boolean {
+export function rejectSecondMachine(
+  state: ClusterState,
+  peer: Peer,
+  { incarnation }: Frame,
+): boolean {
   const { now, timing: { keepalive, deadtime } } = state;
   const { lastHeard, heartbeat } = peer;
   if (heartbeat === null || lastHeard === null || heartbeat.phase === "stopping") return false;

@@ -6,12 +6,12 @@
  * For everything else, a partial step has the effect of a late tick: the next full step catches up, and
  * no heartbeat is sent without one.
  */
-import { batchTime } from "./event_queue.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { RegisterName } from "../protocol/messages.ts";
+import { batchTime } from "./event_queue.ts";
 import { decidesAlone } from "./register/pair_quorum.ts";
 import { hasQuorum } from "./register/quorum.ts";
-import { type ClusterState, groupOfRegister } from "./state/cluster_state.ts";
+import { type ClusterState, groupOfRegister, type ReadonlyState } from "./state/cluster_state.ts";
 import type { Group } from "./state/group_state.ts";
 import { nextReview } from "./wake.ts";
 
@@ -59,11 +59,11 @@ export function including(state: ClusterState, scope: Scope, register: RegisterN
 }
 
 /** Whether the facts on which all groups depend are still those of the last full step. */
-export function isNodeUnchanged(state: ClusterState): boolean {
+export function isNodeUnchanged(state: ReadonlyState): boolean {
   return state.review?.facts === factsOf(state);
 }
 
-function factsOf(state: ClusterState): string {
+function factsOf(state: ReadonlyState): string {
   let facts = `${hasQuorum(state)} ${decidesAlone(state)}`;
   for (const { liveness, incarnation } of state.membership.peers.values()) {
     facts += ` ${liveness} ${incarnation}`;

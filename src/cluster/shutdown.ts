@@ -2,6 +2,7 @@
  * The end of a planned shutdown: the agent exits when its groups are released and no other node needs
  * it, or after a time limit. `groups/stopping/shutdown_plan.ts` begins the shutdown.
  */
+import { formatSeconds } from "../base/format.ts";
 import type { Heartbeat } from "../protocol/messages.ts";
 import { isUnleased } from "./groups/lease/lease_enforcement.ts";
 import { batteryEnding } from "./groups/stopping/battery_shutdown.ts";
@@ -14,12 +15,18 @@ import {
 import { totalStopTime } from "./groups/stopping/stop_time.ts";
 import { mayBeSole } from "./ownership/record_volumes.ts";
 import { countVotes } from "./register/quorum.ts";
-import { type ClusterState, emit, knownCluster, knownGroup, note } from "./state/cluster_state.ts";
-import type { Group } from "./state/group_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownCluster,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "./state/cluster_state.ts";
+import type { ReadonlyGroup } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 import { needsMajority } from "./state/quorum_policy.ts";
 import { handOver } from "./voters/solo.ts";
-import { formatSeconds } from "../base/format.ts";
 
 /** Ends the agent when everything is released, or when waiting for that has no more use. */
 export function driveShutdown(state: ClusterState): void {
@@ -76,12 +83,12 @@ function concludePlan(state: ClusterState): void {
 }
 
 /** The longest that a stop of all groups may take, milliseconds. */
-function patienceOf({ groups, timing }: ClusterState): number {
+function patienceOf({ groups, timing }: ReadonlyState): number {
   return totalStopTime(groups.values()) + 10 * timing.deadtime;
 }
 
 /** Whether an owner that goes on would wait for the replica here: it asks for that to leave the in-sync set. */
-function isCounted(state: ClusterState): boolean {
+function isCounted(state: ReadonlyState): boolean {
   return [...state.groups.values()].some((group) => {
     const isGoingOn = ownerOf(state, group)?.phase === "running";
     const volumes = knownGroup(state, group)?.volumes ?? {};
@@ -96,7 +103,7 @@ function isCounted(state: ClusterState): boolean {
  * Whether another node stops as well and still has a group. When all are shut down together it needs the
  * votes to release that, and the replicas to leave them up to date.
  */
-function isNeeded(state: ClusterState): boolean {
+function isNeeded(state: ReadonlyState): boolean {
   return [...state.groups.values()].some((group) => {
     const owner = ownerOf(state, group);
     if (owner?.phase !== "stopping") return false;
@@ -113,7 +120,7 @@ function isNeeded(state: ClusterState): boolean {
  * down together, the owner's signal may be the last by seconds. A replica of the group does not stay: it would be
  * asked to join again, and the owner could not go on alone.
  */
-function staysFor(state: ClusterState, group: Group): number {
+function staysFor(state: ReadonlyState, group: ReadonlyGroup): number {
   const { timing, self, config, membership } = state;
   const record = knownGroup(state, group);
   const voters = knownCluster(state)?.voters ?? [];
@@ -132,13 +139,13 @@ function staysFor(state: ClusterState, group: Group): number {
 }
 
 /** What another node that owns the group says of itself; null: it is not heard, or there is none. */
-function ownerOf(state: ClusterState, group: Group): Heartbeat | null {
+function ownerOf(state: ReadonlyState, group: ReadonlyGroup): Heartbeat | null {
   const peer = state.membership.peers.get(knownGroup(state, group)?.owner?.node ?? "");
   return peer && isAlive(peer) ? peer.heartbeat : null;
 }
 
 /** A take of this run may still be chosen: better to see its end and release it. */
-function takesInFlight(state: ClusterState): boolean {
+function takesInFlight(state: ReadonlyState): boolean {
   for (const { name, attempt, doubt } of state.registers.values()) {
     if (name !== "cluster" && (doubt || attempt?.change?.purpose === "take")) return true;
   }

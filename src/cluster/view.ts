@@ -34,12 +34,12 @@ import {
   strangeState,
 } from "./register/strange_state.ts";
 import {
-  type ClusterState,
   knownCluster,
   knownGroup,
   protocolInForce,
+  type ReadonlyState,
 } from "./state/cluster_state.ts";
-import { type Group, isLeaving, isServing } from "./state/group_state.ts";
+import { isLeaving, isServing, type ReadonlyGroup } from "./state/group_state.ts";
 import { type FrameCounters, isAlive } from "./state/peer_state.ts";
 import { needsMajority } from "./state/quorum_policy.ts";
 import { leavingNodes, pushUnderWay, votersToPush } from "./voters/config_push.ts";
@@ -169,7 +169,7 @@ export interface ConfigView {
 }
 
 /** Looks at the core. `now`: of the same clock as the steps. */
-export function view(state: ClusterState, now: number): ClusterView {
+export function view(state: ReadonlyState, now: number): ClusterView {
   const { config, self, groups } = state;
   const { have, votes, expected, needed, missing } = countVotes(state);
   const strange = strangeState(state);
@@ -210,7 +210,7 @@ export function view(state: ClusterState, now: number): ClusterView {
   };
 }
 
-function pairView(state: ClusterState): Pick<ClusterView["quorum"], "solo" | "joint" | "fence"> {
+function pairView(state: ReadonlyState): Pick<ClusterView["quorum"], "solo" | "joint" | "fence"> {
   const fence = fenceView(state);
   if (needsMajority(state.config)) return fence === null ? {} : { fence };
   const solo = knownCluster(state)?.solo;
@@ -221,13 +221,13 @@ function pairView(state: ClusterState): Pick<ClusterView["quorum"], "solo" | "jo
   };
 }
 
-function fenceView({ fencing }: ClusterState): FenceView | null {
+function fenceView({ fencing }: ReadonlyState): FenceView | null {
   const { pending, target: node, attempt: attempts, failures, detail } = fencing;
   if (pending === null && failures === 0) return null;
   return { node, state: pending === null ? "failed" : "pending", attempts, detail };
 }
 
-function nodeView(state: ClusterState, now: number, name: string, witness: boolean): NodeView {
+function nodeView(state: ReadonlyState, now: number, name: string, witness: boolean): NodeView {
   const cluster = knownCluster(state);
   const role = witness ? "witness" : "node";
   const standby = cluster?.standby.includes(name) ?? false;
@@ -286,7 +286,7 @@ function nodeView(state: ClusterState, now: number, name: string, witness: boole
   };
 }
 
-function groupView(state: ClusterState, group: Group, now: number): GroupView {
+function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): GroupView {
   const { name } = group.config;
   const record = knownGroup(state, group);
   const facts = gatherFacts(state, group);
@@ -319,12 +319,15 @@ function groupView(state: ClusterState, group: Group, now: number): GroupView {
 }
 
 /** Whether it serves nothing now: after a pause of the process nobody may have noticed yet. */
-function isFrozen({ lease: { frozenSince, until: leaseUntil } }: Group, now: number): boolean {
+function isFrozen(
+  { lease: { frozenSince, until: leaseUntil } }: ReadonlyGroup,
+  now: number,
+): boolean {
   return frozenSince !== null || leaseUntil <= now;
 }
 
 /** The newest decision, unless what is known since says more about why the group does not run. */
-function decisionNow(state: ClusterState, group: Group, now: number): Decision {
+function decisionNow(state: ReadonlyState, group: ReadonlyGroup, now: number): Decision {
   const { decision } = group.placement;
   if (isServing(group) && isFrozen(group, now) && decision.why.rule === "serving") {
     const text = `The group is suspended on ${state.self.node}, because its lease has expired`;
@@ -345,8 +348,8 @@ function decisionNow(state: ClusterState, group: Group, now: number): Decision {
 }
 
 function groupStateOf(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   record: GroupRecord | null,
   now: number,
 ): GroupState {
@@ -380,7 +383,11 @@ function groupStateOf(
  * Whether the owner on record is silent: cut off, it may serve on as the only one that is up to date.
  * Without a quorum any candidate that is silent may have become the owner.
  */
-function mayServeUnheard(state: ClusterState, group: Group, record: GroupRecord | null): boolean {
+function mayServeUnheard(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  record: GroupRecord | null,
+): boolean {
   const owner = record?.owner?.node;
   const owners = owner !== undefined ? [owner] : hasQuorum(state) ? [] : group.config.candidates;
   return owners.some((node) => {
@@ -390,7 +397,7 @@ function mayServeUnheard(state: ClusterState, group: Group, record: GroupRecord 
 }
 
 /** Whether candidates that are heard have all failed the group: it waits for one of them, or for a human. */
-function hasFailedEverywhere(state: ClusterState, group: Group): boolean {
+function hasFailedEverywhere(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const heard = gatherFacts(state, group).nodes.filter(({ node, alive }) =>
     alive && group.config.candidates.includes(node)
   );

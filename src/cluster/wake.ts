@@ -8,27 +8,30 @@ import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
 import { hasListened, silenceEnds } from "./register/listening.ts";
 import { refusalEnds } from "./register/windows.ts";
-import { type ClusterState, knownGroup } from "./state/cluster_state.ts";
-import type { Group } from "./state/group_state.ts";
+import { knownGroup, type ReadonlyState } from "./state/cluster_state.ts";
+import type { ReadonlyGroup } from "./state/group_state.ts";
 import { isAlive } from "./state/peer_state.ts";
 
 /** Regular ticks: their number in each keepalive, and their least distance in milliseconds. */
 const TICK = { perKeepalive: 4, least: 10 } as const;
 
 /** The next time, of the clock of the steps, at which the core wants a tick; Infinity: never. */
-export function wakeAt(state: ClusterState): number {
+export function wakeAt(state: ReadonlyState): number {
   const heartbeat = state.lastHeartbeat + heartbeatSpacing(state);
   return Math.min(heartbeat, state.review?.at ?? nextDeadline(state, state.groups.values()));
 }
 
 /** The time of the next full step, after a step that has reviewed these groups, or all if null. */
-export function nextReview(state: ClusterState, reviewed: ReadonlySet<Group> | null): number {
+export function nextReview(
+  state: ReadonlyState,
+  reviewed: ReadonlySet<ReadonlyGroup> | null,
+): number {
   const isIdle = reviewed === null ? isAtRest(state) : reviewed.size === 0;
   const deadline = nextDeadline(state, reviewed ?? state.groups.values());
   return Math.min(deadline, state.now + periodOf(state, isIdle));
 }
 
-function nextDeadline(state: ClusterState, groups: Iterable<Group>): number {
+function nextDeadline(state: ReadonlyState, groups: Iterable<ReadonlyGroup>): number {
   const { timing } = state;
   let at = Infinity;
   const due = (time: number) => {
@@ -58,16 +61,16 @@ function nextDeadline(state: ClusterState, groups: Iterable<Group>): number {
  * The longest time between two steps, in milliseconds. While nothing is in progress, the steps that send
  * and receive heartbeats are enough.
  */
-export function tickPeriod(state: ClusterState): number {
+export function tickPeriod(state: ReadonlyState): number {
   // The time of a planned review already accounts for work in progress.
   return periodOf(state, state.review !== null || isAtRest(state));
 }
 
-function periodOf({ timing: { keepalive } }: ClusterState, isIdle: boolean): number {
+function periodOf({ timing: { keepalive } }: ReadonlyState, isIdle: boolean): number {
   return Math.max(TICK.least, isIdle ? keepalive : keepalive / TICK.perKeepalive);
 }
 
-function isAtRest(state: ClusterState): boolean {
+function isAtRest(state: ReadonlyState): boolean {
   if (state.phase !== "running" || state.restart !== null || state.commands.length > 0) {
     return false;
   }
@@ -83,7 +86,7 @@ function isAtRest(state: ClusterState): boolean {
   return true;
 }
 
-function groupDue(state: ClusterState, group: Group, due: (time: number) => void): void {
+function groupDue(state: ReadonlyState, group: ReadonlyGroup, due: (time: number) => void): void {
   const { keepalive } = state.timing;
   if (group.lease.until !== 0 && group.lease.frozenSince === null) due(group.lease.until);
   const record = knownGroup(state, group);

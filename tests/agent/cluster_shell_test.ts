@@ -1,9 +1,10 @@
 /** Tests the order of effects while a slow disk delays the writing of votes. */
 import assert from "node:assert/strict";
-import { DEADTIME, KEEPALIVE, makeConfig } from "../cluster/configs.ts";
 import { type ClusterPorts, ClusterShell } from "../../src/agent/cluster_shell.ts";
 import { createCluster } from "../../src/cluster/cluster.ts";
+import type { Group } from "../../src/cluster/state/group_state.ts";
 import type { Frame, Heartbeat, Message, VoterLogRecord } from "../../src/protocol/messages.ts";
+import { DEADTIME, KEEPALIVE, makeConfig } from "../cluster/configs.ts";
 import { markRunning } from "../cluster/running_group.ts";
 
 const VOTERS = ["a", "b", "w"].map((node) => ({ node, voterId: `voter-${node}` }));
@@ -104,7 +105,7 @@ class Witness {
 
   /** Marks a group as running on this node. */
   own(group: string): void {
-    markRunning(this.#shell.state.groups.get(group)!);
+    markRunning(this.#shell.state.groups.get(group) as Group);
   }
 
   /** Completes the pending write to the disk. */

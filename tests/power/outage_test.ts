@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ConsoleReport } from "../../src/agent/power/console_report.ts";
 import { afterBattery, awaitPowerAtBoot } from "../../src/agent/power/outage.ts";
-import { assess, FORCED_FOR, remember } from "../../src/cluster/power/supply.ts";
+import { assess, FORCED_FOR, remember } from "../../src/protocol/power_supply.ts";
 import { request } from "../../src/api/client.ts";
 import { problem, remedy, run } from "../../src/status/health/problem.ts";
 import { withDirectory } from "../status/fixtures.ts";

@@ -4,7 +4,7 @@ import type { StatedPower, UpsReport } from "../../src/protocol/power.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { POWER_METRICS } from "../../src/status/metrics/power.ts";
 import { DOCUMENT } from "../status/fixtures.ts";
-import { lowBatteries } from "../../src/cluster/power/supply.ts";
+import { lowBatteries } from "../../src/protocol/power_supply.ts";
 import type { PowerConfig } from "../../src/config/power_types.ts";
 
 const LIMITS = { shutdownCharge: 20, shutdownRuntime: 180_000 } as PowerConfig;

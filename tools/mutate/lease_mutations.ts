@@ -143,7 +143,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ACCEPTOR,
       before: `  for (const [group, epoch] of Object.entries(heartbeat.asks)) {
-    grant(state, group, owner, epoch, seq, windowFor(state, heartbeat.hold));`,
+    grant(state, group, owner, epoch, seq, prepareWindow(state, heartbeat.hold));`,
       after: `  for (const group of state.groups.keys()) {
     const value = state.acceptor.accepted.get(groupRegister(group))?.proposal.value;
     if (value === undefined || isClusterRecord(value)) continue;

@@ -6,7 +6,7 @@
  */
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { Note } from "../../protocol/messages.ts";
-import type { ClusterState } from "../../cluster/state/cluster_state.ts";
+import type { ReadonlyState } from "../../cluster/queries.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 import type { Config } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -47,7 +47,7 @@ interface Watched {
 
 /** The endpoints of one node. */
 export class EndpointWatch {
-  readonly #state: ClusterState;
+  readonly #state: ReadonlyState;
   readonly #ports: EndpointPorts;
   readonly #file: HistoryFile;
   readonly #watched = new Map<string, Watched>();
@@ -56,7 +56,7 @@ export class EndpointWatch {
   #pages = 0;
   #stored = { at: boottimeMs(), outages: 0 };
 
-  constructor(state: ClusterState, ports: EndpointPorts) {
+  constructor(state: ReadonlyState, ports: EndpointPorts) {
     this.#state = state;
     this.#ports = ports;
     this.#file = new HistoryFile(state.config.paths.state);

@@ -1,10 +1,14 @@
 /** Derives from the cluster state what this node's requests to an endpoint can prove. */
-import { runsAt } from "../../cluster/groups/placement/facts.ts";
-import { reachOf } from "../../cluster/groups/conditions/node_stability.ts";
+import {
+  isAlive,
+  knownGroup,
+  reachOf,
+  type ReadonlyGroup,
+  type ReadonlyPeer,
+  type ReadonlyState,
+  runsAt,
+} from "../../cluster/queries.ts";
 import { disconnections } from "../../protocol/client_network.ts";
-import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
-import type { Group } from "../../cluster/state/group_state.ts";
-import { isAlive, type Peer } from "../../cluster/state/peer_state.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { Evidence, Vantage } from "../../status/endpoints/result_queue.ts";
 
@@ -20,7 +24,11 @@ export function isOnClientNetwork({ candidates, resources }: GroupConfig, node: 
  * Returns null if this node makes no requests. A request from the active node does not cross the
  * network, so it is only the last resort.
  */
-export function vantageOf(state: ClusterState, group: Group, isObserved: boolean): Vantage | null {
+export function vantageOf(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  isObserved: boolean,
+): Vantage | null {
   const faults = state.network.faults.get(state.self.node) ?? [];
   if (knownGroup(state, group)?.stopped) return null;
   const isConnected = disconnections(faults, [group.config.name]).length === 0;
@@ -31,13 +39,13 @@ export function vantageOf(state: ClusterState, group: Group, isObserved: boolean
 }
 
 /** Whether the cluster has no reason to expect an outage. */
-export function isSteady(state: ClusterState, group: Group): boolean {
+export function isSteady(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const node = runsAt(state, group);
   return node === state.self.node || state.membership.peers.get(node ?? "")?.liveness === "alive";
 }
 
 /** Returns what is known about the cause if a request gets no answer now. */
-export function evidenceOf(state: ClusterState, group: Group): Evidence {
+export function evidenceOf(state: ReadonlyState, group: ReadonlyGroup): Evidence {
   const { now, timing: { keepalive, deadtime } } = state;
   const isRecent = (at: number) => now - at < 2 * keepalive;
   const peers = [...state.membership.peers.values()].filter(isAlive);
@@ -56,7 +64,11 @@ export function evidenceOf(state: ClusterState, group: Group): Evidence {
 }
 
 /** When heartbeats last passed between this node and a peer on the way that the requests take. */
-function exchangedAt({ network, self }: ClusterState, { config }: Group, peer: Peer): number {
+function exchangedAt(
+  { network, self }: ReadonlyState,
+  { config }: ReadonlyGroup,
+  peer: ReadonlyPeer,
+): number {
   const hears = peer.heartbeat?.network?.hears[self.node];
   const times = peer.links.map(({ lastHeard }, link) =>
     hears === undefined || hears[link] ? lastHeard ?? -Infinity : -Infinity
@@ -70,6 +82,10 @@ function exchangedAt({ network, self }: ClusterState, { config }: Group, peer: P
   return Math.min(peer.lastHeard!, ...linked);
 }
 
-function pingsWorse({ reach }: ClusterState, { config: { ping } }: Group, active?: Peer): boolean {
+function pingsWorse(
+  { reach }: ReadonlyState,
+  { config: { ping } }: ReadonlyGroup,
+  active?: ReadonlyPeer,
+): boolean {
   return (reachOf(ping, reach) ?? Infinity) < (reachOf(ping, active?.heartbeat?.reach ?? {}) ?? 0);
 }

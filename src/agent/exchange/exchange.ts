@@ -10,8 +10,7 @@
  * @module
  */
 import type { NodeIncarnation } from "../../protocol/messages.ts";
-import type { ClusterState } from "../../cluster/state/cluster_state.ts";
-import { isAlive, type Peer } from "../../cluster/state/peer_state.ts";
+import { isAlive, type ReadonlyPeer, type ReadonlyState } from "../../cluster/queries.ts";
 import type { Journal } from "../../status/journal.ts";
 import { logText } from "../../status/logging.ts";
 import { mergeLogs, sourceOf } from "../../status/timeline/merge.ts";
@@ -39,7 +38,7 @@ const STORE_AFTER = 10_000;
 
 /** The parts of the agent that the exchange uses. */
 interface ExchangeParts {
-  readonly state: Pick<ClusterState, "self" | "config" | "membership">;
+  readonly state: Pick<ReadonlyState, "self" | "config" | "membership">;
   readonly keys: Pick<KeyRing, "keysFor">;
   readonly links: Pick<Links, "sendExchange">;
 }
@@ -193,7 +192,7 @@ export class Exchange {
   }
 
   /** An older agent would report the datagrams as foreign traffic, so it is sent none. */
-  #recipients(): Peer[] {
+  #recipients(): ReadonlyPeer[] {
     return [...this.#parts.state.membership.peers.values()].filter((peer) =>
       peer.liveness === "alive" && peer.heartbeat?.exchange !== undefined
     );
@@ -227,7 +226,7 @@ export class Exchange {
     return peer !== undefined && isAlive(peer);
   }
 
-  #stateOf(peer: Peer, now: number): SourceState {
+  #stateOf(peer: ReadonlyPeer, now: number): SourceState {
     if (!isAlive(peer)) return "unreachable";
     if (peer.heartbeat !== null && peer.heartbeat.exchange === undefined) return "unsupported";
     if (this.#sessionWith(peer).isCurrent(now)) return "current";

@@ -1,14 +1,13 @@
 /** Applies a command that names a group with `everywhere = true` to each of its instances. */
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
-import { type ClusterState, knownCluster, knownGroup } from "../../cluster/state/cluster_state.ts";
-import { isAlive } from "../../cluster/state/peer_state.ts";
+import { isAlive, knownCluster, knownGroup, type ReadonlyState } from "../../cluster/queries.ts";
 import { groupsNamed, isInstance, writtenName } from "../../config/constraints/instances.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
 
 /** Passes a command to the core with `ask`, once for each instance. Resolves to an error or null. */
 export async function askForInstances(
-  state: ClusterState,
+  state: ReadonlyState,
   command: OperatorCommand,
   ask: (command: OperatorCommand) => Promise<string | null>,
 ): Promise<string | null> {
@@ -35,7 +34,10 @@ export async function askForInstances(
 }
 
 /** Whether an instance is allowed to start, and its node is offline or in standby mode. */
-function startsLater(state: ClusterState, { name, candidates: [node = ""] }: GroupConfig): boolean {
+function startsLater(
+  state: ReadonlyState,
+  { name, candidates: [node = ""] }: GroupConfig,
+): boolean {
   if (knownGroup(state, state.groups.get(name)!)?.stopped) return false;
   const peer = state.membership.peers.get(node);
   return peer !== undefined && !isAlive(peer) ||
@@ -43,7 +45,7 @@ function startsLater(state: ClusterState, { name, candidates: [node = ""] }: Gro
 }
 
 /** An instance that has never run cannot record a stop, but it waits for its stopped shared volume. */
-function awaitsVolume(state: ClusterState, instance: GroupConfig): boolean {
+function awaitsVolume(state: ReadonlyState, instance: GroupConfig): boolean {
   return attachedVolumes(instance).length > 0 &&
     knownGroup(state, state.groups.get(instance.name)!) === null;
 }

@@ -4,7 +4,7 @@
  * actual start is conclusive.
  */
 import type { Note } from "../../protocol/messages.ts";
-import { volumesOf } from "../../cluster/state/group_state.ts";
+import { volumesOf } from "../../cluster/queries.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { backingDisksOf, missingPrerequisite } from "../../resource/host/prerequisites.ts";
 import { unknownOwners } from "../volumes/export_access.ts";

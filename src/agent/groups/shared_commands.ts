@@ -2,7 +2,7 @@
  * Stops and starts the group of a shared volume together with its users. A stopped shared volume is
  * served by its Primary alone, like the volume of any stopped group, so it can be checked or restored.
  */
-import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
+import { holderOf, knownGroup, type ReadonlyState } from "../../cluster/queries.ts";
 import type { Change } from "../../config/changes/change.ts";
 import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import {
@@ -14,11 +14,10 @@ import {
 import { groupsNamed, writtenName } from "../../config/constraints/instances.ts";
 import { detachingChange } from "../../config/changes/attachment_changes.ts";
 import type { FileState } from "../config_file.ts";
-import { holderOf } from "../../cluster/groups/placement/group_location.ts";
 
 /** Carries out a command with `proceed`, and the commands that it implies with `ask`. Resolves to an error or null. */
 export async function withSharedVolumes(
-  state: ClusterState,
+  state: ReadonlyState,
   command: OperatorCommand,
   ask: (command: { type: "stop" | "start"; group: string }) => Promise<string | null>,
   proceed: () => Promise<string | null>,
@@ -40,13 +39,13 @@ export async function withSharedVolumes(
 }
 
 /** The written name of the group that uses a shared volume, unless it is stopped on every node. */
-function activeUser(state: ClusterState, volume: string): string | undefined {
+function activeUser(state: ReadonlyState, volume: string): string | undefined {
   const user = usersOf(state.config.groups, volume).find(({ name }) => isActive(state, name));
   return user && writtenName(user.name);
 }
 
 /** Adds the changes that cannot be pushed until a group has been stopped to the refused ones. */
-export function withDetachments(state: ClusterState, file: FileState): FileState {
+export function withDetachments(state: ReadonlyState, file: FileState): FileState {
   const { found, differences } = file;
   const more = state.pushed.groups.flatMap((group): Change[] => {
     const change = found && detachingChange(state.pushed, found, group);
@@ -58,7 +57,7 @@ export function withDetachments(state: ClusterState, file: FileState): FileState
 }
 
 /** Whether a group is running, or could start again without a command. */
-function isActive(state: ClusterState, name: string): boolean {
+function isActive(state: ReadonlyState, name: string): boolean {
   const group = state.groups.get(name);
   const record = group && knownGroup(state, group);
   return !!record && (!record.stopped || holderOf(state, group) !== null);

@@ -1,7 +1,6 @@
 /** Authenticates and filters incoming datagrams before the cluster core sees them. */
-import type { ClusterState } from "../../cluster/cluster.ts";
+import { isAlive, type ReadonlyState } from "../../cluster/queries.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
-import { isAlive } from "../../cluster/state/peer_state.ts";
 import { claimedSender } from "../../wire/frame.ts";
 import type { Frame, Note } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -29,9 +28,9 @@ export interface NoticeCarrier {
 export class Reception {
   /** The findings that this node's heartbeats carry. There are none before the first evaluation. */
   findings: readonly Finding[] | undefined;
-  readonly #state: ClusterState;
+  readonly #state: ReadonlyState;
   readonly #node: string;
-  readonly #peers: ClusterState["membership"]["peers"];
+  readonly #peers: ReadonlyState["membership"]["peers"];
   readonly #keys: KeyRing;
   readonly #note: (note: Note) => void;
   readonly #refused = new RefusedFrames();
@@ -41,7 +40,7 @@ export class Reception {
   readonly #notices: NoticeCarrier;
 
   constructor(
-    state: ClusterState,
+    state: ReadonlyState,
     keys: KeyRing,
     note: (note: Note) => void,
     notices: NoticeCarrier,

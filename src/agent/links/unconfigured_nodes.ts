@@ -6,7 +6,7 @@
  */
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Frame, Heartbeat, NodeIncarnation, Note } from "../../protocol/messages.ts";
-import { type ClusterState, protocolInForce } from "../../cluster/state/cluster_state.ts";
+import { protocolInForce, type ReadonlyState } from "../../cluster/queries.ts";
 
 /** The minimum interval between two replies to one node, in milliseconds. */
 const REPLY_INTERVAL_MS = 1000;
@@ -18,7 +18,7 @@ const REPLY_VALIDITY_MS = 5000;
  * Times are monotonic milliseconds.
  */
 export class UnconfiguredNodes {
-  readonly #state: ClusterState;
+  readonly #state: ReadonlyState;
   readonly #note: (note: Note) => void;
   /** When each unconfigured node was last sent a reply. */
   readonly #answered = new Map<string, number>();
@@ -26,7 +26,7 @@ export class UnconfiguredNodes {
   readonly #rejectedAt = new Map<string, number>();
 
   /** @param state the core's state, which this class only reads */
-  constructor(state: ClusterState, note: (note: Note) => void) {
+  constructor(state: ReadonlyState, note: (note: Note) => void) {
     this.#state = state;
     this.#note = note;
   }
@@ -68,7 +68,7 @@ export class UnconfiguredNodes {
   }
 }
 
-function answerTo(outsider: NodeIncarnation, { timing, speaks, phase }: ClusterState): Heartbeat {
+function answerTo(outsider: NodeIncarnation, { timing, speaks, phase }: ReadonlyState): Heartbeat {
   return {
     type: "HEARTBEAT",
     outsider,

@@ -7,7 +7,13 @@
  *
  * The named checks and the polls of upsd start and end together with these checks.
  */
-import type { ClusterState } from "../../cluster/cluster.ts";
+import {
+  isAdoptable,
+  isServing,
+  isStarting,
+  knownGroup,
+  type ReadonlyState,
+} from "../../cluster/queries.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
@@ -16,8 +22,6 @@ import { UpsWatch } from "../power/ups_watch.ts";
 import { Pinger } from "./pinger.ts";
 import { Checker } from "./checker.ts";
 import { checksOn, ratingOf, type Results } from "../../config/constraints/check_results.ts";
-import { knownGroup } from "../../cluster/state/cluster_state.ts";
-import { isAdoptable, isServing, isStarting } from "../../cluster/state/group_state.ts";
 import { InterfaceWatch } from "./interface_watch.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { every } from "../../os/process/periodic.ts";
@@ -41,7 +45,7 @@ export class NetworkWatch {
   readonly #interfaces: InterfaceWatch;
   /** With a long `keepalive`, the steps of the core are too rare for the polls. */
   readonly #endPolls = every(1000, () => this.#pollInterfaces());
-  #state: ClusterState | null = null;
+  #state: ReadonlyState | null = null;
   #carrierCheckedAt = -Infinity;
 
   /** Checks nothing before `follow`. */
@@ -95,7 +99,7 @@ export class NetworkWatch {
   }
 
   /** Called after each step of the core. */
-  observe(state: ClusterState): void {
+  observe(state: ReadonlyState): void {
     const { config, membership, timing, now, self, fencing, quorumSince } = state;
     this.#state = state;
     this.#pollInterfaces();
@@ -140,7 +144,7 @@ function hasCarrier({ groups }: Config, node: string): boolean {
 }
 
 /** Whether an instance of this node is idle although it is not stopped, banned or ineligible. */
-function isExpected(state: ClusterState, name: string): boolean {
+function isExpected(state: ReadonlyState, name: string): boolean {
   const group = state.groups.get(name);
   return group?.phase === "idle" && group.failures.ban === null &&
     !knownGroup(state, group)?.stopped &&

@@ -5,7 +5,7 @@
  * @module
  */
 import { existsSync } from "node:fs";
-import { assess, remember } from "../../cluster/power/supply.ts";
+import { assess, remember } from "../../protocol/power_supply.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { PowerConfig } from "../../config/power_types.ts";

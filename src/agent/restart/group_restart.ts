@@ -2,10 +2,7 @@
  * Implements `bascule restart GROUP [RESOURCE]`, which restarts resources on the active node
  * without a switchover.
  */
-import type { ClusterState } from "../../cluster/cluster.ts";
-import { runsAt } from "../../cluster/groups/placement/facts.ts";
-import { knownGroup } from "../../cluster/state/cluster_state.ts";
-import { isUnderWay } from "../../cluster/state/migration_state.ts";
+import { isUnderWay, knownGroup, type ReadonlyState, runsAt } from "../../cluster/queries.ts";
 import { providesVolume } from "../../config/constraints/kind_traits.ts";
 import { pause } from "../../os/process/timers.ts";
 import type { Groups } from "../groups/groups.ts";
@@ -18,7 +15,7 @@ const POLL_MS = 50;
  * because they can be promoted only once per epoch.
  */
 export async function restartGroup(
-  state: ClusterState,
+  state: ReadonlyState,
   groups: Groups,
   name: string,
   resource?: string,

@@ -1,8 +1,5 @@
 /** Restarts the agents in place, one after another, when a pushed change requires a restart. */
-import type { ClusterState } from "../../cluster/cluster.ts";
-import { pushedConfig } from "../../cluster/groups/conditions/missed_push.ts";
-import { knownGroup } from "../../cluster/state/cluster_state.ts";
-import { isAlive } from "../../cluster/state/peer_state.ts";
+import { isAlive, knownGroup, pushedConfig, type ReadonlyState } from "../../cluster/queries.ts";
 import type { Config } from "../../config/types.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
 import { pause } from "../../os/process/timers.ts";
@@ -23,7 +20,7 @@ const ATTEMPTS = 5;
  * @param wait sleeps between two polls; tests pass a fake
  */
 export async function restartInTurn(
-  state: ClusterState,
+  state: ReadonlyState,
   pushed: Config,
   restart: () => Promise<string | null>,
   wait = () => pause(POLL_MS),
@@ -50,7 +47,7 @@ export async function restartInTurn(
  * Whether no local group is starting, stopping or running only its volumes. A restart is refused in
  * those states, which can last indefinitely.
  */
-function isAtRest(state: ClusterState): boolean {
+function isAtRest(state: ReadonlyState): boolean {
   return [...state.groups.values()].every((group) =>
     group.phase === "idle" || group.phase === "running" && !knownGroup(state, group)?.stopped
   );
@@ -60,7 +57,7 @@ function isAtRest(state: ClusterState): boolean {
  * The nodes that restart before this one. Active nodes go last, because they need the others to
  * grant their holds.
  */
-function nodesBefore(state: ClusterState): string[] {
+function nodesBefore(state: ReadonlyState): string[] {
   const owners = [...state.groups.values()].filter(({ config }) => !isInstance(config.name)).map((
     group,
   ) => knownGroup(state, group)?.owner?.node);

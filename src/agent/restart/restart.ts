@@ -7,10 +7,9 @@
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
-import type { ClusterState } from "../../cluster/cluster.ts";
+import { knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
 import { sleep } from "../../os/process/timers.ts";
 import { unfitFor } from "../../protocol/versions.ts";
-import { knownCluster } from "../../cluster/state/cluster_state.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { Config } from "../../config/types.ts";
 import type { FileState } from "../config_file.ts";
@@ -33,7 +32,7 @@ const HAND_OVER = 'To restart with a switchover instead, run "bascule move" firs
 
 /** What a restart needs of the agent. */
 export interface RestartParts {
-  readonly state: ClusterState;
+  readonly state: ReadonlyState;
   readonly groups: Groups;
   readonly volumes: Volumes;
   readonly program: Program;
@@ -124,7 +123,7 @@ function groupObstacle({ groups, file, state }: RestartParts): string | null {
   return null;
 }
 
-function survivesRestart({ config }: RunningGroup, state: ClusterState, next: Config): boolean {
+function survivesRestart({ config }: RunningGroup, state: ReadonlyState, next: Config): boolean {
   const { node } = state.self;
   const after = next.groups.find(({ name }) => name === config.name);
   if (!after?.candidates.includes(node) || !keepsVolumes(config.resources, after.resources)) {

@@ -2,7 +2,7 @@
  * Counts the crashes of the agent. systemd restarts a crashed agent so quickly that the other nodes
  * may never miss it. The record is in the runtime directory, so it never waits for a disk.
  */
-import type { RunHistory } from "../../cluster/groups/failures/withdrawal.ts";
+import type { RunHistory } from "../../cluster/queries.ts";
 import { recentCrashes } from "../../status/health/crashes.ts";
 import type { StatusDocument } from "../../status/types.ts";
 

@@ -2,7 +2,7 @@
  * Records that this voter has granted a hold longer than deadtime. This is a separate file because
  * older versions must still be able to read the voter's log.
  */
-import { HOLD } from "../../cluster/register/windows.ts";
+import { HOLD } from "../../cluster/queries.ts";
 
 /** The name of the file in the state directory. */
 const FILE = "hold";

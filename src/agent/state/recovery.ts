@@ -4,10 +4,9 @@
  *
  * @module
  */
-import { type ClusterState, createCluster } from "../../cluster/cluster.ts";
-import { countRun } from "../../cluster/groups/failures/withdrawal.ts";
+import { type ClusterState, countRun, createCluster } from "../../cluster/cluster.ts";
+import { votedLog } from "../../cluster/queries.ts";
 import type { Note } from "../../protocol/messages.ts";
-import { votedLog } from "../../cluster/voters/copied_voter.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { inDirectory } from "../agent_error.ts";

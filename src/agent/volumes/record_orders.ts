@@ -1,13 +1,12 @@
 /** Applies the record of a group to the local replicas of its volumes. */
-import { lineageOf } from "../../cluster/groups/placement/facts.ts";
+import { lineageOf, type ReadonlyState } from "../../cluster/queries.ts";
 import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
-import type { ClusterState } from "../../cluster/state/cluster_state.ts";
 import { promotionObstacle } from "./rollback_guard.ts";
 import type { Volumes } from "./volumes.ts";
 
 /** Passes each volume its part of a record that is known to be chosen. */
-export function passRecord({ self }: ClusterState, volumes: Volumes, record: GroupRecord): void {
+export function passRecord({ self }: ReadonlyState, volumes: Volumes, record: GroupRecord): void {
   const { epoch, version } = record;
   const mine = sameIncarnation(record.owner, self);
   for (const [volume, entry] of Object.entries(record.volumes)) {
@@ -17,7 +16,7 @@ export function passRecord({ self }: ClusterState, volumes: Volumes, record: Gro
 
 /** Makes the local replica Primary under this record, or rejects with the reason why it must not be. */
 export function promote(
-  state: ClusterState,
+  state: ReadonlyState,
   volumes: Volumes,
   volume: string,
   record: GroupRecord,

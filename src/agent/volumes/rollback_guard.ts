@@ -2,8 +2,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
-import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
-import { isAlive } from "../../cluster/state/peer_state.ts";
+import { isAlive, knownGroup, type ReadonlyState } from "../../cluster/queries.ts";
 import { whenUnused } from "../../disk/device_users.ts";
 import type { Volumes } from "./volumes.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
@@ -11,7 +10,7 @@ import { usersOf } from "../../config/constraints/shared.ts";
 
 /** Why a volume cannot be rolled back now, or null. */
 export async function rollbackObstacle(
-  state: ClusterState,
+  state: ReadonlyState,
   volumes: Volumes,
   volume: string,
 ): Promise<string | null> {
@@ -33,7 +32,7 @@ export async function rollbackObstacle(
 }
 
 /** Why a group must not be started, or null. Other nodes know of a rollback from the heartbeats. */
-export function startObstacle(state: ClusterState, volumes: Volumes, name: string): string | null {
+export function startObstacle(state: ReadonlyState, volumes: Volumes, name: string): string | null {
   const findings = [...state.membership.peers.values()].filter(isAlive)
     .flatMap(({ heartbeat }) => heartbeat?.findings ?? []);
   const group = state.config.groups.find((each) => each.name === name);

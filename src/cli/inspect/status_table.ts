@@ -11,7 +11,7 @@ import type {
   StatusDocument,
   VolumeStatus,
 } from "../../status/types.ts";
-import { isOnBattery } from "../../cluster/power/supply.ts";
+import { isOnBattery } from "../../protocol/power_supply.ts";
 import { formatTable } from "../base/output.ts";
 import { formatBytes } from "../../base/format.ts";
 import { progressLines } from "../../status/progress.ts";

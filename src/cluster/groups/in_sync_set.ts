@@ -11,10 +11,10 @@ import { formatSeconds } from "../../base/format.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { isOldCopyOf } from "../ownership/replica_fitness.ts";
-import { type ClusterState, note } from "../state/cluster_state.ts";
-import { type Group, isServing } from "../state/group_state.ts";
+import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
+import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import type { MemberRequest } from "../state/lifecycle.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 import { growChange, plainChange, shrinkChange } from "./record/record_changes.ts";
 import { delaysShrink } from "./stopping/lost_replication.ts";
@@ -155,7 +155,11 @@ function watchMembers(state: ClusterState, group: Group, record: GroupRecord): v
   }
 }
 
-function holderOf(state: ClusterState, volume: string, replicaId: string): Peer | undefined {
+function holderOf(
+  state: ReadonlyState,
+  volume: string,
+  replicaId: string,
+): ReadonlyPeer | undefined {
   for (const peer of state.membership.peers.values()) {
     if (isAlive(peer) && peer.heartbeat?.replicas[volume]?.replicaId === replicaId) return peer;
   }
@@ -163,7 +167,7 @@ function holderOf(state: ClusterState, volume: string, replicaId: string): Peer 
 }
 
 /** The node of a replica, for messages. A replica that is not the local one is the peer's. */
-function nodeOfReplica(state: ClusterState, group: Group, request: MemberRequest): string {
+function nodeOfReplica(state: ReadonlyState, group: ReadonlyGroup, request: MemberRequest): string {
   const { self, replicas } = state;
   if (replicas.get(request.volume)?.replicaId === request.replicaId) return self.node;
   const volume = group.volumes.find(({ name }) => name === request.volume);

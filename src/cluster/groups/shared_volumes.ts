@@ -16,8 +16,14 @@ import {
 } from "../../protocol/shared.ts";
 import { requestRead } from "../register/attempts.ts";
 import { emptyVersion } from "../register/era.ts";
-import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
-import { type Group, isServing } from "../state/group_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "../state/cluster_state.ts";
+import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Register } from "../state/register_state.ts";
 import { evictIfLost } from "./eviction.ts";
@@ -88,7 +94,7 @@ function reasonOf(volume: string, fault: AttachmentFault): string {
 }
 
 /** Whether the group has a ban that can end as soon as the relay reaches the Primary. */
-function isCutOff({ failures: { ban: failed } }: Group, volume: string): boolean {
+function isCutOff({ failures: { ban: failed } }: ReadonlyGroup, volume: string): boolean {
   return failed !== null && [
     reasonOf(volume, "unreachable"),
     reasonOf(volume, "crashed"),
@@ -98,10 +104,10 @@ function isCutOff({ failures: { ban: failed } }: Group, volume: string): boolean
 }
 
 function assignmentOf(
-  state: ClusterState,
+  state: ReadonlyState,
   volume: string,
-  primary: Group,
-  user: Group,
+  primary: ReadonlyGroup,
+  user: ReadonlyGroup,
 ): Assignment {
   const [served, own] = [knownGroup(state, primary), knownGroup(state, user)];
   const { config: { name: group }, epoch } = user;
@@ -126,7 +132,7 @@ function assignmentOf(
  * Whether a Primary may be running, and waiting for this node. One recent grant is enough, because the
  * quorums of the two nodes may have only one voter in common.
  */
-function mayBeWaiting(state: ClusterState, primary: Group): boolean {
+function mayBeWaiting(state: ReadonlyState, primary: ReadonlyGroup): boolean {
   const owner = knownGroup(state, primary)?.owner;
   if (!owner) return false;
   const peer = state.membership.peers.get(owner.node);
@@ -147,7 +153,7 @@ function mayBeWaiting(state: ClusterState, primary: Group): boolean {
  * Whether the Primary's node reports that the volume's thread is blocked or has ended. Stopping the
  * users would not help, because no other node could reach the Primary either.
  */
-function isStalled(state: ClusterState, primary: Group, volume: string): boolean {
+function isStalled(state: ReadonlyState, primary: ReadonlyGroup, volume: string): boolean {
   const peer = state.membership.peers.get(knownGroup(state, primary)!.owner!.node);
   if (peer !== undefined && !isAlive(peer)) return false;
   const replica = peer ? peer.heartbeat?.replicas[volume] : state.replicas.get(volume);
@@ -163,7 +169,7 @@ function unreadSince(state: ClusterState, users: readonly Group[], since: number
     .filter(({ known, confirmedAt }) => known === null || confirmedAt < since);
 }
 
-function entryOf(state: ClusterState, group: Group): RosterEntry {
+function entryOf(state: ReadonlyState, group: ReadonlyGroup): RosterEntry {
   const { version = emptyVersion(state), epoch = 0, owner = null } = knownGroup(state, group) ?? {};
   return { group: group.config.name, candidates: group.config.candidates, version, epoch, owner };
 }

@@ -3,8 +3,14 @@ import { isForgotten } from "../register/era.ts";
 import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
 import { peerServes } from "../register/pair_quorum.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
-import { type ClusterState, emit, knownGroup, note } from "../state/cluster_state.ts";
-import { type Group, markedRecord } from "../state/group_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "../state/cluster_state.ts";
+import { type Group, markedRecord, type ReadonlyGroup } from "../state/group_state.ts";
 import { transition } from "../state/lifecycle.ts";
 import { adoptLeftovers, sweepLeft } from "./failures/adoption.ts";
 import { hasGainedResource } from "./lease/conflicts.ts";
@@ -61,7 +67,7 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
  * Whether the newest record at hand says what the marks say. They do not tell that an operator has stopped the
  * group; and a disk that was put back to a backup bears the mark of before another replica joined.
  */
-function isBorneOut(state: ClusterState, group: Group, epoch: number): boolean {
+function isBorneOut(state: ReadonlyState, group: ReadonlyGroup, epoch: number): boolean {
   const record = newestAtHand(state, group);
   if (record === null || record.epoch < epoch || record.stopped) return false;
   // The start that it tells of may never have been chosen, or a stop has followed it.

@@ -6,10 +6,10 @@ import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { factsOf } from "../ownership/candidates.ts";
-import { type ClusterState, note } from "../state/cluster_state.ts";
-import type { Group } from "../state/group_state.ts";
-import { gatherFacts } from "./placement/facts.ts";
 import { whyLessConnected } from "../ownership/lost_network.ts";
+import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
+import type { Group, ReadonlyGroup } from "../state/group_state.ts";
+import { gatherFacts } from "./placement/facts.ts";
 
 /** Takes the record after `followed`, and composes the message if this node has become the owner. */
 export function watchArrival(state: ClusterState, group: Group, record: GroupRecord): void {
@@ -30,7 +30,7 @@ export function noteRunning(state: ClusterState, group: Group): void {
 }
 
 /** Null if the group did not come from another node. */
-function describe(state: ClusterState, group: Group): string | null {
+function describe(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const { followedRecord: record, lastOwner: from, config: { name } } = group;
   const { node } = state.self;
   if (state.commands.some(({ command }) => command.type === "promote" && command.group === name)) {

@@ -4,7 +4,7 @@
  */
 import type { Decision } from "../../protocol/decision.ts";
 import { type ClusterState, note, requestHeartbeat } from "../state/cluster_state.ts";
-import { type Group, isLeaving, isStarting } from "../state/group_state.ts";
+import { type Group, isLeaving, isStarting, type ReadonlyGroup } from "../state/group_state.ts";
 import { transition } from "../state/lifecycle.ts";
 import { withMigration } from "./migration/migration_source.ts";
 import { decideWithTies } from "./placement/constrained_decision.ts";
@@ -19,7 +19,7 @@ export function leave(state: ClusterState, group: Group, reason: string): void {
   requestHeartbeat(state);
 }
 
-function isStaying(group: Group): boolean {
+function isStaying(group: ReadonlyGroup): boolean {
   return group.pendingStopReason === null && (isStarting(group) || group.phase === "running");
 }
 

@@ -12,9 +12,10 @@ import {
   knownCluster,
   knownGroup,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
-import { type Group, isAdoptable } from "../state/group_state.ts";
+import { type Group, isAdoptable, type ReadonlyGroup } from "../state/group_state.ts";
 import { type TakenService, transition } from "../state/lifecycle.ts";
 import { adoptLeftovers, sweepLeft } from "./failures/adoption.ts";
 import { markFailed } from "./failures/failures.ts";
@@ -75,7 +76,7 @@ function beginTenure(state: ClusterState, group: Group, record: GroupRecord): vo
   if (state.shutdown) beginStop(state, group, "the agent is shutting down");
 }
 
-export function isPromoted(state: ClusterState, { config: { name } }: Group): boolean {
+export function isPromoted(state: ReadonlyState, { config: { name } }: ReadonlyGroup): boolean {
   return state.commands.some(({ command }) => command.type === "promote" && command.group === name);
 }
 
@@ -83,7 +84,7 @@ export function isPromoted(state: ClusterState, { config: { name } }: Group): bo
  * A take for all volumes names own replicas of all: what its record leaves to another's is not this
  * life's. Of a replica that tells nothing now that cannot be said, and its start fails by itself.
  */
-function serviceFor(state: ClusterState, group: Group, record: GroupRecord): TakenService {
+function serviceFor(state: ReadonlyState, group: ReadonlyGroup, record: GroupRecord): TakenService {
   const part = group.volumes.map(({ name }) => name).filter((name) => {
     const own = state.replicas.get(name)?.replicaId ?? "";
     return own === "" || record.volumes[name]?.upToDate.includes(own);

@@ -2,10 +2,10 @@
  * Announces a forced promotion to the local replicas before its era is stored. On a slow disk, the
  * previous Primary could otherwise return meanwhile and resync the replicas that the era names.
  */
-import { type ClusterState, emit } from "../state/cluster_state.ts";
+import type { Mint } from "../../protocol/messages.ts";
+import { type ClusterState, emit, type ReadonlyState } from "../state/cluster_state.ts";
 import type { PendingCommand } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
-import type { Mint } from "../../protocol/messages.ts";
 import { openingEpoch } from "./new_era.ts";
 
 /** Returns whether all replicas of the group refuse earlier Primaries. Otherwise, orders them to. */
@@ -33,7 +33,7 @@ export function announcePromotion(
 }
 
 /** Whether a promotion is about to begin an era, which makes a forced quorum unnecessary. */
-export function isAnnouncing({ commands, now, timing }: ClusterState): boolean {
+export function isAnnouncing({ commands, now, timing }: ReadonlyState): boolean {
   return commands.some(({ announcement }) => now - announcement.at < timing.deadtime);
 }
 

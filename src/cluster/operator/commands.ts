@@ -23,18 +23,19 @@ import {
   knownCluster,
   knownGroup,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import type { Group } from "../state/group_state.ts";
+import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { expectsFence } from "../voters/fencing.ts";
 import { confirmOff, forceQuorum, promote } from "./forced.ts";
 import { hold } from "./hold.ts";
-import { objectionToEnd } from "./maintenance.ts";
+import { confirmEndWithOwners } from "./maintenance.ts";
 import { move, unmove } from "./move.ts";
-import { clusterChange, explainWait, isCurrent, markRecorded } from "./progress.ts";
+import { clusterChange, ensureCurrent, explainWait, markRecorded } from "./progress.ts";
 import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
@@ -88,7 +89,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
 }
 
 /** Groups that a command stops at one node and starts at another. */
-function movedBy({ groups }: ClusterState, command: OperatorCommand): Group[] {
+function movedBy({ groups }: ReadonlyState, command: OperatorCommand): ReadonlyGroup[] {
   const endsMaintenance = command.type === "maintenance" && !command.on && !command.force;
   if (command.type === "standby" || endsMaintenance) return [...groups.values()];
   if (!("group" in command) || command.type === "unmove" || command.type === "cleanup") return [];
@@ -123,7 +124,7 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
       startChange(state, register, electorate, progress.change);
     }
   }
-  if (state.now < pending.deadline && !isInVain(state, pending)) return false;
+  if (state.now < pending.deadline && !trackLackOfQuorum(state, pending)) return false;
   const { votes, needed, expected } = countVotes(state);
   const error = votes >= needed && pending.waitsFor !== null
     ? `the request has been recorded and is waiting for ${pending.waitsFor}. It will continue ` +
@@ -141,7 +142,7 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
 }
 
 /** How an operator can supply the missing votes. */
-function wayToQuorum({ config, membership, pair, self }: ClusterState): string {
+function wayToQuorum({ config, membership, pair, self }: ReadonlyState): string {
   const [peer] = membership.peers.keys();
   return needsMajority(config) || !pair.joint
     ? `. If the other nodes are permanently lost, run "bascule quorum force" on ${self.node}`
@@ -149,7 +150,7 @@ function wayToQuorum({ config, membership, pair, self }: ClusterState): string {
 }
 
 /** Whether it waits for a majority that will not come by itself; a fence may bring one, a person too. */
-function isInVain(state: ClusterState, pending: PendingCommand): boolean {
+function trackLackOfQuorum(state: ClusterState, pending: PendingCommand): boolean {
   if (hasQuorum(state) || expectsFence(state)) {
     pending.noQuorumSince = null;
     return false;
@@ -197,7 +198,11 @@ function progressOf(state: ClusterState, pending: PendingCommand): Progress {
   }
 }
 
-function withGroup(state: ClusterState, name: string, then: (group: Group) => Progress): Progress {
+function withGroup(
+  state: ClusterState,
+  name: string,
+  then: (group: Group) => Progress,
+): Progress {
   const group = state.groups.get(name);
   if (group) return then(group);
   const names = [...state.groups.keys()].join(", ");
@@ -212,7 +217,7 @@ function withRecord(
   then: (group: Group) => Progress,
 ): Progress {
   return withGroup(state, command.group, (group) => {
-    if (!isCurrent(state, group.register, pending)) return "waiting";
+    if (!ensureCurrent(state, group.register, pending)) return "waiting";
     return then(group);
   });
 }
@@ -227,7 +232,7 @@ function standby(
     return { done: true, error: `there is no node ${node}; the configuration has ${names}` };
   }
   const record = knownCluster(state);
-  if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
+  if (!ensureCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.standby.includes(node) === on) {
     markRecorded(pending);
     return on ? emptied(state, pending, node) : { done: true };
@@ -258,7 +263,7 @@ function emptied(state: ClusterState, pending: PendingCommand, node: string): Pr
 }
 
 /** Whether a node is starting the group, or will: one can run it. */
-function comesUp(state: ClusterState, group: Group): boolean {
+function comesUp(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return runsAt(state, group) === null && !knownGroup(state, group)?.stopped &&
     rankCandidates(withTies(state, group, gatherFacts(state, group))).some(({ against }) =>
       against === null
@@ -271,9 +276,9 @@ function maintenance(
   { on, force }: Extract<OperatorCommand, { type: "maintenance" }>,
 ): Progress {
   const record = knownCluster(state);
-  if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
+  if (!ensureCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.maintenance === on) return { done: true };
-  const objection = on || force ? null : objectionToEnd(state, pending);
+  const objection = on || force ? null : confirmEndWithOwners(state, pending);
   return objection ?? clusterChange("maintenance", record, { maintenance: on });
 }
 

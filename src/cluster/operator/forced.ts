@@ -21,15 +21,22 @@ import {
   isEraIncomplete,
   unreadableGroup,
 } from "../register/silent_voters.ts";
-import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import { type Group, isServing } from "../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
+import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { lend } from "../voters/fencing.ts";
 import { announcePromotion, isAnnouncing } from "./announced_promotion.ts";
 import { beginEra } from "./new_era.ts";
-import { isCurrent, markRecorded, refuse } from "./progress.ts";
+import { ensureCurrent, markRecorded, refuse } from "./progress.ts";
 
 /** Deadtimes in which an era that has a quorum admits a node that it hears. */
 const ADMITTED_WITHIN = 6;
@@ -110,7 +117,9 @@ export function forceQuorum(state: ClusterState, pending: PendingCommand): Progr
   if (pending.recorded) return canDecide(state) ? { done: true } : "waiting";
   if (canDecide(state) && unreadableGroup(state) === null) {
     // Voters that failed a moment ago still count as heard: only a new read proves the quorum.
-    const unread = [...state.registers.keys()].filter((name) => !isCurrent(state, name, pending));
+    const unread = [...state.registers.keys()].filter((name) =>
+      !ensureCurrent(state, name, pending)
+    );
     if (unread.length > 0) return "waiting";
     return refuse(`${state.self.node} has a quorum, so nothing was changed; see "bascule status"`);
   }
@@ -173,7 +182,7 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     markRecorded(pending);
     return "waiting";
   }
-  if (!isCurrent(state, group.register, pending)) return "waiting";
+  if (!ensureCurrent(state, group.register, pending)) return "waiting";
   liftBan(group);
   return {
     register: group.register,
@@ -186,7 +195,10 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
  * gives the others time to be heard. If it hears a newer era, it is about to be admitted, unless that
  * era has lost its quorum, and a further era would stop everything that is served in that one.
  */
-function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress | null {
+function obstacleToEra(
+  state: ReadonlyState,
+  pending: DeepReadonly<PendingCommand>,
+): Progress | null {
   if (hasJustStarted(state)) return "waiting";
   // Another command has just begun an era, whose only voter decides as soon as it has read its record.
   if (acceptedCluster(state.acceptor)?.voters.length === 1 && isListed(state) && !isPast(state)) {
@@ -195,7 +207,7 @@ function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress |
   const ahead = [...state.membership.peers.values()].filter((peer) =>
     isAlive(peer) && (peer.heartbeat?.era ?? 0) > ownEra(state)
   );
-  const isAwaited = ({ aliveSince }: Peer) =>
+  const isAwaited = ({ aliveSince }: ReadonlyPeer) =>
     state.now - Math.max(aliveSince, pending.at) < ADMITTED_WITHIN * state.timing.deadtime;
   if (ahead.some(isAwaited)) return "waiting";
   const working = [...state.membership.peers.values()].find((peer) =>
@@ -223,14 +235,14 @@ function obstacleToEra(state: ClusterState, pending: PendingCommand): Progress |
 }
 
 /** Whether a peer is heard to serve under a quorum, and would never hear of a new era. */
-function hasQuorumWithout(state: ClusterState, peer: Peer): boolean {
+function hasQuorumWithout(state: ReadonlyState, peer: ReadonlyPeer): boolean {
   const { heartbeat } = peer;
   return isAlive(peer) && !answers(peer, state.timing) && heartbeat !== null &&
     !heartbeat.cutOff && Object.keys(heartbeat.asks).length > 0;
 }
 
 /** Why this node cannot be the one; null: it can. */
-function whyUnfit(state: ClusterState, group: Group): string | null {
+function whyUnfit(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const { name } = group.config;
   const { node } = state.self;
   if (!group.config.candidates.includes(node)) {

@@ -5,9 +5,15 @@ import { factsOf, objection } from "../ownership/candidates.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { isListed } from "../register/own_voter.ts";
 import { countVotes, hasQuorum, majorityOf } from "../register/quorum.ts";
-import { type ClusterState, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import type { Group } from "../state/group_state.ts";
+import type { ReadonlyGroup } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 
@@ -42,7 +48,7 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
   return waits ? "waiting" : { done: true, error: awaited };
 }
 
-function againstRestart(state: ClusterState, own: readonly Group[]): string | null {
+function againstRestart(state: ReadonlyState, own: readonly ReadonlyGroup[]): string | null {
   const { quorum } = state.config.cluster;
   if (state.shutdown) return "the agent is shutting down";
   if (!needsMajority(state.config)) {
@@ -76,7 +82,7 @@ function againstRestart(state: ClusterState, own: readonly Group[]): string | nu
 }
 
 /** Another node runs it, and has no majority but with this one. A stop in order lets it become sole first. */
-function restsOnThisVoter(state: ClusterState, group: Group): boolean {
+function restsOnThisVoter(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const record = knownGroup(state, group);
   const needsNone = record !== null && mayBeSole(record);
   const { votes, needed } = countVotes(state);
@@ -85,7 +91,11 @@ function restsOnThisVoter(state: ClusterState, group: Group): boolean {
 }
 
 /** Only grants since the command count: the next run needs these voters for its take. */
-function awaitedFor(state: ClusterState, own: readonly Group[], since: number): string | null {
+function awaitedFor(
+  state: ReadonlyState,
+  own: readonly ReadonlyGroup[],
+  since: number,
+): string | null {
   const voters = knownCluster(state)?.voters.map(({ node }) => node) ?? [];
   for (const { config, lease: { keeps, votes } } of own.filter((group) => !isSole(state, group))) {
     const missing = voters.filter((node) =>

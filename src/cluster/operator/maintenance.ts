@@ -8,11 +8,13 @@ import {
   type ClusterState,
   knownCluster,
   knownGroup,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type { Group } from "../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { expectsFence } from "../voters/fencing.ts";
 
 /**
@@ -20,7 +22,10 @@ import { expectsFence } from "../voters/fencing.ts";
  * ended. Every owner must therefore confirm first that it enforces its leases again. Returns null
  * when all of them have.
  */
-export function objectionToEnd(state: ClusterState, pending: PendingCommand): Progress | null {
+export function confirmEndWithOwners(
+  state: ClusterState,
+  pending: PendingCommand,
+): Progress | null {
   const { now, self, timing, membership: { peers } } = state;
   const { at } = pending;
   // The peer has been fenced, or has stopped cleanly. The known record may not show that yet.
@@ -50,12 +55,16 @@ export function objectionToEnd(state: ClusterState, pending: PendingCommand): Pr
 }
 
 /** Agents before version 0.3.0 never report `unleased`, so they confirm by reading the record. */
-function hasConfirmed(state: ClusterState, { heartbeat }: Peer): boolean {
+function hasConfirmed(state: ReadonlyState, { heartbeat }: ReadonlyPeer): boolean {
   return heartbeat !== null && !heartbeat.unleased &&
     (heartbeat.known["cluster"]?.version ?? 0) >= knownCluster(state)!.version;
 }
 
-function refusal(state: ClusterState, { proposed }: PendingCommand, reason: string): Progress {
+function refusal(
+  state: ReadonlyState,
+  { proposed }: DeepReadonly<PendingCommand>,
+  reason: string,
+): Progress {
   if (!proposed) return { done: true, error: `maintenance mode is still on: ${reason}` };
   // A change that was proposed may yet be chosen, so it cannot be reported as refused.
   const register = state.registers.get("cluster")!;
@@ -64,8 +73,8 @@ function refusal(state: ClusterState, { proposed }: PendingCommand, reason: stri
 }
 
 function unreachableText(
-  { self }: ClusterState,
-  silent: readonly Peer[],
+  { self }: ReadonlyState,
+  silent: readonly ReadonlyPeer[],
   owned: ReadonlyMap<string, readonly string[]>,
 ): string {
   const owners = silent.map((peer) => {
@@ -79,7 +88,7 @@ function unreachableText(
     `running on ${nodes}, run "bascule maintenance off --force"`;
 }
 
-function groupsByOwner(state: ClusterState): Map<string, string[]> {
+function groupsByOwner(state: ReadonlyState): Map<string, string[]> {
   const owned = new Map<string, string[]>();
   for (const [name, record] of recordsOfGroups(state)) {
     // No other node would start a second copy of an instance.
@@ -91,7 +100,7 @@ function groupsByOwner(state: ClusterState): Map<string, string[]> {
 }
 
 /** Also those of groups that only an earlier file names, because a silent node may still run that. */
-function recordsOfGroups(state: ClusterState): Map<string, GroupRecord | null> {
+function recordsOfGroups(state: ReadonlyState): Map<string, GroupRecord | null> {
   const records = new Map<string, GroupRecord | null>();
   for (const [name, group] of state.groups) records.set(name, knownGroup(state, group));
   for (const [register, { proposal }] of state.acceptor.accepted) {

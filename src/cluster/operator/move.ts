@@ -9,15 +9,21 @@ import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/pla
 import { plainChange } from "../groups/record/record_changes.ts";
 import { factsOf, JOINING, type Ranked, rankReceivers } from "../ownership/candidates.ts";
 import { whyLessConnected } from "../ownership/lost_network.ts";
-import { type ClusterState, knownGroup, requestHeartbeat } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  knownGroup,
+  type ReadonlyState,
+  requestHeartbeat,
+} from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import type { Group } from "../state/group_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
+import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
-import { isCurrent, markRecorded } from "./progress.ts";
+import { ensureCurrent, markRecorded } from "./progress.ts";
 
 /** Another node may have ended a standby or the maintenance a moment ago: what is known has to be as new. */
 function refuse(state: ClusterState, pending: PendingCommand, error: string): Progress {
-  return isCurrent(state, "cluster", pending) ? { done: true, error } : "waiting";
+  return ensureCurrent(state, "cluster", pending) ? { done: true, error } : "waiting";
 }
 
 /** Records the target, and waits until the group runs on it. */
@@ -73,9 +79,9 @@ export function move(
 }
 
 function awaitTarget(
-  state: ClusterState,
-  pending: PendingCommand,
-  group: Group,
+  state: ReadonlyState,
+  pending: DeepReadonly<PendingCommand>,
+  group: ReadonlyGroup,
   record: GroupRecord,
 ): Progress {
   const [{ name }, target] = [group.config, pending.target!];
@@ -105,8 +111,8 @@ function awaitTarget(
 
 /** A take by another node removes the target from the record, and so does `unmove`. */
 function whyWithdrawn(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   { owner }: GroupRecord,
   target: string,
 ): string {
@@ -117,7 +123,7 @@ function whyWithdrawn(
 }
 
 /** Partners go along and rivals make room, but none of them is left without a node for a move. */
-function rankTargets(state: ClusterState, group: Group): Ranked[] {
+function rankTargets(state: ReadonlyState, group: ReadonlyGroup): Ranked[] {
   return rankReceivers(gatherFacts(state, group)).map((ranked) => {
     if (ranked.against !== null || !isPlaced(state, group)) return ranked;
     const places = placesAround(state, group, { wanted: ranked.node });
@@ -139,7 +145,12 @@ export function unmove(state: ClusterState, pending: PendingCommand, group: Grou
 }
 
 /** Why the ranking would not leave a group on `to`, or null if it would. */
-function whyWorse(state: ClusterState, moved: Group, to: Ranked, from: Ranked): string | null {
+function whyWorse(
+  state: ReadonlyState,
+  moved: ReadonlyGroup,
+  to: Ranked,
+  from: Ranked,
+): string | null {
   const group = moved.config.name;
   const facts = gatherFacts(state, moved);
   const lost = whyLessConnected(facts, to.node, from.node);

@@ -34,8 +34,15 @@ import { highestEpoch } from "../groups/record/record_changes.ts";
 import { acceptUnilaterally, forgetEra } from "../register/acceptor.ts";
 import { ERA_VERSIONS, heardEra, ownEra } from "../register/era.ts";
 import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
-import { type ClusterState, emit, knownCluster, knownGroup, note } from "../state/cluster_state.ts";
-import { type Group, isServing } from "../state/group_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownCluster,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "../state/cluster_state.ts";
+import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import { leaveEra } from "../voters/era_change.ts";
 
 /** So many eras lie between one and the next that a node makes which knows of it. */
@@ -52,7 +59,7 @@ const EPOCH_GAP = 1000;
 const NO_GENERATION = "0".repeat(16);
 
 /** An era above all that is known here, and one that no run of any node ever makes again. */
-function nextEra({ self, acceptor, config }: ClusterState, known: number): number {
+function nextEra({ self, acceptor, config }: ReadonlyState, known: number): number {
   const place = config.nodes.findIndex(({ name }) => name === self.node);
   const run = createHash("sha256")
     .update(JSON.stringify([acceptor.voterId, self.incarnation])).digest().readUInt32BE();
@@ -131,14 +138,14 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
 }
 
 /** The epoch of a group's first record in an era, unless the group keeps its epoch. */
-export function openingEpoch(state: ClusterState, group: Group): number {
+export function openingEpoch(state: ReadonlyState, group: ReadonlyGroup): number {
   return highestEpoch(state, group, newestAtHand(state, group)) + EPOCH_GAP;
 }
 
 /** Null: the register begins empty, and the group starts by the rule for a first record. */
 function openingRecord(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   promotion: Promotion | null,
 ): Opening | null {
   if (group === promotion?.group) return promotedRecord(state, group, promotion.lineage);
@@ -157,7 +164,11 @@ function openingRecord(
 }
 
 /** A group without volumes may start at once. No replica of any other group counts as up to date. */
-function unpromotedRecord(state: ClusterState, group: Group, last: GroupRecord | null): Opening {
+function unpromotedRecord(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  last: GroupRecord | null,
+): Opening {
   const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = last ?? {};
   const volumes: Record<string, VolumeRecord> = {};
   for (const { name } of group.volumes) {
@@ -173,7 +184,7 @@ function unpromotedRecord(state: ClusterState, group: Group, last: GroupRecord |
 }
 
 /** The data are those of the own replicas, and an earlier run of this node had them: it takes again. */
-function promotedRecord(state: ClusterState, group: Group, lineage: string): Opening {
+function promotedRecord(state: ReadonlyState, group: ReadonlyGroup, lineage: string): Opening {
   const last = newestAtHand(state, group);
   const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = last ?? {};
   const replicas = ownReplicas(state);

@@ -1,16 +1,16 @@
 /** The progress of an administrator's command. */
 import type { ClusterRecord, RegisterName } from "../../protocol/messages.ts";
-import { readSince } from "../register/proposer.ts";
+import { ensureReadSince } from "../register/proposer.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 
 /** Whether what is known of a register is as new as the command: an older one may answer wrongly. */
-export function isCurrent(
+export function ensureCurrent(
   state: ClusterState,
   name: RegisterName,
   { at }: PendingCommand,
 ): boolean {
-  return readSince(state.registers.get(name)!, at);
+  return ensureReadSince(state.registers.get(name)!, at);
 }
 
 /** Asks for a change of the cluster's record. */

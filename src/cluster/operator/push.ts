@@ -3,7 +3,7 @@ import { reservationAgainst } from "../groups/lease/conflicts.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
-import { clusterChange, explainWait, isCurrent, markRecorded } from "./progress.ts";
+import { clusterChange, ensureCurrent, explainWait, markRecorded } from "./progress.ts";
 
 /** A file that was copied just before a push is seen within this time, in milliseconds. */
 const COPY_PATIENCE = 3000;
@@ -20,7 +20,7 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
     };
   }
   const record = knownCluster(state);
-  if (!isCurrent(state, "cluster", pending) || record === null) return "waiting";
+  if (!ensureCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.config !== hash) {
     if (pending.recorded) {
       return {

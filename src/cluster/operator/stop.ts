@@ -14,7 +14,7 @@ import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_st
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isPinned } from "../state/group_state.ts";
 import { againstProtocol, protocolChange } from "../voters/protocol_upgrade.ts";
-import { explainWait, isCurrent, markRecorded, refuse } from "./progress.ts";
+import { ensureCurrent, explainWait, markRecorded, refuse } from "./progress.ts";
 
 /** Records the word, and waits until it is carried out. */
 export function stopOrStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
@@ -22,8 +22,8 @@ export function stopOrStart(state: ClusterState, pending: PendingCommand, group:
   const stops = pending.command.type === "stop";
   const cluster = knownCluster(state);
   const record = knownGroup(state, group);
-  if (!isCurrent(state, "cluster", pending) || cluster === null) return "waiting";
-  if (!isCurrent(state, group.register, pending)) return "waiting";
+  if (!ensureCurrent(state, "cluster", pending) || cluster === null) return "waiting";
+  if (!ensureCurrent(state, group.register, pending)) return "waiting";
   if (record === null) {
     return refuse(`group ${name} has never been started. ${group.placement.decision.why.text}`);
   }
@@ -79,7 +79,7 @@ function awaitStop(
     return { done: true };
   }
   const isDone = owner === null
-    ? group.volumes.length === 0 || isHopeless(state, pending, group)
+    ? group.volumes.length === 0 || trackLackOfCandidates(state, pending, group)
     : runsAt(state, group) !== null && says(state, owner.node, "volumesOnly", group);
   return isDone ? { done: true } : "waiting";
 }
@@ -90,13 +90,17 @@ function awaitStart(state: ClusterState, pending: PendingCommand, group: Group):
   const owner = factsOf(gatherFacts(state, group), runsAt(state, group) ?? "");
   if (isUp(state, group) && !owner?.failed) return { done: true };
   explainWait(pending, `${name} to run`);
-  return isHopeless(state, pending, group)
+  return trackLackOfCandidates(state, pending, group)
     ? refuse(`group ${name} is allowed to start, but is not running. ${why.text}`)
     : "waiting";
 }
 
 /** Whether no node can take the group, for longer than it may seem so between two owners. */
-function isHopeless(state: ClusterState, pending: PendingCommand, group: Group): boolean {
+function trackLackOfCandidates(
+  state: ClusterState,
+  pending: PendingCommand,
+  group: Group,
+): boolean {
   if (canCome(state, group)) pending.hopeAt = state.now;
   return state.now - pending.hopeAt >= state.timing.deadtime;
 }

@@ -29,6 +29,7 @@ import {
   groupRegister,
   isClusterRecord,
   knownCluster,
+  type ReadonlyState,
   requestHeartbeat,
   sendingTime,
   sendTo,
@@ -41,10 +42,10 @@ import { acceptedCluster, acceptedGroup, isListed } from "./own_voter.ts";
 import {
   closeWindows,
   openWindow,
+  prepareWindow,
   refusalLasts,
   refuseAsNewcomer,
   refusesTakes,
-  windowFor,
 } from "./windows.ts";
 
 /**
@@ -125,7 +126,7 @@ function isLater(value: Proposal["value"], held: Proposal["value"] | undefined):
  * which all nodes must accept.
  */
 function mayAnswer(
-  state: ClusterState,
+  state: ReadonlyState,
   register: RegisterName,
   { votersVersion, era = 0 }: Under,
 ): boolean {
@@ -151,7 +152,7 @@ interface Under {
  * Whether an ACCEPT under an earlier voter list would replace this voter's record with an older
  * one. See `voter_swap.ts`.
  */
-function isOutdated(state: ClusterState, { votersVersion, era = 0, proposal }: Accept): boolean {
+function isOutdated(state: ReadonlyState, { votersVersion, era = 0, proposal }: Accept): boolean {
   const held = acceptedCluster(state.acceptor);
   return held !== null && era === (held.era ?? 0) && votersVersion < held.votersVersion &&
     proposal.value.version < held.version;
@@ -161,14 +162,14 @@ function isOutdated(state: ClusterState, { votersVersion, era = 0, proposal }: A
  * Whether this voter may promise. It must be in the voter list, except for the first cluster record
  * or a newer era.
  */
-function mayPromise(state: ClusterState, register: RegisterName, under: Under): boolean {
+function mayPromise(state: ReadonlyState, register: RegisterName, under: Under): boolean {
   return mayAnswer(state, register, under) &&
     (register !== "cluster" || under.votersVersion === 0 || isNews(state, under) ||
       isListed(state));
 }
 
 /** Whether a request belongs to a newer era than this voter's. */
-function isNews(state: ClusterState, { era = 0 }: Under): boolean {
+function isNews(state: ReadonlyState, { era = 0 }: Under): boolean {
   return era > (acceptedCluster(state.acceptor)?.era ?? 0);
 }
 
@@ -248,7 +249,7 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
  * Returns the candidates of the register's group. They also receive ACCEPTED, so that they learn
  * the chosen value as early as the proposer.
  */
-function learners(state: ClusterState, register: RegisterName): readonly string[] {
+function learners(state: ReadonlyState, register: RegisterName): readonly string[] {
   if (register === "cluster") return [];
   return state.groups.get(register.slice("group:".length))?.config.candidates ?? [];
 }
@@ -318,7 +319,7 @@ export function grantAsked(
   const sent = echo?.incarnation === state.self.incarnation ? sendingTime(state, echo.seq) : null;
   if (sent === null || state.now - sent > state.timing.warntime) return;
   for (const [group, epoch] of Object.entries(heartbeat.asks)) {
-    grant(state, group, owner, epoch, seq, windowFor(state, heartbeat.hold));
+    grant(state, group, owner, epoch, seq, prepareWindow(state, heartbeat.hold));
     // Answer immediately, because a hold runs from the time of the request and the restart needs
     // nearly all of it.
     if (heartbeat.hold !== undefined && state.restart === null) requestHeartbeat(state);
@@ -353,7 +354,7 @@ export function grant(
  * Returns the grants to report in a heartbeat, which are those that can still extend a peer's
  * lease.
  */
-export function statedGrants(state: ClusterState): Record<string, Grant> {
+export function statedGrants(state: ReadonlyState): Record<string, Grant> {
   const grants: Record<string, Grant> = {};
   for (const [group, { grant, at }] of state.acceptor.granted) {
     if (grant.seq === 0 || state.now - at >= state.timing.deadtime) continue;
@@ -367,7 +368,7 @@ export function statedGrants(state: ClusterState): Record<string, Grant> {
 
 /** Whether the newest record that this voter has accepted names this run and epoch. */
 function isAcceptedOwner(
-  state: ClusterState,
+  state: ReadonlyState,
   group: string,
   run: NodeIncarnation,
   epoch: number,

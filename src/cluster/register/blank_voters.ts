@@ -6,7 +6,8 @@
  * most one new voter, and a majority of the previous list holds every chosen value.
  */
 import type { ClusterRecord, Voter } from "../../protocol/messages.ts";
-import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
+import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Attempt } from "../state/register_state.ts";
 import { saidVoterId } from "./electorate.ts";
@@ -23,7 +24,7 @@ export function answersNeeded(voters: number): number {
 }
 
 /** Whether promises and blank answers together show every value that may have been chosen. */
-export function hasEnoughAnswers(state: ClusterState, attempt: Attempt): boolean {
+export function hasEnoughAnswers(state: ReadonlyState, attempt: DeepReadonly<Attempt>): boolean {
   const { promises, blank, electorate: { voters, needed } } = attempt;
   const answers = promises.size + blank.size;
   if (answers < needed) return false;
@@ -37,7 +38,7 @@ export function hasEnoughAnswers(state: ClusterState, attempt: Attempt): boolean
 }
 
 /** Whether a voter will never answer: its node has a new id, or is silent and was removed by a push. */
-function isGone(state: ClusterState, { node, voterId }: Voter): boolean {
+function isGone(state: ReadonlyState, { node, voterId }: Voter): boolean {
   const said = saidVoterId(state, node);
   if (said !== null) return said !== voterId;
   const { hash, nodes } = state.pushed;
@@ -45,12 +46,12 @@ function isGone(state: ClusterState, { node, voterId }: Voter): boolean {
 }
 
 /** Counts the voters that are reachable and hold a value in every register that has a record. */
-export function holders(state: ClusterState, voters: readonly Voter[]): number {
+export function holders(state: ReadonlyState, voters: readonly Voter[]): number {
   return voters.filter((voter) => isHolder(state, voter)).length;
 }
 
 /** Whether a voter is heard and holds every register that has a record. */
-export function isHolder(state: ClusterState, { node, voterId }: Voter): boolean {
+export function isHolder(state: ReadonlyState, { node, voterId }: Voter): boolean {
   if (node !== state.self.node) {
     const peer = state.membership.peers.get(node);
     return peer !== undefined && isAlive(peer) && peer.heartbeat?.voterId === voterId &&
@@ -68,7 +69,7 @@ export function isHolder(state: ClusterState, { node, voterId }: Voter): boolean
  * empty register with an ordinary promise. The note is written independently of the voter's log, and
  * counts only for a log that is at least as complete as it was then.
  */
-export function isFilled(state: ClusterState): boolean {
+export function isFilled(state: ReadonlyState): boolean {
   const { acceptor, seenVotes, self } = state;
   const { voterId, era = 0, filled } = seenVotes.get(self.node) ?? {};
   return filled !== undefined && voterId === acceptor.voterId && era === ownEra(state) &&
@@ -79,7 +80,7 @@ export function isFilled(state: ClusterState): boolean {
  * Whether the own voter may be noted as filled. Every voter must have moved to this list, and none may
  * hold more registers: that covers groups which the own configuration does not name.
  */
-export function hasCaughtUp(state: ClusterState, record: ClusterRecord): boolean {
+export function hasCaughtUp(state: ReadonlyState, record: ClusterRecord): boolean {
   const { voters, votersVersion, era = 0 } = record;
   if (ownVotersVersion(state) !== votersVersion || ownEra(state) !== era) return false;
   const held = state.acceptor.accepted.size - 1;

@@ -7,9 +7,9 @@
  */
 import type { Claim, GroupHints } from "../../protocol/group_hints.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
-import type { ClusterState } from "../state/cluster_state.ts";
-import { type Group, isServing } from "../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import type { ReadonlyState } from "../state/cluster_state.ts";
+import { isServing, type ReadonlyGroup } from "../state/group_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart } from "../state/quorum_policy.ts";
 import { acceptedGroup } from "./own_voter.ts";
 
@@ -17,12 +17,12 @@ import { acceptedGroup } from "./own_voter.ts";
 const PATIENCE = 2;
 
 /** The node that took the group in the record's epoch, see `nextEpoch` in `groups/record/record_changes.ts`. */
-export function takerOf({ config: { nodes } }: ClusterState, record: GroupRecord): string {
+export function takerOf({ config: { nodes } }: ReadonlyState, record: GroupRecord): string {
   return record.owner?.node ?? nodes[record.epoch % nodes.length]!.name;
 }
 
 /** The claims for the next heartbeat, and the own epochs that a reunion has discarded. */
-export function statedClaims(state: ClusterState): Pick<GroupHints, "claims" | "lostEpochs"> {
+export function statedClaims(state: ReadonlyState): Pick<GroupHints, "claims" | "lostEpochs"> {
   if (!decidesApart(state.config)) return {};
   const claims: Record<string, Claim> = {};
   const lostEpochs: Record<string, number> = {};
@@ -36,7 +36,7 @@ export function statedClaims(state: ClusterState): Pick<GroupHints, "claims" | "
 }
 
 /** Undefined: the record that the own voter holds is of another node's epoch. */
-function ownClaim(state: ClusterState, group: Group): Claim | undefined {
+function ownClaim(state: ReadonlyState, group: ReadonlyGroup): Claim | undefined {
   const record = acceptedGroup(state.acceptor, group.register);
   if (record === null || takerOf(state, record) !== state.self.node) return undefined;
   const { epoch, volumes } = record;
@@ -65,13 +65,17 @@ function ownClaim(state: ClusterState, group: Group): Claim | undefined {
  * Whether a peer that has just returned may win the group although it does not serve it at the moment. The
  * group freezes until the verdict, because a write during the reunion would be on the losing side.
  */
-export function isContested(state: ClusterState, group: Group, peer: Peer): boolean {
+export function isContested(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  peer: ReadonlyPeer,
+): boolean {
   const claim = peer.heartbeat?.claims?.[group.config.name];
   return claim !== undefined && group.volumes.length > 0 && hasJustReturned(state, peer) &&
     (claim.wrote === true || claim.epoch > group.epoch);
 }
 
-function hasJustReturned({ now, timing }: ClusterState, peer: Peer): boolean {
+function hasJustReturned({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
   return isAlive(peer) && now - peer.aliveSince < PATIENCE * timing.deadtime;
 }
 
@@ -80,8 +84,8 @@ function hasJustReturned({ now, timing }: ClusterState, peer: Peer): boolean {
  * does, unless the earlier one has the better claim: acknowledged writes count first, then a completed start.
  */
 export function weighClaims(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   earlier: GroupRecord,
   later: GroupRecord,
 ): "earlier" | "later" | "undecided" {
@@ -107,7 +111,11 @@ export function weighClaims(
 }
 
 /** Whether the records allow the earlier epoch to continue. An operator's decision in the later one stands. */
-function mayContinue({ volumes }: Group, earlier: GroupRecord, later: GroupRecord): boolean {
+function mayContinue(
+  { volumes }: ReadonlyGroup,
+  earlier: GroupRecord,
+  later: GroupRecord,
+): boolean {
   if (earlier.lineage !== later.lineage) return false;
   if (volumes.length === 0) return earlier.owner !== null && !later.stopped;
   // A replica that still shares its generation with the peer may already follow the later epoch.

@@ -1,7 +1,7 @@
 /** Determines the voters of an operation, and whether enough of them are reachable. */
 import type { ClusterRecord, RegisterName, Voter } from "../../protocol/messages.ts";
-import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
-import { answers, isVoting, type Peer } from "../state/peer_state.ts";
+import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
+import { answers, isVoting, type ReadonlyPeer } from "../state/peer_state.ts";
 import { fencesForQuorum } from "../state/quorum_policy.ts";
 import type { Electorate } from "../state/register_state.ts";
 import { hasListened } from "./listening.ts";
@@ -10,7 +10,7 @@ import { decidesAlone, lostItsState, otherVoter } from "./pair_quorum.ts";
 import { majorityIn } from "./quorum.ts";
 
 /** Returns the voters for a new operation on a register, or null if they are not known yet. */
-export function electorateFor(state: ClusterState, register: RegisterName): Electorate | null {
+export function electorateFor(state: ReadonlyState, register: RegisterName): Electorate | null {
   const known = knownCluster(state);
   if (register !== "cluster") return known && votersOf(state, known);
   // The locally accepted record may not be chosen, but its voter list is safe to use. A removed
@@ -39,7 +39,7 @@ export function electorateFor(state: ClusterState, register: RegisterName): Elec
  * Requires a majority of the record's voters, or only the local vote if this node may decide alone.
  */
 function votersOf(
-  state: ClusterState,
+  state: ReadonlyState,
   record: ClusterRecord,
   lent = false,
 ): Electorate {
@@ -52,7 +52,7 @@ function votersOf(
  * Requires all configured nodes, under the voter IDs that they report. Returns null while any is
  * unreachable.
  */
-export function everybody(state: ClusterState): Electorate | null {
+export function everybody(state: ReadonlyState): Electorate | null {
   const voters: Voter[] = [];
   for (const { name } of state.config.nodes) {
     const voterId = saidVoterId(state, name);
@@ -66,26 +66,26 @@ export function everybody(state: ClusterState): Electorate | null {
  * Returns the voter ID that a node reports, or null if the node is unreachable or its votes do not
  * count.
  */
-export function saidVoterId(state: ClusterState, node: string): string | null {
+export function saidVoterId(state: ReadonlyState, node: string): string | null {
   if (node === state.self.node) return state.acceptor.voterId;
   const peer = state.membership.peers.get(node);
   return peer && isVoting(peer) ? peer.heartbeat?.voterId ?? null : null;
 }
 
 /** Whether the heartbeats of a voter arrive, with its listed id. */
-export function isHeard(state: ClusterState, { node, voterId }: Voter): boolean {
+export function isHeard(state: ReadonlyState, { node, voterId }: Voter): boolean {
   return saidVoterId(state, node) === voterId;
 }
 
 /** Whether a voter is heard, and also receives the messages of this node. */
-export function canAnswer(state: ClusterState, voter: Voter): boolean {
+export function canAnswer(state: ReadonlyState, voter: Voter): boolean {
   const peer = state.membership.peers.get(voter.node);
   return isHeard(state, voter) && (!peer || answers(peer, state.timing));
 }
 
 /** Whether enough voters are responsive for an operation to succeed. */
 export function canReach(
-  state: ClusterState,
+  state: ReadonlyState,
   { voters, needed }: Electorate,
   counts = canAnswer,
 ): boolean {
@@ -97,7 +97,7 @@ export function canReach(
  * Whether this node may propose the first record now. Nodes take turns in the order of the
  * configuration file.
  */
-export function isMyTurn(state: ClusterState): boolean {
+export function isMyTurn(state: ReadonlyState): boolean {
   const rank = state.config.nodes.findIndex(({ name }) => name === state.self.node);
   const since = state.now - (state.allHeardAt ?? state.now);
   return since >= rank * state.timing.deadtime;
@@ -106,7 +106,7 @@ export function isMyTurn(state: ClusterState): boolean {
 /**
  * Whether this node may use its peer's vote in the `cluster` register, in order to become `solo`.
  */
-export function hasLentVote(state: ClusterState): boolean {
+export function hasLentVote(state: ReadonlyState): boolean {
   if (!fencesForQuorum(state.config)) return false;
   const record = acceptedCluster(state.acceptor);
   const peer = record && otherVoter(state, record);
@@ -117,7 +117,7 @@ export function hasLentVote(state: ClusterState): boolean {
  * Whether the peer's vote is lent, because the peer was fenced or has lost its state. A lent vote
  * may only be used to become `solo`, and a pending fence must finish first.
  */
-export function isLent(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
+export function isLent(state: ReadonlyState, record: ClusterRecord, peer: ReadonlyPeer): boolean {
   const { fencing: { lent, pending }, pair } = state;
   return lent || (pending === null && pair.joint && lostItsState(state, record, peer));
 }

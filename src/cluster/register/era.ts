@@ -12,24 +12,24 @@
  * @module
  */
 import type { RegisterName } from "../../protocol/messages.ts";
-import type { ClusterState } from "../state/cluster_state.ts";
+import type { ReadonlyState } from "../state/cluster_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
 
 /** The number of record versions that are reserved for each era. */
 export const ERA_VERSIONS = 2 ** 28;
 
 /** Returns the era of the cluster record that the local voter accepted last. */
-export function ownEra(state: ClusterState): number {
+export function ownEra(state: ReadonlyState): number {
   return acceptedCluster(state.acceptor)?.era ?? 0;
 }
 
 /** Returns the version of a register in which no value has been chosen in the current era. */
-export function emptyVersion(state: ClusterState): number {
+export function emptyVersion(state: ReadonlyState): number {
   return ownEra(state) * ERA_VERSIONS;
 }
 
 /** Returns the highest era that any peer has reported. */
-export function heardEra(state: ClusterState): number {
+export function heardEra(state: ReadonlyState): number {
   let highest = 0;
   for (const { heartbeat } of state.membership.peers.values()) {
     highest = Math.max(highest, heartbeat?.era ?? 0);
@@ -41,7 +41,7 @@ export function heardEra(state: ClusterState): number {
  * Whether an administrator has begun a newer era on another node. This node then serves and grants
  * nothing.
  */
-export function isPast(state: ClusterState): boolean {
+export function isPast(state: ReadonlyState): boolean {
   return heardEra(state) > ownEra(state);
 }
 
@@ -50,6 +50,6 @@ export function isPast(state: ClusterState): boolean {
  * on a peer. In a new era, the local voter holds the group's record before any replica can get a
  * mark.
  */
-export function isForgotten(state: ClusterState, register: RegisterName): boolean {
+export function isForgotten(state: ReadonlyState, register: RegisterName): boolean {
   return isPast(state) || ownEra(state) > 0 && !state.acceptor.accepted.has(register);
 }

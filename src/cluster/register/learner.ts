@@ -13,9 +13,10 @@ import {
   type ClusterState,
   isClusterRecord,
   knownCluster,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
-import type { Register, Tally } from "../state/register_state.ts";
+import type { ReadonlyRegister, Register, Tally } from "../state/register_state.ts";
 import { dropAttempt, resetRetries } from "./attempts.ts";
 import { setKnown } from "./known.ts";
 import { majorityOf, voteOf } from "./quorum.ts";
@@ -56,7 +57,7 @@ function tallyOf(state: ClusterState, register: Register, ballot: Ballot): Tally
  * Returns the time since which the local voter has held a record newer than the known one, or
  * -Infinity.
  */
-export function newerSince(state: ClusterState, register: Register): number {
+export function newerSince(state: ReadonlyState, register: ReadonlyRegister): number {
   const [newest] = register.tallies;
   const accepted = state.acceptor.accepted.get(register.name);
   if (!newest || !accepted || !sameBallot(accepted.ballot, newest.ballot)) return -Infinity;

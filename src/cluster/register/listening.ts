@@ -3,8 +3,8 @@
  * and wrongly show it as `solo` or as the only voter of an era. A live peer reports this
  * (`voters/seen_votes.ts`).
  */
-import type { ClusterState } from "../state/cluster_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import type { ClusterState, ReadonlyState } from "../state/cluster_state.ts";
+import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 
 /** Every running peer sends a frame within this multiple of `keepalive`. */
 const SILENCE = 1.25;
@@ -18,12 +18,12 @@ const STALL = { from: 1.1, counts: 0.25 };
  * Whether the peers have had time to report an outdated voter log, so that this node may decide
  * alone.
  */
-export function hasListened({ listenedFor, timing }: ClusterState): boolean {
+export function hasListened({ listenedFor, timing }: ReadonlyState): boolean {
   return listenedFor >= timing.deadtime;
 }
 
 /** Returns the time at which the listening period ends if no peer is reachable. */
-export function silenceEnds({ now, listenedFor, timing }: ClusterState): number {
+export function silenceEnds({ now, listenedFor, timing }: ReadonlyState): number {
   return now + SILENCE * timing.keepalive - listenedFor;
 }
 
@@ -48,7 +48,7 @@ export function listen(state: ClusterState, gap: number): void {
  * Whether a peer has had time to report an outdated voter log. It accepts the frames of a new agent
  * process only after the old one has fallen silent, and its verdict takes another round trip.
  */
-function hasHadItsSay(state: ClusterState, peer: Peer): boolean {
+function hasHadItsSay(state: ReadonlyState, peer: ReadonlyPeer): boolean {
   if (peer.incarnation === 0) return state.now >= silenceEnds(state);
   return isAlive(peer) && state.now - peer.aliveSince >= state.timing.keepalive;
 }

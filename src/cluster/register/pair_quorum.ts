@@ -16,9 +16,9 @@
  * @module
  */
 import type { ClusterRecord } from "../../protocol/messages.ts";
-import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
-import type { Group } from "../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
+import type { ReadonlyGroup } from "../state/group_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { isContested } from "./claims.ts";
 import { hasListened } from "./listening.ts";
@@ -34,7 +34,7 @@ const RETURN_PATIENCE = 5;
  * Returns the other voter of a two-node cluster, or null unless the record lists this node and
  * exactly one other.
  */
-export function otherVoter(state: ClusterState, record: ClusterRecord): Peer | null {
+export function otherVoter(state: ReadonlyState, record: ClusterRecord): ReadonlyPeer | null {
   if (record.voters.length !== 2) return null;
   const other = record.voters.find(({ node }) => node !== state.self.node);
   return record.voters.some(({ node }) => node === state.self.node) && other !== undefined
@@ -46,7 +46,11 @@ export function otherVoter(state: ClusterState, record: ClusterRecord): Peer | n
  * Whether the peer reports a different voter ID than the record lists. Its previous agent process
  * and its votes are then gone.
  */
-export function lostItsState(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
+export function lostItsState(
+  state: ReadonlyState,
+  record: ClusterRecord,
+  peer: ReadonlyPeer,
+): boolean {
   const listed = record.voters.find(({ node }) => node === peer.node)?.voterId;
   return isAlive(peer) && peer.heartbeat !== null && peer.heartbeat.voterId !== listed &&
     state.now - peer.aliveSince >= state.timing.deadtime;
@@ -56,7 +60,7 @@ export function lostItsState(state: ClusterState, record: ClusterRecord, peer: P
  * Whether the peer has announced a record that this node never received. If so, this node must not
  * continue from its older record when the peer falls silent.
  */
-export function isBehind(state: ClusterState): boolean {
+export function isBehind(state: ReadonlyState): boolean {
   for (const [name, version] of state.pair.reported) {
     if (version > (state.acceptor.accepted.get(name)?.proposal.value.version ?? 0)) return true;
   }
@@ -67,7 +71,7 @@ export function isBehind(state: ClusterState): boolean {
  * In `survivor` mode, whether the peer reports that it serves or contests the group. Even a `sole`
  * mark then does not allow this node to serve it.
  */
-export function peerServes(state: ClusterState, group: Group): boolean {
+export function peerServes(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (!decidesApart(state.config)) return false;
   // With slow votes, a node that has just started hears its peer long before it has read the record.
   const record = knownCluster(state) ?? acceptedCluster(state.acceptor);
@@ -80,12 +84,12 @@ export function peerServes(state: ClusterState, group: Group): boolean {
  * Whether a survivor's peer has received nothing for so long that it would have taken over by now,
  * if it were going to. It is in standby, for example, and this node would wait for it for ever.
  */
-function staysDeaf({ now, timing }: ClusterState, peer: Peer): boolean {
+function staysDeaf({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
   return !answers(peer, timing) && now - peer.answeredAt >= RETURN_PATIENCE * timing.deadtime;
 }
 
 /** Whether the local vote alone currently forms a quorum. */
-export function decidesAlone(state: ClusterState): boolean {
+export function decidesAlone(state: ReadonlyState): boolean {
   const { config: { cluster: { bootAlone } }, acceptor, pair, timing } = state;
   if (needsMajority(state.config)) return false;
   const record = acceptedCluster(acceptor);
@@ -107,7 +111,7 @@ export function decidesAlone(state: ClusterState): boolean {
  * shortly before it is declared dead, which would suspend the group for no benefit. It continues
  * after the peer returns until the peer grants again, unless the peer serves the group itself.
  */
-export function leasesAlone(state: ClusterState, group: Group): boolean {
+export function leasesAlone(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (decidesAlone(state)) return true;
   if (!decidesApart(state.config) || !state.pair.joint) return false;
   const record = knownCluster(state);

@@ -16,13 +16,21 @@ import type {
   Refused,
   RegisterName,
 } from "../../protocol/messages.ts";
-import { type ClusterState, emit, note, sendTo } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  note,
+  type ReadonlyState,
+  sendTo,
+} from "../state/cluster_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type {
   Attempt,
   Change,
   Electorate,
   Found,
   Outcome,
+  ReadonlyRegister,
   Register,
 } from "../state/register_state.ts";
 import {
@@ -54,19 +62,19 @@ import { strategyFor } from "./strategy.ts";
 import { withoutFormer } from "./voter_swap.ts";
 
 /** Whether the register must be read before anything can be decided from it. */
-export function needsRead(register: Register): boolean {
+export function needsRead(register: ReadonlyRegister): boolean {
   return register.known === null || register.doubt || register.wantRead ||
     register.heardVersion > (register.known.record?.version ?? 0);
 }
 
 /** Whether a quorum has shown the register's value since that time. Asks for a read if none has. */
-export function readSince(register: Register, since: number): boolean {
+export function ensureReadSince(register: Register, since: number): boolean {
   if (register.confirmedAt < since) requestRead(register);
   return !needsRead(register);
 }
 
 /** Whether an operation may start: none is running, and the retry delay has passed. */
-export function isFree(state: ClusterState, register: Register): boolean {
+export function isFree(state: ReadonlyState, register: ReadonlyRegister): boolean {
   return register.attempt === null && state.now >= register.notBefore;
 }
 
@@ -278,7 +286,11 @@ function beginDraft(
  * node no longer decides alone. This can happen if it was prepared long in advance, or if the
  * situation changed within one step.
  */
-function isOutlived(state: ClusterState, { name }: Register, { electorate }: Attempt): boolean {
+function isOutlived(
+  state: ReadonlyState,
+  { name }: ReadonlyRegister,
+  { electorate }: DeepReadonly<Attempt>,
+): boolean {
   return electorate.ownVoteOnly === true && name !== "cluster" && !decidesAlone(state);
 }
 

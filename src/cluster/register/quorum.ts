@@ -3,7 +3,8 @@
  * changes one place. In every mode, any two quorums must share a voter that remembers its votes.
  */
 import type { ClusterRecord, GroupRecord, Voter } from "../../protocol/messages.ts";
-import { type ClusterState, isClusterRecord, knownCluster } from "../state/cluster_state.ts";
+import { isClusterRecord, knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
 import type { Attempt, Electorate } from "../state/register_state.ts";
 import { isPast, ownEra } from "./era.ts";
@@ -31,7 +32,10 @@ export function voteOf(
 }
 
 /** Whether a majority of these voters has accepted what the attempt proposes. */
-export function isAcceptedBy({ acceptors }: Attempt, voters: readonly Voter[]): boolean {
+export function isAcceptedBy(
+  { acceptors }: DeepReadonly<Attempt>,
+  voters: readonly Voter[],
+): boolean {
   const votes = voters.filter(({ node, voterId }) => voteOf(acceptors, node, voterId));
   return votes.length >= majorityOf(voters.length);
 }
@@ -61,7 +65,7 @@ export interface Votes {
  * Whether the responsive voters form a quorum. This must be fast, because it runs several times per
  * event.
  */
-export function hasQuorum(state: ClusterState): boolean {
+export function hasQuorum(state: ReadonlyState): boolean {
   const record = knownCluster(state);
   if (record === null || isPast(state)) return false;
   const needed = neededOf(state, record.voters.length);
@@ -72,7 +76,7 @@ export function hasQuorum(state: ClusterState): boolean {
   return votes >= needed;
 }
 
-function neededOf(state: ClusterState, voters: number): number {
+function neededOf(state: ReadonlyState, voters: number): number {
   return decidesAlone(state) ? 1 : majorityOf(voters);
 }
 
@@ -80,7 +84,7 @@ function neededOf(state: ClusterState, voters: number): number {
  * Counts the responsive voters. Before the first record exists, all configured nodes count as
  * voters.
  */
-export function countVotes(state: ClusterState): Votes {
+export function countVotes(state: ReadonlyState): Votes {
   const record = knownCluster(state);
   const missing: { node: string; why: string }[] = [];
   let votes = 0;
@@ -101,7 +105,7 @@ export function countVotes(state: ClusterState): Votes {
   };
 }
 
-function absence(state: ClusterState, node: string, voterId: string | undefined): string | null {
+function absence(state: ReadonlyState, node: string, voterId: string | undefined): string | null {
   if (node === state.self.node) {
     return voterId === undefined || voterId === state.acceptor.voterId ? null : "lost its state";
   }

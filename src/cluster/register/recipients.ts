@@ -1,6 +1,7 @@
 /** Selects the recipients of an operation's messages, and their order. */
 import type { ClusterRecord, Proposal } from "../../protocol/messages.ts";
-import { type ClusterState, isClusterRecord } from "../state/cluster_state.ts";
+import { isClusterRecord, type ReadonlyState } from "../state/cluster_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
 import { fencesForQuorum } from "../state/quorum_policy.ts";
 import type { Attempt } from "../state/register_state.ts";
 import { formerVoters } from "./voter_swap.ts";
@@ -10,8 +11,8 @@ import { formerVoters } from "./voter_swap.ts";
  * that the value lists if it changes the list or its proposer is `solo`.
  */
 export function recipients(
-  state: ClusterState,
-  attempt: Attempt,
+  state: ReadonlyState,
+  attempt: DeepReadonly<Attempt>,
   { value }: Proposal,
 ): Set<string> {
   const former = formerVoters(attempt);
@@ -32,8 +33,8 @@ export function recipients(
  * forget it.
  */
 function waitsForOwnVote(
-  { self: { node } }: ClusterState,
-  { accepted, electorate: { voters } }: Attempt,
+  { self: { node } }: ReadonlyState,
+  { accepted, electorate: { voters } }: DeepReadonly<Attempt>,
   value: Proposal["value"],
 ): boolean {
   return isClusterRecord(value) && value.solo !== undefined && value.solo !== node &&
@@ -46,8 +47,8 @@ function waitsForOwnVote(
  * to read or promise.
  */
 function isSoleCopy(
-  state: ClusterState,
-  { change, electorate }: Attempt,
+  state: ReadonlyState,
+  { change, electorate }: DeepReadonly<Attempt>,
   value: Proposal["value"],
 ): value is ClusterRecord {
   return fencesForQuorum(state.config) && electorate.ownVoteOnly === true &&
@@ -55,6 +56,9 @@ function isSoleCopy(
 }
 
 /** Whether the value has a different voter list than the one under which it is proposed. */
-export function changesVoters(attempt: Attempt, value: Proposal["value"]): value is ClusterRecord {
+export function changesVoters(
+  attempt: DeepReadonly<Attempt>,
+  value: Proposal["value"],
+): value is ClusterRecord {
   return isClusterRecord(value) && value.votersVersion !== attempt.electorate.votersVersion;
 }

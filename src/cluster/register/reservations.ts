@@ -13,7 +13,12 @@ import { layoutOf } from "../../protocol/layout.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import type { Acceptor, KeptReservation } from "../state/acceptor_state.ts";
-import { type ClusterState, groupRegister, rememberFiles } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  groupRegister,
+  type ReadonlyState,
+  rememberFiles,
+} from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { acceptedCluster } from "./own_voter.ts";
 
@@ -25,7 +30,7 @@ export interface NodeFile {
 }
 
 /** The file that a node runs; null: it is not known, as with a program that states no layout. */
-export function fileOf(state: ClusterState, node: string): NodeFile | null {
+export function fileOf(state: ReadonlyState, node: string): NodeFile | null {
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
   const config = node === state.self.node ? state.config.hash : heartbeat?.configHash;
   const layout = config === state.config.hash ? layoutOf(state.config) : heartbeat?.layout;
@@ -52,7 +57,7 @@ function indexOf(list: readonly KeptReservation[]): Index {
 
 /** Only reservations that were made under another file can conflict with a file. */
 function ofOtherFiles(
-  { acceptor }: ClusterState,
+  { acceptor }: ReadonlyState,
   { config }: NodeFile,
 ): readonly KeptReservation[] {
   const known = indexOf(acceptor.reservations).ofOtherFiles;
@@ -109,7 +114,7 @@ export function reserve(state: ClusterState, group: string, node: string, until:
 }
 
 /** Whether the node of a reservation may still be running its resources. */
-function isActive(state: ClusterState, reservation: KeptReservation): boolean {
+function isActive(state: ReadonlyState, reservation: KeptReservation): boolean {
   const { acceptor, now } = state;
   const { group, node } = reservation;
   if (now < Math.min(reservation.until, acceptor.windows.get(group)?.get(node) ?? 0)) return true;
@@ -124,7 +129,7 @@ function isActive(state: ClusterState, reservation: KeptReservation): boolean {
 
 /** Under the `sole` mark a node needs no grants, so its reservation lasts while it is unreachable. */
 function mayServeAlone(
-  state: ClusterState,
+  state: ReadonlyState,
   { group, node }: Reservation,
   record: GroupRecord,
 ): boolean {
@@ -158,7 +163,7 @@ export function sharedResource(
 
 /** A reservation of another node that keeps a node from running a group by its file; null: none. */
 export function conflictingReservation(
-  state: ClusterState,
+  state: ReadonlyState,
   file: NodeFile | null,
   group: string,
 ): Reservation | null {
@@ -176,7 +181,7 @@ export function conflictingReservation(
 }
 
 /** Whether this node, or a peer that it hears, knows of a node that runs another file. */
-export function filesDiffer({ config, membership }: ClusterState): boolean {
+export function filesDiffer({ config, membership }: ReadonlyState): boolean {
   return [...membership.peers.values()].some((peer) =>
     isAlive(peer) && peer.heartbeat !== null &&
     (peer.heartbeat.configHash !== config.hash || peer.heartbeat.layout !== undefined)
@@ -188,7 +193,7 @@ export function filesDiffer({ config, membership }: ClusterState): boolean {
  * configuration.
  */
 export function statedReservations(
-  state: ClusterState,
+  state: ReadonlyState,
 ): Pick<ConfigHints, "layout" | "reservations"> {
   const { config, membership, self, acceptor } = state;
   const heard = [...membership.peers.values()].filter((peer) => isAlive(peer) && peer.heartbeat);

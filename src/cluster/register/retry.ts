@@ -1,10 +1,11 @@
 /** Handles an attempt that makes no progress: whether to wait, why it failed, and when to retry. */
 import type { Refused } from "../../protocol/messages.ts";
 import { nextBetween } from "../../protocol/random.ts";
-import { type ClusterState, groupOfRegister, knownCluster } from "../state/cluster_state.ts";
+import { groupOfRegister, knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
 import { answers, isAlive } from "../state/peer_state.ts";
 import { fencesForQuorum } from "../state/quorum_policy.ts";
-import type { Attempt, Found, Register } from "../state/register_state.ts";
+import type { Attempt, Found, ReadonlyRegister } from "../state/register_state.ts";
 
 /** Precedence ends after so many failures in a row, in case two nodes both believe that they have it. */
 const PRECEDENCE_FAILURES = 3;
@@ -13,7 +14,7 @@ const PRECEDENCE_FAILURES = 3;
  * Counts the voters that have agreed or may still agree. Dead and unresponsive voters are excluded,
  * to avoid waiting for the timeout.
  */
-export function canStillCount(state: ClusterState, attempt: Attempt): number {
+export function canStillCount(state: ReadonlyState, attempt: DeepReadonly<Attempt>): number {
   const answered = attempt.phase === "accept" ? attempt.accepted : attempt.promises;
   let count = 0;
   for (const { node } of attempt.electorate.voters) {
@@ -30,7 +31,7 @@ export function canStillCount(state: ClusterState, attempt: Attempt): number {
  * Returns how many milliseconds the slowest reachable voter may need to answer. This is twice its
  * write time, because a vote may have to wait for a write in progress.
  */
-export function slowestVote({ voteTime, membership }: ClusterState): number {
+export function slowestVote({ voteTime, membership }: ReadonlyState): number {
   let slowest = voteTime;
   for (const peer of membership.peers.values()) {
     if (isAlive(peer)) slowest = Math.max(slowest, peer.heartbeat?.voteTime ?? 0);
@@ -39,7 +40,7 @@ export function slowestVote({ voteTime, membership }: ClusterState): number {
 }
 
 /** Returns the refusal reason that matters most for the retry. */
-export function commonReason(attempt: Attempt): Refused["why"] {
+export function commonReason(attempt: DeepReadonly<Attempt>): Refused["why"] {
   const reasons = [...attempt.refused.values()];
   return reasons.find((why) => why === "granted" || why === "restarted") ??
     reasons.find((why) => why === "votersVersion") ?? "ballot";
@@ -50,9 +51,9 @@ export function commonReason(attempt: Attempt): Refused["why"] {
  * reads than for changes.
  */
 export function backOff(
-  state: ClusterState,
-  register: Register,
-  attempt: Attempt,
+  state: ReadonlyState,
+  register: ReadonlyRegister,
+  attempt: DeepReadonly<Attempt>,
   granted: boolean,
 ): number {
   const { keepalive, deadtime } = state.timing;
@@ -72,7 +73,7 @@ export function backOff(
 }
 
 /** Whether this node cannot fence its peer before its reads of the groups' registers have succeeded. */
-function isBecomingJoint({ config, pair }: ClusterState): boolean {
+function isBecomingJoint({ config, pair }: ReadonlyState): boolean {
   return fencesForQuorum(config) && !pair.joint && pair.togetherSince !== null;
 }
 
@@ -80,7 +81,11 @@ function isBecomingJoint({ config, pair }: ClusterState): boolean {
  * Whether the rival expects this node to start the group. The rival then usually only reads, and waiting
  * for it would leave the group down until the next candidate loses its patience.
  */
-function hasPrecedence(state: ClusterState, register: Register, { rival }: Attempt): boolean {
+function hasPrecedence(
+  state: ReadonlyState,
+  register: ReadonlyRegister,
+  { rival }: DeepReadonly<Attempt>,
+): boolean {
   const group = groupOfRegister(state, register.name);
   const peer = state.membership.peers.get(rival ?? "");
   if (!group || !peer || !answers(peer, state.timing)) return false;
@@ -90,7 +95,7 @@ function hasPrecedence(state: ClusterState, register: Register, { rival }: Attem
 }
 
 /** This node's place when several nodes read a register. The likely owners of its group go first. */
-export function readRank(state: ClusterState, { name }: Register): number {
+export function readRank(state: ReadonlyState, { name }: ReadonlyRegister): number {
   const { prefer = [], candidates = [] } = groupOfRegister(state, name)?.config ?? {};
   const order = [...new Set([...prefer, ...candidates])];
   const place = order.indexOf(state.self.node);
@@ -102,7 +107,7 @@ export function readRank(state: ClusterState, { name }: Register): number {
  * force to restart. It needs two answers from the slowest voter. The time is shorter if this
  * attempt failed quickly, which shows that no slow voter is needed.
  */
-function timeForRival(state: ClusterState, { refused, startedAt }: Attempt): number {
+function timeForRival(state: ReadonlyState, { refused, startedAt }: DeepReadonly<Attempt>): number {
   if (![...refused.values()].includes("ballot")) return 0;
   return Math.min(2 * slowestVote(state), 4 * (state.now - startedAt), 6 * state.timing.deadtime);
 }
@@ -112,7 +117,7 @@ function timeForRival(state: ClusterState, { refused, startedAt }: Attempt): num
  * one. This is unknown after a retransmission, because a voter may have accepted the first message
  * and its answer may have been lost.
  */
-export function isImpossible(attempt: Attempt): boolean {
+export function isImpossible(attempt: DeepReadonly<Attempt>): boolean {
   if (attempt.sentAt > attempt.acceptSentAt) return false;
   const lost = [...attempt.refused.values()].filter((why) => why === "ballot").length;
   return attempt.electorate.voters.length - lost < attempt.electorate.needed;
@@ -123,7 +128,11 @@ export function isImpossible(attempt: Attempt): boolean {
  * or have been silent for `keepalive`. Silence ends only a PREPARE, because abandoning an ACCEPT
  * would leave its outcome in doubt.
  */
-export function isHopeless(state: ClusterState, attempt: Attempt, keepalive: number): boolean {
+export function isHopeless(
+  state: ReadonlyState,
+  attempt: DeepReadonly<Attempt>,
+  keepalive: number,
+): boolean {
   if (canStillCount(state, attempt) < attempt.electorate.needed) return true;
   const { phase, promises, blank, electorate, startedAt } = attempt;
   return phase === "prepare" && promises.size + blank.size < electorate.needed &&
@@ -135,9 +144,9 @@ export function isHopeless(state: ClusterState, attempt: Attempt, keepalive: num
  * the others form a quorum. Returns null if the others do not form one yet but still may.
  */
 export function countedPromises(
-  state: ClusterState,
-  register: Register,
-  attempt: Attempt,
+  state: ReadonlyState,
+  register: ReadonlyRegister,
+  attempt: DeepReadonly<Attempt>,
 ): Found[] | null {
   const { promises, refused, blank, electorate: { voters, needed } } = attempt;
   const spared = (node: string) => !register.leaveOut.has(node);

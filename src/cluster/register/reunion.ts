@@ -8,7 +8,12 @@
  */
 import { compareBallots, sameBallot } from "../../protocol/ballot.ts";
 import type { GroupRecord, Heartbeat, Proposal, RegisterName } from "../../protocol/messages.ts";
-import { type ClusterState, isClusterRecord, note } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  isClusterRecord,
+  note,
+  type ReadonlyState,
+} from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";
 import { decidesApart } from "../state/quorum_policy.ts";
@@ -19,7 +24,7 @@ type Side = NonNullable<Found>;
 
 /** Whether the promises show two records between which the nodes' claims cannot decide yet. */
 export function awaitsClaims(
-  state: ClusterState,
+  state: ReadonlyState,
   register: RegisterName,
   counted: readonly Found[],
 ): boolean {
@@ -29,7 +34,7 @@ export function awaitsClaims(
 
 /** The side of the earlier epoch, if it has the better claim; null: the order of the records decides. */
 function byClaims(
-  state: ClusterState,
+  state: ReadonlyState,
   register: RegisterName,
   counted: readonly Found[],
 ): Side | "undecided" | null {
@@ -120,7 +125,7 @@ function withoutTakes({ value }: Proposal): Proposal {
  * replicas lack writes. The version and then the ballot break ties. Two owners never use the same
  * epoch (see `groups/record/record_changes.ts`).
  */
-function compareSides(state: ClusterState, one: Side, other: Side): number {
+function compareSides(state: ReadonlyState, one: Side, other: Side): number {
   const a = one.proposal.value;
   const b = other.proposal.value;
   if (!isClusterRecord(a) && !isClusterRecord(b)) {

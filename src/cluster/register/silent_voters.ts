@@ -2,7 +2,7 @@
  * Checks whether the responding voters can still decide. `hasQuorum` counts by the record that is
  * known to be chosen, which is not enough while a change of the voters is incomplete.
  */
-import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
+import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import { holders } from "./blank_voters.ts";
 import { canAnswer, canReach } from "./electorate.ts";
 import { isPast } from "./era.ts";
@@ -11,7 +11,7 @@ import { decidesAlone } from "./pair_quorum.ts";
 import { hasQuorum, majorityIn, majorityOf } from "./quorum.ts";
 
 /** Whether the heard voters are a quorum, also of a new list that the own voter has accepted. */
-export function canDecide(state: ClusterState): boolean {
+export function canDecide(state: ReadonlyState): boolean {
   if (!hasQuorum(state)) return false;
   const accepted = acceptedCluster(state.acceptor);
   if (accepted === null || decidesAlone(state)) return true;
@@ -20,12 +20,12 @@ export function canDecide(state: ClusterState): boolean {
 }
 
 /** Whether it is too early to call a silent node lost: it may have just been started, too. */
-export function hasJustStarted({ now, startedAt, timing }: ClusterState): boolean {
+export function hasJustStarted({ now, startedAt, timing }: ReadonlyState): boolean {
   return now - startedAt < 2 * timing.deadtime;
 }
 
 /** Whether a node of the configuration has not yet joined the era that this node is in. */
-export function isEraIncomplete(state: ClusterState): boolean {
+export function isEraIncomplete(state: ReadonlyState): boolean {
   return [knownCluster(state), acceptedCluster(state.acceptor)].some((record) =>
     record?.dropped !== undefined &&
     state.pushed.nodes.some(({ name }) => !record.voters.some(({ node }) => node === name))
@@ -33,7 +33,7 @@ export function isEraIncomplete(state: ClusterState): boolean {
 }
 
 /** A group whose register the heard voters cannot read, because too few of them hold it. */
-export function unreadableGroup(state: ClusterState): string | null {
+export function unreadableGroup(state: ReadonlyState): string | null {
   const voters = knownCluster(state)?.voters ?? [];
   if (!hasQuorum(state) || silentVoters(state).length === 0) return null;
   const answering = voters.filter((voter) => canAnswer(state, voter));
@@ -44,14 +44,14 @@ export function unreadableGroup(state: ClusterState): string | null {
   return null;
 }
 
-function silentVoters(state: ClusterState): string[] {
+function silentVoters(state: ReadonlyState): string[] {
   return (acceptedCluster(state.acceptor)?.voters ?? [])
     .filter((voter) => !canAnswer(state, voter))
     .map(({ node }) => node);
 }
 
 /** For `status`: what cannot be decided without the silent voters, where the votes do not show it. */
-export function silentVotersProblem(state: ClusterState): string | null {
+export function silentVotersProblem(state: ReadonlyState): string | null {
   const silent = silentVoters(state).join(", ");
   if (silent === "" || hasJustStarted(state) || isPast(state)) return null;
   const force = `run "bascule quorum force" on ${state.self.node}`;

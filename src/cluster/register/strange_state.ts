@@ -7,7 +7,7 @@
  * @module
  */
 import type { ReplicaHealth } from "../../protocol/messages.ts";
-import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
+import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { ownVotersVersion } from "./own_voter.ts";
@@ -30,7 +30,7 @@ export interface StrangeState {
  * while a node is unreachable or a majority has its state, because the cluster may then recover
  * automatically.
  */
-export function strangeState(state: ClusterState): StrangeState | null {
+export function strangeState(state: ReadonlyState): StrangeState | null {
   const { timing, allHeardAt, now, config: { nodes } } = state;
   if (!needsMajority(state.config) || knownCluster(state) !== null) return null;
   if (allHeardAt === null || now - allHeardAt < 2 * timing.deadtime) return null;
@@ -48,13 +48,13 @@ export function strangeState(state: ClusterState): StrangeState | null {
   return { remember, blank, kept: keptBy(state, blank), unread };
 }
 
-function replicasOf(state: ClusterState, node: string): Readonly<Record<string, ReplicaHealth>> {
+function replicasOf(state: ReadonlyState, node: string): Readonly<Record<string, ReplicaHealth>> {
   return node === state.self.node
     ? Object.fromEntries(state.replicas)
     : state.membership.peers.get(node)?.heartbeat?.replicas ?? {};
 }
 
-function keptBy(state: ClusterState, nodes: readonly string[]): StrangeState["kept"] {
+function keptBy(state: ReadonlyState, nodes: readonly string[]): StrangeState["kept"] {
   const found = nodes.flatMap((node) => {
     return Object.entries(replicasOf(state, node)).map(([volume, { epoch }]) => ({
       node,
@@ -96,7 +96,7 @@ export function remedyOf({ remember, blank, kept, unread }: StrangeState): strin
  * must be reachable once, because a missing node could hold a cluster state that the others have
  * lost.
  */
-export function awaitedAtFirst(state: ClusterState): string | null {
+export function awaitedAtFirst(state: ReadonlyState): string | null {
   if (knownCluster(state) !== null) return null;
   const versions = state.config.nodes.map(({ name }) =>
     [name, statedVersion(state, name)] as const
@@ -114,7 +114,7 @@ export function awaitedAtFirst(state: ClusterState): string | null {
  * For a node without a quorum, returns a message if a reachable node has no voter state and the
  * voters that could admit it are unreachable. Returns null otherwise.
  */
-export function awaitedToAdmit(state: ClusterState): string | null {
+export function awaitedToAdmit(state: ReadonlyState): string | null {
   const { nodes } = state.config;
   const stating = (version: number | null) =>
     nodes.map(({ name }) => name).filter((name) => statedVersion(state, name) === version);
@@ -130,7 +130,7 @@ export function awaitedToAdmit(state: ClusterState): string | null {
     `a majority of the other voters. Bring ${away.join(", ")} back online`;
 }
 
-function statedVersion(state: ClusterState, node: string): number | null {
+function statedVersion(state: ReadonlyState, node: string): number | null {
   if (node === state.self.node) return ownVotersVersion(state);
   const peer = state.membership.peers.get(node);
   return peer && isAlive(peer) ? peer.heartbeat?.votersVersion ?? null : null;

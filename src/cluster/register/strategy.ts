@@ -2,9 +2,9 @@
  * This cluster's extensions to textbook quorums: lent votes, the reunion of two nodes, the
  * replacement of voters, and eras.
  */
-import type { ClusterState } from "../state/cluster_state.ts";
+import type { ClusterState, ReadonlyState } from "../state/cluster_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
-import type { Attempt, Found, Register } from "../state/register_state.ts";
+import type { Attempt, Found, ReadonlyRegister, Register } from "../state/register_state.ts";
 import { hasEnoughAnswers } from "./blank_voters.ts";
 import { isAcceptedBy, isOfOthers, voteOf } from "./quorum.ts";
 import { changesVoters, recipients } from "./recipients.ts";
@@ -50,7 +50,11 @@ function show(
  * A take that is known to be chosen has had its effect. Its copy for a new voter does not state
  * `takes`, which that voter would refuse for a whole window, granting no lease in the meantime.
  */
-function asCopy(state: ClusterState, { forceWriteBack, known }: Register, found: Found): Found {
+function asCopy(
+  state: ReadonlyState,
+  { forceWriteBack, known }: ReadonlyRegister,
+  found: Found,
+): Found {
   const isChosen = needsMajority(state.config) &&
     found?.proposal.value.version === known?.record?.version;
   if (!forceWriteBack || !found?.proposal.takes || !isChosen) return found;

@@ -18,14 +18,15 @@
 import { compareBallots } from "../../protocol/ballot.ts";
 import type { ClusterRecord, Proposal, Voter } from "../../protocol/messages.ts";
 import { isClusterRecord } from "../state/cluster_state.ts";
-import type { Attempt, Electorate, Found, Register } from "../state/register_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
+import type { Attempt, Electorate, Found, ReadonlyRegister } from "../state/register_state.ts";
 import { isAcceptedBy, majorityIn } from "./quorum.ts";
 
 /**
  * Returns the voter list from before a swap if a majority of it must still accept the proposal, and
  * otherwise null.
  */
-export function formerVoters(attempt: Attempt): readonly Voter[] | null {
+export function formerVoters(attempt: DeepReadonly<Attempt>): readonly Voter[] | null {
   const value = attempt.proposal?.value;
   if (value === undefined || !isClusterRecord(value) || value.former === undefined) return null;
   const { former, version } = value;
@@ -85,7 +86,7 @@ export function formerOf(
  * Removes an inherited `former` from a new record. The swap is known to be chosen, so its former
  * voters are no longer needed.
  */
-export function withoutFormer(register: Register, proposal: Proposal): Proposal {
+export function withoutFormer(register: ReadonlyRegister, proposal: Proposal): Proposal {
   const { value } = proposal;
   const before = register.known?.record ?? null;
   if (!isClusterRecord(value) || before === null || !isClusterRecord(before)) return proposal;

@@ -3,7 +3,7 @@
  * lasts `deadtime`. A hold is a longer window, in which the owner's agent can restart in place.
  */
 import type { NodeIncarnation, RegisterName, Takes } from "../../protocol/messages.ts";
-import { type ClusterState, emit } from "../state/cluster_state.ts";
+import { type ClusterState, emit, type ReadonlyState } from "../state/cluster_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import { reserve } from "./reservations.ts";
 
@@ -31,7 +31,7 @@ export function openWindow(
  * Returns the end of a node's window. The incarnation is ignored, because resources that a previous
  * agent process started keep running until its lease expires.
  */
-function windowEnd(state: ClusterState, group: string, { node }: NodeIncarnation): number {
+function windowEnd(state: ReadonlyState, group: string, { node }: NodeIncarnation): number {
   return state.acceptor.windows.get(group)?.get(node) ?? -Infinity;
 }
 
@@ -40,7 +40,7 @@ function windowEnd(state: ClusterState, group: string, { node }: NodeIncarnation
  * is always allowed, because a newer agent process proves that the previous one has ended.
  */
 export function refusesTakes(
-  state: ClusterState,
+  state: ReadonlyState,
   register: RegisterName,
   takes: Takes,
   taker: string,
@@ -55,7 +55,7 @@ export function refusesTakes(
  * Returns the milliseconds until the local voter allows this node to take the group, assuming no
  * further grants.
  */
-export function refusalEnds(state: ClusterState, group: string, takes: Takes): number {
+export function refusalEnds(state: ReadonlyState, group: string, takes: Takes): number {
   return takes.node === state.self.node ? 0 : refusalLasts(state, group, takes);
 }
 
@@ -63,7 +63,7 @@ export function refusalEnds(state: ClusterState, group: string, takes: Takes): n
  * Returns the milliseconds until this voter allows a node other than the last owner to take the
  * group.
  */
-export function refusalLasts(state: ClusterState, group: string, takes: Takes): number {
+export function refusalLasts(state: ReadonlyState, group: string, takes: Takes): number {
   const end = Math.max(windowEnd(state, group, takes), state.acceptor.restartedUntil);
   return Math.max(0, end - state.now);
 }
@@ -72,7 +72,7 @@ export function refusalLasts(state: ClusterState, group: string, takes: Takes): 
  * Returns the length of the window to grant when `asked` is requested. A hold is granted only once
  * it is durable, so that this voter honours it after a restart.
  */
-export function windowFor(state: ClusterState, asked = 0): number {
+export function prepareWindow(state: ClusterState, asked = 0): number {
   const { acceptor: { hold }, timing: { deadtime }, shutdown } = state;
   const length = Math.min(asked, HOLD);
   if (length <= deadtime || shutdown !== null) return deadtime;
@@ -81,7 +81,7 @@ export function windowFor(state: ClusterState, asked = 0): number {
 }
 
 /** Milliseconds after which every lease has ended that rests on an earlier list of voters. */
-export function newcomerWindow({ timing: { deadtime }, config }: ClusterState): number {
+export function newcomerWindow({ timing: { deadtime }, config }: ReadonlyState): number {
   return needsMajority(config) ? Math.max(deadtime, HOLD) : deadtime;
 }
 

@@ -1,6 +1,6 @@
 /** The state of the core as one tree of plain objects, and the basic operations on it. */
-import { attachedVolumes } from "../../config/constraints/shared.ts";
 import { constraintsOf, relatedGroups } from "../../config/constraints/constraints.ts";
+import { attachedVolumes } from "../../config/constraints/shared.ts";
 import type { Config } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
 import type { FileMemory } from "../../protocol/config_hints.ts";
@@ -26,7 +26,8 @@ import type { StatedShutdown } from "../../protocol/shutdown_plan.ts";
 import { protocolOf } from "../../protocol/versions.ts";
 import type { Acceptor } from "./acceptor_state.ts";
 import type { PendingCommand } from "./command_state.ts";
-import { Group, volumesOf } from "./group_state.ts";
+import type { DeepReadonly } from "./deep_readonly.ts";
+import { Group, type ReadonlyGroup, volumesOf } from "./group_state.ts";
 import type { NetworkState } from "./network_state.ts";
 import type { Fencing, Pair } from "./pair_state.ts";
 import type { Membership } from "./peer_state.ts";
@@ -176,6 +177,9 @@ export interface ClusterState {
   effects: ClusterEffect[];
 }
 
+/** The state as queries, and all code outside the core, see it. */
+export type ReadonlyState = DeepReadonly<ClusterState>;
+
 /** Puts an effect behind those of this step. */
 export function emit(state: ClusterState, effect: ClusterEffect): void {
   state.effects.push(effect);
@@ -250,7 +254,7 @@ function nextFrame(state: ClusterState, body: Message): Frame {
 }
 
 /** When the own frame of this number was sent; null if that is too long ago to matter. */
-export function sendingTime(state: ClusterState, seq: number): number | null {
+export function sendingTime(state: ReadonlyState, seq: number): number | null {
   return state.sentAt[state.sentAt.length - 1 - (state.seq - seq)] ?? null;
 }
 
@@ -270,12 +274,16 @@ export function groupRegister(group: string): RegisterName {
 }
 
 /** The group of a register, unless it is the cluster's register or the group is unknown. */
-export function groupOfRegister({ groups }: ClusterState, name: RegisterName): Group | undefined {
-  return name === "cluster" ? undefined : groups.get(name.slice("group:".length));
+export function groupOfRegister<State extends ReadonlyState>(
+  { groups }: State,
+  name: RegisterName,
+): GroupIn<State> | undefined {
+  if (name === "cluster") return undefined;
+  return groups.get(name.slice("group:".length)) as GroupIn<State> | undefined;
 }
 
 /** Whether a register belongs to a group that the running configuration does not have. */
-export function isRetired(state: ClusterState, name: RegisterName): boolean {
+export function isRetired(state: ReadonlyState, name: RegisterName): boolean {
   return name !== "cluster" && groupOfRegister(state, name) === undefined;
 }
 
@@ -309,12 +317,12 @@ export function configureGroups(
 }
 
 /** The known-chosen record of the cluster; null if there is none or it is not known yet. */
-export function knownCluster(state: ClusterState): ClusterRecord | null {
+export function knownCluster(state: ReadonlyState): ClusterRecord | null {
   return (state.registers.get("cluster")?.known?.record ?? null) as ClusterRecord | null;
 }
 
 /** The version in which this node writes its messages. */
-export function protocolInForce(state: ClusterState): number {
+export function protocolInForce(state: ReadonlyState): number {
   return Math.max(protocolOf(knownCluster(state)), state.speaks.least);
 }
 
@@ -324,6 +332,9 @@ export function isClusterRecord(value: Proposal["value"]): value is ClusterRecor
 }
 
 /** The known-chosen record of a group; null if there is none or it is not known. */
-export function knownGroup(state: ClusterState, group: Group): GroupRecord | null {
+export function knownGroup(state: ReadonlyState, group: ReadonlyGroup): GroupRecord | null {
   return (state.registers.get(group.register)?.known?.record ?? null) as GroupRecord | null;
 }
+
+/** A group that is looked up in a state. It is writable only if that state is. */
+export type GroupIn<State> = State extends ClusterState ? Group : ReadonlyGroup;

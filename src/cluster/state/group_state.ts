@@ -1,6 +1,8 @@
 /** This node's state for one group. */
+import type { Constraints } from "../../config/constraints/constraints.ts";
 import type { GroupConfig, VolumeConfig } from "../../config/types.ts";
 import type { GroupRecord, NodeIncarnation, RegisterName } from "../../protocol/messages.ts";
+import type { DeepReadonly } from "./deep_readonly.ts";
 import { FailureState } from "./failure_state.ts";
 import { LeaseState } from "./lease_state.ts";
 import type {
@@ -13,7 +15,6 @@ import type {
 } from "./lifecycle.ts";
 import { MigrationState } from "./migration_state.ts";
 import { PlacementState } from "./placement_state.ts";
-import type { Constraints } from "../../config/constraints/constraints.ts";
 
 /** A search for stray copies of a group, see `groups/failures/search.ts`. */
 export interface Search {
@@ -129,6 +130,9 @@ export class Group implements HasLifecycle {
   }
 }
 
+/** A group as queries see it. */
+export type ReadonlyGroup = DeepReadonly<Group>;
+
 /** The volumes that the resources of a group name. */
 export function volumesOf(
   group: GroupConfig,
@@ -142,22 +146,22 @@ export function volumesOf(
 }
 
 /** Whether an earlier run has left it running, and it may go on. */
-export function isAdoptable({ leftoverEpoch }: Group): boolean {
+export function isAdoptable({ leftoverEpoch }: ReadonlyGroup): boolean {
   return typeof leftoverEpoch === "number";
 }
 
 /** Whether it is this node's and does not run yet. */
-export function isStarting({ phase }: Group): boolean {
+export function isStarting({ phase }: ReadonlyGroup): boolean {
   return phase === "taken" || phase === "starting";
 }
 
 /** Whether it is this node's and on its way down. */
-export function isLeaving({ phase, pendingStopReason }: Group): boolean {
+export function isLeaving({ phase, pendingStopReason }: ReadonlyGroup): boolean {
   return pendingStopReason !== null || phase === "stopping" || phase === "releasing";
 }
 
 /** Phases in which the group's lease is asked for. */
-export function isServing(group: Group): boolean {
+export function isServing(group: ReadonlyGroup): boolean {
   return group.phase === "taken" || group.phase === "starting" || group.phase === "running" ||
     group.phase === "stopping" && !group.isStoppingByForce;
 }
@@ -176,6 +180,6 @@ export function markedRecord(
 }
 
 /** Whether a group has one candidate and no volumes, as an instance does. No other node takes it. */
-export function isPinned({ config, volumes }: Group): boolean {
+export function isPinned({ config, volumes }: ReadonlyGroup): boolean {
   return config.candidates.length === 1 && volumes.length === 0;
 }

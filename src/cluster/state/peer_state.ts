@@ -1,5 +1,6 @@
 /** The state of each peer: its current agent process, its reachability and its last heartbeat. */
 import type { Heartbeat } from "../../protocol/messages.ts";
+import type { DeepReadonly } from "./deep_readonly.ts";
 
 /** Sequence numbers older than the newest by this much are dropped. */
 export const WINDOW = 1024;
@@ -60,6 +61,9 @@ export interface Peer {
   refusedProtocol?: number;
 }
 
+/** A peer as queries see it. */
+export type ReadonlyPeer = DeepReadonly<Peer>;
+
 /** A later run of a node whose present one was heard until then. */
 export interface SecondRun {
   readonly incarnation: number;
@@ -100,7 +104,7 @@ export interface FrameCounters {
 export type Liveness = "unknown" | "alive" | "late" | "dead";
 
 /** Whether the peer was heard less than deadtime ago. */
-export function isAlive(peer: Peer): boolean {
+export function isAlive(peer: ReadonlyPeer): boolean {
   return peer.liveness === "alive" || peer.liveness === "late";
 }
 
@@ -108,7 +112,7 @@ export function isAlive(peer: Peer): boolean {
  * Whether frames pass in both directions. A peer whose heartbeats arrive, but which has received
  * nothing from this node for deadtime, can neither vote for this node nor grant it a lease.
  */
-export function answers(peer: Peer, { deadtime }: { readonly deadtime: number }): boolean {
+export function answers(peer: ReadonlyPeer, { deadtime }: { readonly deadtime: number }): boolean {
   return isAlive(peer) && peer.lastHeard! - peer.answeredAt < deadtime;
 }
 
@@ -166,7 +170,7 @@ export function createPeer(node: string, links: number, now: number): Peer {
 }
 
 /** Whether what this node says as a voter counts. */
-export function isVoting(peer: Peer): boolean {
+export function isVoting(peer: ReadonlyPeer): boolean {
   return isAlive(peer) && !peer.forgetful;
 }
 

@@ -1,5 +1,5 @@
 /** What a node keeps about its own power supply. */
-import type { UpsMemory } from "../power/supply.ts";
+import type { UpsMemory } from "../../protocol/power_supply.ts";
 import type { Supply } from "../../protocol/power.ts";
 
 /** The supply of this node. */

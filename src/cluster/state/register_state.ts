@@ -10,6 +10,7 @@ import type {
   Takes,
   Voter,
 } from "../../protocol/messages.ts";
+import type { DeepReadonly } from "./deep_readonly.ts";
 
 /** A value with the generations that must be durable here before its ACCEPT may leave. */
 export interface Draft {
@@ -143,6 +144,9 @@ export interface Register {
   /** Voters whose promise led to a value that was refused: left out where others suffice. */
   readonly leaveOut: Set<string>;
 }
+
+/** A register as queries see it. */
+export type ReadonlyRegister = DeepReadonly<Register>;
 
 /** A register of which nothing is known yet: it wants a read. */
 export function createRegister(name: RegisterName): Register {

@@ -17,13 +17,14 @@ import {
   knownCluster,
   knownGroup,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import { isPinned } from "../state/group_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 
 /** Returns the nodes that the pushed configuration has removed, but that are still voters. */
-export function leavingNodes({ config, pushed }: ClusterState): readonly NodeConfig[] {
+export function leavingNodes({ config, pushed }: ReadonlyState): readonly NodeConfig[] {
   return config.nodes.slice(pushed.nodes.length);
 }
 
@@ -82,7 +83,7 @@ function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]
  * Returns an error message if a reachable node that stays in the cluster does not have this
  * configuration, and otherwise null.
  */
-export function lacksFile(state: ClusterState, config: Config): string | null {
+export function lacksFile(state: ReadonlyState, config: Config): string | null {
   for (const peer of state.membership.peers.values()) {
     const stays = config.nodes.some(({ name }) => name === peer.node);
     if (stays && isAlive(peer) && peer.heartbeat !== null) {
@@ -98,7 +99,7 @@ export function lacksFile(state: ClusterState, config: Config): string | null {
 }
 
 /** Whether every reachable node runs the same configuration as this node. */
-export function isRunByAll({ membership, pushed }: ClusterState): boolean {
+export function isRunByAll({ membership, pushed }: ReadonlyState): boolean {
   return [...membership.peers.values()].every((peer) =>
     !isAlive(peer) || !pushed.nodes.some(sameName(peer.node)) ||
     peer.heartbeat?.configHash === pushed.hash
@@ -106,7 +107,7 @@ export function isRunByAll({ membership, pushed }: ClusterState): boolean {
 }
 
 /** Returns the reason why a configuration cannot be pushed, with the remedy, or null if it can. */
-export function objectionToPush(state: ClusterState, config: Config): string | null {
+export function objectionToPush(state: ReadonlyState, config: Config): string | null {
   for (const peer of state.membership.peers.values()) {
     if (!config.nodes.some(({ name }) => name === peer.node)) {
       const used = whatUses(state, peer);
@@ -123,7 +124,7 @@ export function objectionToPush(state: ClusterState, config: Config): string | n
  * Returns the reason why a node cannot be removed yet (it runs a group or has an in-sync replica),
  * or null.
  */
-function whatUses(state: ClusterState, peer: Peer): string | null {
+function whatUses(state: ReadonlyState, peer: ReadonlyPeer): string | null {
   for (const group of state.groups.values()) {
     const record = knownGroup(state, group);
     // No node takes over a group from its only candidate, so the record would name it for ever.
@@ -147,7 +148,7 @@ function whatUses(state: ClusterState, peer: Peer): string | null {
  * Describes what an unfinished push is waiting for. Returns null if it is complete, or if this node
  * does not run the pushed configuration.
  */
-export function pushUnderWay(state: ClusterState): string | null {
+export function pushUnderWay(state: ReadonlyState): string | null {
   const record = knownCluster(state);
   return record === null || record.config !== state.pushed.hash
     ? null
@@ -159,7 +160,7 @@ export function pushUnderWay(state: ClusterState): string | null {
  * never pushed, since only a push changes the voters. Returns null if they match or a push is in
  * progress.
  */
-export function votersToPush(state: ClusterState): string | null {
+export function votersToPush(state: ReadonlyState): string | null {
   const record = knownCluster(state);
   const { pushed: { hash, nodes }, file } = state;
   if (record === null || record.config === hash || file !== null) return null;
@@ -173,7 +174,7 @@ export function votersToPush(state: ClusterState): string | null {
 }
 
 /** Describes what a push is waiting for, or returns null if the voters match the configuration. */
-export function pushWaitsFor(state: ClusterState, record: ClusterRecord): string | null {
+export function pushWaitsFor(state: ReadonlyState, record: ClusterRecord): string | null {
   const wanted = state.pushed.nodes.map(({ name }) => name);
   const absent = wanted.filter((name) => !record.voters.some(({ node }) => node === name));
   const stale = absent.find((name) => {

@@ -6,16 +6,16 @@
  * serve best has the first turn. A later turn only delays the fencing, because the peer may be
  * dead.
  */
-import { gatherFacts } from "../groups/placement/facts.ts";
-import { peerRating, reachOf } from "../groups/conditions/node_stability.ts";
-import { holdsLease } from "../groups/lease/lease.ts";
-import { decide } from "../ownership/decide.ts";
-import { mayBeSole } from "../ownership/record_volumes.ts";
-import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
-import { type Group, isLeaving, isServing } from "../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../state/peer_state.ts";
 import { ratingOf } from "../../config/constraints/check_results.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
+import { peerRating, reachOf } from "../groups/conditions/node_stability.ts";
+import { holdsLease } from "../groups/lease/lease.ts";
+import { gatherFacts } from "../groups/placement/facts.ts";
+import { decide } from "../ownership/decide.ts";
+import { mayBeSole } from "../ownership/record_volumes.ts";
+import { knownCluster, knownGroup, type ReadonlyState } from "../state/cluster_state.ts";
+import { isLeaving, isServing, type ReadonlyGroup } from "../state/group_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 
 /**
  * Turns that a node waits in addition. The ordinary turns of two nodes differ by one, so these
@@ -24,7 +24,7 @@ import { isInstance } from "../../config/constraints/instances.ts";
 const HANDICAP = { servesWorse: 2, lacksData: 4 } as const;
 
 /** The time at which the peer is to be fenced, as things stand; Infinity: it is not to be. */
-export function fenceTime(state: ClusterState, peer: Peer): number {
+export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
   const { config, pair, self, shutdown, timing } = state;
   if (!pair.joint || shutdown || peer.lastHeard === null || answers(peer, timing)) return Infinity;
   const groups = [...state.groups.values()];
@@ -43,11 +43,11 @@ export function fenceTime(state: ClusterState, peer: Peer): number {
   // Both nodes must agree on the turns even if their files differ.
   const place = knownCluster(state)!.voters.findIndex(({ node }) => node === self.node);
   // An instance does not make its node the active one.
-  const isMovable = ({ config }: Group) => !isInstance(config.name);
+  const isMovable = ({ config }: ReadonlyGroup) => !isInstance(config.name);
   const peerOwns = theirs.some(isMovable) ||
     !Object.keys(peer.heartbeat?.asks ?? {}).every(isInstance);
   // The peer goes by the record, which may name an earlier run of this node.
-  const isRecordedHere = (group: Group) =>
+  const isRecordedHere = (group: ReadonlyGroup) =>
     group.phase === "idle" && knownGroup(state, group)?.owner?.node === self.node;
   const owns = [...held, ...groups.filter(isRecordedHere)].some(isMovable);
   const turn = owns ? (peerOwns ? place : 0) : 1 + (peerOwns ? 0 : place);
@@ -63,7 +63,7 @@ export function fenceTime(state: ClusterState, peer: Peer): number {
 }
 
 /** Whether every replica that this node has of the group's volumes is readable and up to date. */
-function hasData(state: ClusterState, group: Group): boolean {
+function hasData(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const volumes = knownGroup(state, group)?.volumes ?? {};
   return Object.entries(volumes).every(([name, { upToDate }]) => {
     const own = state.replicas.get(name);
@@ -72,7 +72,7 @@ function hasData(state: ClusterState, group: Group): boolean {
 }
 
 /** Whether this node would start the group if the peer were off and its vote were this node's. */
-function wouldTake(state: ClusterState, group: Group): boolean {
+function wouldTake(state: ReadonlyState, group: ReadonlyGroup): boolean {
   // A group that was taken only for a resynchronization needs another take before it can run.
   const isWhole = group.volumeSubset === null || group.isStoppedWithVolumes;
   if (isServing(group) && !isLeaving(group) && isWhole) return false;
@@ -83,7 +83,7 @@ function wouldTake(state: ClusterState, group: Group): boolean {
 }
 
 /** A restart in place is given up without a quorum, and the forced commands need none. */
-function hasWaitingCommand({ commands }: ClusterState): boolean {
+function hasWaitingCommand({ commands }: ReadonlyState): boolean {
   return commands.some(({ command: { type } }) => RECORDED.has(type));
 }
 
@@ -92,7 +92,10 @@ const RECORDED: ReadonlySet<string> = new Set(
 );
 
 /** Whether this node has no carrier, or reaches fewer ping targets than the peer last did. */
-function hasLostNetwork({ fencing, groups, reach }: ClusterState, { heartbeat }: Peer): boolean {
+function hasLostNetwork(
+  { fencing, groups, reach }: ReadonlyState,
+  { heartbeat }: ReadonlyPeer,
+): boolean {
   return !fencing.hasCarrier ||
     [...groups.values()].some(({ config: { ping } }) =>
       (reachOf(ping, reach) ?? Infinity) < (reachOf(ping, heartbeat?.reach ?? {}) ?? 0)
@@ -100,7 +103,7 @@ function hasLostNetwork({ fencing, groups, reach }: ClusterState, { heartbeat }:
 }
 
 /** Whether the checks would move a group from this node to the peer, as it last reported. */
-function ratesWorse(state: ClusterState, group: Group, peer: Peer): boolean {
+function ratesWorse(state: ReadonlyState, group: ReadonlyGroup, peer: ReadonlyPeer): boolean {
   const [own, theirs] = [ratingOf(group.config, state.reach), peerRating(state, group, peer)];
   return group.config.candidates.length > 1 && theirs.failed === undefined &&
     (own.failed !== undefined || own.penalty > theirs.penalty);

@@ -32,10 +32,11 @@ import {
   emit,
   knownCluster,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import type { PendingFence } from "../state/pair_state.ts";
-import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { answers, isAlive, type Peer, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { fenceTime } from "./fence_time.ts";
 import { becomeSolo, endSolo } from "./solo.ts";
@@ -86,7 +87,7 @@ function fenceForGroups(state: ClusterState): void {
 }
 
 /** Whether a fence is running or will be attempted, unless one has already failed. */
-export function expectsFence(state: ClusterState): boolean {
+export function expectsFence(state: ReadonlyState): boolean {
   if (state.fencing.pending !== null) return true;
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
@@ -94,7 +95,7 @@ export function expectsFence(state: ClusterState): boolean {
     state.fencing.failures === 0 && fenceTime(state, peer) < Infinity;
 }
 
-function order(state: ClusterState, peer: Peer, why: string): void {
+function order(state: ClusterState, peer: ReadonlyPeer, why: string): void {
   const { fencing, now } = state;
   const attempt = ++fencing.attempt;
   const epochs = epochsOf(state, peer.node);

@@ -4,7 +4,7 @@ import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { decidesAlone, isBehind, otherVoter } from "../register/pair_quorum.ts";
 import { abandonJoint } from "../register/proposer.ts";
 import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts";
-import { isAlive, type Peer } from "../state/peer_state.ts";
+import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, needsMajority } from "../state/quorum_policy.ts";
 import type { Register } from "../state/register_state.ts";
 
@@ -85,7 +85,7 @@ function readJointly(registers: Iterable<Register>, time: number): void {
   }
 }
 
-function becomeJoint(state: ClusterState, peer: Peer, reason: string): void {
+function becomeJoint(state: ClusterState, peer: ReadonlyPeer, reason: string): void {
   state.pair.joint = true;
   const text = `${state.self.node} ${reason} and can now continue if ${peer.node} fails`;
   note(state, "info", "joint", text, { quorum: state.config.cluster.quorum }, { node: peer.node });

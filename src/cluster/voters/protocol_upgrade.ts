@@ -1,7 +1,7 @@
 /** Raises the version of the cluster protocol once every node supports the newer version. */
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { protocolOf, WITH_STOPS } from "../../protocol/versions.ts";
-import { type ClusterState, note } from "../state/cluster_state.ts";
+import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 
@@ -42,7 +42,7 @@ export function protocolChange(
  * nodes last reported that they support it.
  */
 export function againstProtocol(
-  state: ClusterState,
+  state: ReadonlyState,
   { voters }: ClusterRecord,
   protocol: number,
 ): string | null {

@@ -13,7 +13,14 @@ import type { ClusterRecord, Heartbeat, SeenVotes } from "../../protocol/message
 import { requestRead } from "../register/attempts.ts";
 import { ownEra } from "../register/era.ts";
 import type { Acceptor } from "../state/acceptor_state.ts";
-import { type ClusterState, emit, note, requestHeartbeat } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  emit,
+  note,
+  type ReadonlyState,
+  requestHeartbeat,
+} from "../state/cluster_state.ts";
+import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type { Peer } from "../state/peer_state.ts";
 
 /**
@@ -23,7 +30,7 @@ import type { Peer } from "../state/peer_state.ts";
 const ASKED_EVERY = 600_000;
 
 /** Returns a voter's progress, which is the sum of the ballot numbers that it has promised. */
-export function votesOf({ promised }: Acceptor): number {
+export function votesOf({ promised }: DeepReadonly<Acceptor>): number {
   let votes = 0;
   for (const { n } of promised.values()) votes += n;
   return votes;
@@ -32,7 +39,7 @@ export function votesOf({ promised }: Acceptor): number {
 /**
  * Returns the heartbeat fields with this voter's progress and with the peers that have lost votes.
  */
-export function statedVotes(state: ClusterState): Pick<Heartbeat, "votes" | "forgot"> {
+export function statedVotes(state: ReadonlyState): Pick<Heartbeat, "votes" | "forgot"> {
   const forgot = [...state.seenVotes].filter(([node]) =>
     state.membership.peers.get(node)?.forgetful === true
   );

@@ -15,9 +15,9 @@ import {
   note,
 } from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../state/peer_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, needsMajority } from "../state/quorum_policy.ts";
-import type { Change, Electorate, Register } from "../state/register_state.ts";
+import type { Change, Electorate, ReadonlyRegister } from "../state/register_state.ts";
 
 /** A change of `solo` in the cluster's record. */
 function soloChange(record: ClusterRecord, purpose: string, solo: string | undefined): Change {
@@ -40,7 +40,7 @@ function electorate(record: ClusterRecord, alone: string | null): Electorate {
  * Writes `solo` with the local vote and the peer's lent vote. This is safe because every chosen
  * value needed the local voter, so a value that only the peer holds was not chosen.
  */
-export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: Peer): void {
+export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: ReadonlyPeer): void {
   const register = state.registers.get("cluster")!;
   if (!isFree(state, register) || needsRead(register)) return;
   const { node } = state.self;
@@ -50,7 +50,7 @@ export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: Pee
 }
 
 /** Removes `solo` once the peer has returned, holds every register and grants the leases. */
-export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer): void {
+export function endSolo(state: ClusterState, record: ClusterRecord, peer: ReadonlyPeer): void {
   const cluster = state.registers.get("cluster")!;
   const { now, timing } = state;
   const { heartbeat } = peer;
@@ -75,7 +75,7 @@ export function endSolo(state: ClusterState, record: ClusterRecord, peer: Peer):
  * Returns whether the peer's voter holds the newest record of every register. The peer reports only
  * the registers of the groups in its own file, so this node reads the others with both votes.
  */
-function shareRegisters(state: ClusterState, record: ClusterRecord, peer: Peer): boolean {
+function shareRegisters(state: ClusterState, record: ClusterRecord, peer: ReadonlyPeer): boolean {
   const { configHash, known } = peer.heartbeat!;
   const missing = [...state.registers.values()].filter((each) => !isShared(each, peer));
   for (const register of missing) {
@@ -86,7 +86,7 @@ function shareRegisters(state: ClusterState, record: ClusterRecord, peer: Peer):
   return missing.length === 0;
 }
 
-function isShared({ name, known, jointAt }: Register, peer: Peer): boolean {
+function isShared({ name, known, jointAt }: ReadonlyRegister, peer: ReadonlyPeer): boolean {
   if (known === null) return false;
   return (peer.heartbeat!.known[name]?.version ?? 0) >= (known.record?.version ?? 0) ||
     jointAt >= Math.max(known.at, peer.aliveSince);

@@ -9,11 +9,11 @@ import type { ClusterRecord, Voter } from "../../protocol/messages.ts";
 import { unfitFor } from "../../protocol/versions.ts";
 import { answersNeeded, isHolder } from "../register/blank_voters.ts";
 import { isHeard, saidVoterId } from "../register/electorate.ts";
-import { readSince } from "../register/proposer.ts";
+import { ensureReadSince } from "../register/proposer.ts";
 import { majorityOf, voteOf } from "../register/quorum.ts";
 import { formerOf } from "../register/voter_swap.ts";
 import { newcomerWindow } from "../register/windows.ts";
-import { type ClusterState, note } from "../state/cluster_state.ts";
+import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
 import { fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import type { Change } from "../state/register_state.ts";
 
@@ -50,7 +50,7 @@ export function changeOfVoters(
 }
 
 /** The nodes that are to vote. Only a push changes their names, and none does in a complete pair. */
-function targetNodes({ pushed }: ClusterState, record: ClusterRecord): readonly string[] {
+function targetNodes({ pushed }: ReadonlyState, record: ClusterRecord): readonly string[] {
   const listed = record.voters.map(({ node }) => node);
   const isPair = !needsMajority(pushed) && listed.length === 2;
   if (isPair || record.solo !== undefined) return listed;
@@ -59,7 +59,7 @@ function targetNodes({ pushed }: ClusterState, record: ClusterRecord): readonly 
     : [...listed, ...record.dropped ?? []];
 }
 
-function nextStep(state: ClusterState, record: ClusterRecord): Step | null {
+function nextStep(state: ReadonlyState, record: ClusterRecord): Step | null {
   const { voters } = record;
   for (const goes of voters) {
     const comes = newVoterOn(state, record, goes.node);
@@ -79,7 +79,7 @@ function nextStep(state: ClusterState, record: ClusterRecord): Step | null {
 }
 
 /** The voter on a node, if it is not listed and may join now. */
-function newVoterOn(state: ClusterState, record: ClusterRecord, node: string): Voter | undefined {
+function newVoterOn(state: ReadonlyState, record: ClusterRecord, node: string): Voter | undefined {
   const peer = state.membership.peers.get(node);
   const voterId = saidVoterId(state, node);
   if (!peer?.heartbeat || voterId === null || voteOf(record.voters, node, voterId)) return;
@@ -103,7 +103,7 @@ function newVoterOn(state: ClusterState, record: ClusterRecord, node: string): V
 }
 
 /** Whether the voters that are heard can read every register after the step, while the new one is blank. */
-function staysReadable(state: ClusterState, { voters }: ClusterRecord, step: Step): boolean {
+function staysReadable(state: ReadonlyState, { voters }: ClusterRecord, step: Step): boolean {
   const stay = voters.filter((voter) => voter !== step.goes);
   const heard = stay.filter((voter) => isHeard(state, voter));
   const filled = heard.filter((voter) => hasRegisters(state, voter)).length;
@@ -119,7 +119,7 @@ function staysReadable(state: ClusterState, { voters }: ClusterRecord, step: Ste
  * A new voter does not hear the voter that it replaces, so it may be unable to find out that a register
  * is empty. It may lack as many registers as the leader knows to be empty.
  */
-function hasRegisters(state: ClusterState, voter: Voter): boolean {
+function hasRegisters(state: ReadonlyState, voter: Voter): boolean {
   const { holds, lacks = 0 } = state.membership.peers.get(voter.node)?.heartbeat ?? {};
   const empty = [...state.registers.values()].filter(({ known }) => known?.record === null);
   return isHolder(state, voter) ||
@@ -134,7 +134,7 @@ function readGroupsSince(state: ClusterState, since: number): boolean {
   const registers = [...state.groups.values()].map(({ register }) =>
     state.registers.get(register)!
   );
-  return registers.filter((register) => !readSince(register, since)).length === 0;
+  return registers.filter((register) => !ensureReadSince(register, since)).length === 0;
 }
 
 function recordAfter(record: ClusterRecord, { comes, goes }: Step): ClusterRecord {

@@ -28,10 +28,16 @@ import {
 } from "../register/own_voter.ts";
 import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";
 import { hasQuorum, voteOf } from "../register/quorum.ts";
-import { type ClusterState, knownCluster, note, sendTo } from "../state/cluster_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  note,
+  type ReadonlyState,
+  sendTo,
+} from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
-import type { Change, Register } from "../state/register_state.ts";
+import type { Change, ReadonlyRegister, Register } from "../state/register_state.ts";
 import { raiseProtocol } from "./protocol_upgrade.ts";
 import { rememberFilled } from "./seen_votes.ts";
 import { changeOfVoters } from "./voter_change.ts";
@@ -77,7 +83,7 @@ function repeatOwnList(state: ClusterState): void {
  * does, it adds nothing to a quorum, and the loss of one more voter would block the register
  * permanently.
  */
-function isBlankVoter(state: ClusterState, register: Register): boolean {
+function isBlankVoter(state: ReadonlyState, register: ReadonlyRegister): boolean {
   return (register.known?.record ?? null) !== null &&
     !state.acceptor.accepted.has(register.name) && isListed(state) &&
     state.now - register.confirmedAt >= state.timing.deadtime;
@@ -89,7 +95,7 @@ function isBlankVoter(state: ClusterState, register: Register): boolean {
  * pushed configuration. The record is required because a node that missed more than one change of
  * the voters cannot even read it.
  */
-function isLeader(state: ClusterState, record: ClusterRecord, knownAt: number): boolean {
+function isLeader(state: ReadonlyState, record: ClusterRecord, knownAt: number): boolean {
   if (!isListed(state)) return false;
   // The others get time to learn a new record, or its proposer would lead for a moment each time.
   const isNews = state.now - knownAt < state.timing.warntime;

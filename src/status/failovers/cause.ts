@@ -1,10 +1,14 @@
 /** Determines why a group left a node, from what the cluster core knows while the group is down. */
-import { ownerLostSince } from "../../cluster/groups/lease/owner_loss.ts";
-import { gatherFacts } from "../../cluster/groups/placement/facts.ts";
-import { factsOf, riskOf } from "../../cluster/ownership/candidates.ts";
-import { whyLessConnected } from "../../cluster/ownership/lost_network.ts";
-import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
-import type { Group } from "../../cluster/state/group_state.ts";
+import {
+  factsOf,
+  gatherFacts,
+  knownGroup,
+  ownerLostSince,
+  type ReadonlyGroup,
+  type ReadonlyState,
+  riskOf,
+  whyLessConnected,
+} from "../../cluster/queries.ts";
 import type { NodeIncarnation } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import type { MoveKind } from "./types.ts";
@@ -30,7 +34,7 @@ export const CERTAIN = 5;
  * Returns the best explanation that the present state offers. Evidence disappears over time, for
  * example when a crashed node returns, so the caller asks repeatedly and keeps the best answer.
  */
-export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause {
+export function causeNow(state: ReadonlyState, group: ReadonlyGroup, from: Tenure): Cause {
   const failover = (weight: number, text: string): Cause => ({ kind: "failover", text, weight });
   const planned = (weight: number, text: string): Cause => ({ kind: "switchover", text, weight });
   const network = (weight: number, text: string) => ({
@@ -82,7 +86,7 @@ export function causeNow(state: ClusterState, group: Group, from: Tenure): Cause
 }
 
 /** Whether the group is being taken from its owner, who has not released it. */
-function isSeized(state: ClusterState, group: Group, from: Tenure): boolean {
+function isSeized(state: ReadonlyState, group: ReadonlyGroup, from: Tenure): boolean {
   if (
     from.node === state.self.node && (group.lease.frozenSince !== null || group.isStoppingByForce)
   ) {

@@ -4,11 +4,14 @@
  *
  * @module
  */
-import { ownerLostSince } from "../../cluster/groups/lease/owner_loss.ts";
-import { isComingUp } from "../../cluster/groups/placement/facts.ts";
-import { says } from "../../cluster/groups/placement/group_location.ts";
-import { type ClusterState, knownGroup } from "../../cluster/state/cluster_state.ts";
-import type { Group } from "../../cluster/state/group_state.ts";
+import {
+  isComingUp,
+  knownGroup,
+  ownerLostSince,
+  type ReadonlyGroup,
+  type ReadonlyState,
+  says,
+} from "../../cluster/queries.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { formatDowntime } from "../../base/format.ts";
 import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
@@ -44,7 +47,7 @@ export class FailoverObserver {
    *
    * @param wallTime milliseconds since 1970, for display only
    */
-  observe(state: ClusterState, wallTime: number): Move[] {
+  observe(state: ReadonlyState, wallTime: number): Move[] {
     const blind = state.quorumSince === null ||
       state.now - this.#observedAt > state.timing.deadtime;
     this.#observedAt = state.now;
@@ -106,7 +109,7 @@ export function moveNote({ group, epoch, kind, from, to, downMs, text }: Move): 
 }
 
 /** Returns the agent on which all resources of a group are running, as far as this node knows. */
-function servedBy(state: ClusterState, group: Group): Tenure | null {
+function servedBy(state: ReadonlyState, group: ReadonlyGroup): Tenure | null {
   if (group.phase === "running") {
     const serves = group.lease.frozenSince === null && group.volumeSubset === null &&
       !group.isStoppedWithVolumes;
@@ -122,7 +125,12 @@ function servedBy(state: ClusterState, group: Group): Tenure | null {
   return serves ? { ...owner, epoch } : null;
 }
 
-function followOutage(state: ClusterState, group: Group, trace: Trace, blind: boolean): void {
+function followOutage(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  trace: Trace,
+  blind: boolean,
+): void {
   // A node that fails gives no notice, so its outage is dated from its last heartbeat.
   const peer = state.membership.peers.get(trace.from.node);
   const vanished = peer !== undefined &&
@@ -142,7 +150,7 @@ function followOutage(state: ClusterState, group: Group, trace: Trace, blind: bo
 
 /** Returns null on a bystander that was cut off, because every node seemed to have failed to it. */
 function moveOf(
-  { self, now, config }: ClusterState,
+  { self, now, config }: ReadonlyState,
   group: string,
   { from: { node: from }, unreachable, downSince, cause, blind }: Trace,
   { node: to, epoch }: Tenure,

@@ -1,8 +1,6 @@
 /** Dates the moment at which clients lost a group that continued to run. */
-import { reachOf } from "../../cluster/groups/conditions/node_stability.ts";
+import { reachOf, type ReadonlyGroup, type ReadonlyState } from "../../cluster/queries.ts";
 import { PING_MISSES } from "../../protocol/client_network.ts";
-import type { ClusterState } from "../../cluster/state/cluster_state.ts";
-import type { Group } from "../../cluster/state/group_state.ts";
 
 /** The strongest sign that clients cannot reach the active node, and when its cause began. */
 export interface Unreachable {
@@ -12,8 +10,8 @@ export interface Unreachable {
 
 /** Continues the previous observation of the node that serves a group. Null: there is no sign. */
 export function followReachability(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   node: string,
   before: Unreachable | null,
 ): Unreachable | null {
@@ -25,7 +23,11 @@ export function followReachability(
   return { sign, since: state.now - detection };
 }
 
-function signOf(state: ClusterState, { config }: Group, node: string): Unreachable["sign"] | null {
+function signOf(
+  state: ReadonlyState,
+  { config }: ReadonlyGroup,
+  node: string,
+): Unreachable["sign"] | null {
   const faults = state.network.faults.get(node)?.filter((it) => it.groups.includes(config.name));
   if (faults?.some(({ fault }) => fault === "no-carrier")) return "carrier";
   const reaches = (each: string) =>

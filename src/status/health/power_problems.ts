@@ -1,5 +1,5 @@
 /** The problems of UPSes. A UPS that several nodes share causes one problem. */
-import { hasFlag, isOnBattery } from "../../cluster/power/supply.ts";
+import { hasFlag, isOnBattery } from "../../protocol/power_supply.ts";
 import type { Supply, UpsReading, UpsReport } from "../../protocol/power.ts";
 import { formatDuration, listed } from "../../base/format.ts";
 import { manual, problem, remedy, run } from "./problem.ts";

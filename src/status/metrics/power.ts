@@ -1,5 +1,5 @@
 /** The metrics of the UPSes of the scraped node. */
-import { isOnBattery } from "../../cluster/power/supply.ts";
+import { isOnBattery } from "../../protocol/power_supply.ts";
 import type { UpsReport } from "../../protocol/power.ts";
 import type { StatusDocument } from "../types.ts";
 import { AGENT, gauge, type Metrics, type Scope, stateSet } from "./metric.ts";

@@ -10,18 +10,23 @@ import {
   PING_MISSES,
   type StatedNetwork,
 } from "../../../protocol/client_network.ts";
-import { type ClusterState, note, requestHeartbeat } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  note,
+  type ReadonlyState,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import { createOutage } from "../../state/network_state.ts";
-import { isAlive, type Peer } from "../../state/peer_state.ts";
+import { isAlive, type Peer, type ReadonlyPeer } from "../../state/peer_state.ts";
 import { reachOf } from "./node_stability.ts";
 
 /** The ports of a switch that has rebooted may begin to forward this many milliseconds apart. */
-export function recoveryTime({ timing }: ClusterState): number {
+export function recoveryTime({ timing }: ReadonlyState): number {
   return 10_000 + timing.deadtime;
 }
 
 /** Returns the part of the next heartbeat about this node's networks. */
-export function statedNetwork(state: ClusterState): StatedNetwork {
+export function statedNetwork(state: ReadonlyState): StatedNetwork {
   const hears: Record<string, (boolean | null)[]> = {};
   for (const peer of reachablePeers(state)) {
     hears[peer.node] = peer.links.map((_, link) => isHeard(state, peer, link));
@@ -69,7 +74,7 @@ export function driveInterfaces(state: ClusterState): void {
 }
 
 /** Whether an interface is silent, and the evidence that would make it isolated is still due. */
-export function awaitsVerdict(state: ClusterState, own: ClientInterface): boolean {
+export function awaitsVerdict(state: ReadonlyState, own: ClientInterface): boolean {
   const outage = state.network.outages.get(own.name);
   if (outage?.fault !== "silent") return false;
   const pings = comparePings(state, own);
@@ -105,12 +110,12 @@ function judge(state: ClusterState, own: ClientInterface): InterfaceFault["fault
   return outage.fault = outage.isAlone || isUnanswered ? "isolated" : "silent";
 }
 
-function reachablePeers({ membership }: ClusterState): Peer[] {
+function reachablePeers({ membership }: ReadonlyState): ReadonlyPeer[] {
   return [...membership.peers.values()].filter(isAlive);
 }
 
 /** A link is compared with the peer's other links, so that a dying peer is not taken for a cut. */
-function isHeard({ timing }: ClusterState, peer: Peer, link: number): boolean | null {
+function isHeard({ timing }: ReadonlyState, peer: ReadonlyPeer, link: number): boolean | null {
   const heardAt = peer.links[link]?.lastHeard;
   if (heardAt === undefined) return null;
   const lag = peer.lastHeard! - (heardAt ?? -Infinity);
@@ -118,12 +123,16 @@ function isHeard({ timing }: ClusterState, peer: Peer, link: number): boolean | 
   return Math.min(lag, peer.lastHeard! - peer.aliveSince) < timing.deadtime ? null : false;
 }
 
-function reportsHearing(peer: Peer | undefined, sender: string, link: number): boolean | null {
+function reportsHearing(
+  peer: ReadonlyPeer | undefined,
+  sender: string,
+  link: number,
+): boolean | null {
   return peer && isAlive(peer) ? peer.heartbeat?.network?.hears[sender]?.[link] ?? null : null;
 }
 
 /** Whether the interface should exchange heartbeats with some peer, but does so with none. */
-function exchangesNothing(state: ClusterState, { links }: ClientInterface): boolean {
+function exchangesNothing(state: ReadonlyState, { links }: ClientInterface): boolean {
   let isMissing = false;
   for (const link of links) {
     for (const peer of reachablePeers(state)) {
@@ -139,7 +148,7 @@ function exchangesNothing(state: ClusterState, { links }: ClientInterface): bool
 }
 
 /** Whether two other nodes exchange heartbeats on the network of the interface. */
-function othersCommunicate(state: ClusterState, { links }: ClientInterface): boolean {
+function othersCommunicate(state: ReadonlyState, { links }: ClientInterface): boolean {
   const peers = [...state.membership.peers.values()];
   return links.some((link) =>
     peers.some((one) =>
@@ -155,7 +164,7 @@ function othersCommunicate(state: ClusterState, { links }: ClientInterface): boo
  * side of a cut has the clients. `worse`: only they reach a target. Null: there are no targets.
  */
 function comparePings(
-  state: ClusterState,
+  state: ReadonlyState,
   { groups }: ClientInterface,
 ): "better" | "worse" | "equal" | null {
   const results = groups.flatMap((name) => {

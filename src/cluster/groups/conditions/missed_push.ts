@@ -16,6 +16,7 @@ import {
   type ClusterState,
   knownCluster,
   note,
+  type ReadonlyState,
   rememberFiles,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
@@ -25,14 +26,14 @@ import { isAlive } from "../../state/peer_state.ts";
 const FILES_KEPT = 16;
 
 /** What was pushed last, where it runs here or waits in the file. */
-export function pushedConfig(state: ClusterState): Config | null {
+export function pushedConfig(state: ReadonlyState): Config | null {
   const hash = knownCluster(state)?.config;
   if (state.pushed.hash === hash) return state.pushed;
   return state.file !== null && state.file.config.hash === hash ? state.file.config : null;
 }
 
 /** The last push, if a peer lists this node's file as superseded by it; null: none was missed. */
-export function missedPush(state: ClusterState): PushedGroups | null {
+export function missedPush(state: ReadonlyState): PushedGroups | null {
   const hash = knownCluster(state)?.config;
   if (hash === undefined || pushedConfig(state) !== null) return null;
   for (const { heartbeat } of state.membership.peers.values()) {
@@ -66,7 +67,7 @@ export function driveMissedPush(state: ClusterState): void {
 }
 
 /** Whether the group's other candidates, when last heard, had all gone back to this node's file. */
-function isRolledBack({ membership, pushed }: ClusterState, { candidates }: GroupConfig): boolean {
+function isRolledBack({ membership, pushed }: ReadonlyState, { candidates }: GroupConfig): boolean {
   const others = candidates.flatMap((node) => membership.peers.get(node) ?? []);
   return others.length > 0 &&
     others.every(({ heartbeat }) =>
@@ -75,7 +76,7 @@ function isRolledBack({ membership, pushed }: ClusterState, { candidates }: Grou
 }
 
 /** What a heartbeat says of it. Those that are not heard are told, too: they may take as soon as they are. */
-export function statedPush(state: ClusterState): Pick<ConfigHints, "pushed" | "oldFile"> {
+export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "oldFile"> {
   const { oldFile, ran } = state;
   if (oldFile.length > 0) return { oldFile };
   const config = pushedConfig(state);

@@ -1,8 +1,8 @@
 /** Derives what the faults of client interfaces mean for the placement of one group. */
-import type { NetworkFacts } from "../../ownership/input.ts";
 import { disconnections } from "../../../protocol/client_network.ts";
-import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import type { NetworkFacts } from "../../ownership/input.ts";
+import { knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
+import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 import { awaitsVerdict, recoveryTime } from "./interface_faults.ts";
 
@@ -11,8 +11,8 @@ const LONGEST_FLAP = 2000;
 
 /** Returns the facts about a node, or undefined if no network affects the group's placement. */
 export function networkFacts(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   node: string,
 ): NetworkFacts | undefined {
   const { network: { faults, outages, recoveredAt }, membership: { peers }, timing } = state;
@@ -40,7 +40,7 @@ export function networkFacts(
 }
 
 /** Whether a local interface of the group has fallen silent, and may soon prove to be isolated. */
-export function mayBeCutOff(state: ClusterState, group: Group): boolean {
+export function mayBeCutOff(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const names = watchedGroups(state, group);
   return state.network.interfaces.some((each) =>
     each.groups.some((name) => names.includes(name)) && awaitsVerdict(state, each)
@@ -48,7 +48,7 @@ export function mayBeCutOff(state: ClusterState, group: Group): boolean {
 }
 
 /** Colocated groups move together, so each of them needs the networks of all. */
-function watchedGroups(state: ClusterState, group: Group): string[] {
+function watchedGroups(state: ReadonlyState, group: ReadonlyGroup): string[] {
   if (hasOlderCandidate(state, group)) return [];
   return group.ties.partners.filter((name) => {
     const each = state.groups.get(name)!;
@@ -57,7 +57,7 @@ function watchedGroups(state: ClusterState, group: Group): string[] {
 }
 
 /** Version 0.2.0 would not report the same fault, and would hand the group back for ever. */
-function hasOlderCandidate({ membership }: ClusterState, { config }: Group): boolean {
+function hasOlderCandidate({ membership }: ReadonlyState, { config }: ReadonlyGroup): boolean {
   return config.candidates.some((node) => {
     const peer = membership.peers.get(node);
     return peer?.heartbeat && isAlive(peer) && peer.heartbeat.network === undefined;

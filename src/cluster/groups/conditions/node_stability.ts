@@ -4,9 +4,9 @@
  * observation.
  */
 import { type Rating, ratingOf } from "../../../config/constraints/check_results.ts";
-import { type ClusterState, knownCluster } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
-import { isAlive, type Peer } from "../../state/peer_state.ts";
+import { type ClusterState, knownCluster, type ReadonlyState } from "../../state/cluster_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
+import { isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
 
 /** How many of the group's ping targets a node reaches; null: it has not measured all of them yet. */
 export function reachOf(
@@ -22,7 +22,11 @@ export function reachOf(
 }
 
 /** What the group's checks showed about a peer in its last heartbeat. */
-export function peerRating({ config }: ClusterState, group: Group, { heartbeat }: Peer): Rating {
+export function peerRating(
+  { config }: ReadonlyState,
+  group: ReadonlyGroup,
+  { heartbeat }: ReadonlyPeer,
+): Rating {
   return ratingOf(group.config, heartbeat?.reach, heartbeat?.configHash === config.hash);
 }
 
@@ -42,7 +46,7 @@ export function watchNodes(state: ClusterState, group: Group): void {
   }
 }
 
-function isCalm(state: ClusterState, group: Group, peer: Peer): boolean {
+function isCalm(state: ReadonlyState, group: ReadonlyGroup, peer: ReadonlyPeer): boolean {
   const { node, heartbeat, liveness, links } = peer;
   return liveness === "alive" && heartbeat?.phase === "running" && links.every(({ up }) => up) &&
     !heartbeat.network?.faults?.some(({ groups }) => groups.includes(group.config.name)) &&

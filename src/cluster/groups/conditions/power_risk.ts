@@ -1,21 +1,21 @@
 /** Reports the power supply of each node, for heartbeats and for the placement of groups. */
 import type { UpsConfig } from "../../../config/power_types.ts";
 import { POWER_RISK, type StatedPower } from "../../../protocol/power.ts";
-import type { ClusterState } from "../../state/cluster_state.ts";
+import type { ReadonlyState } from "../../state/cluster_state.ts";
 
 /** The UPSes of a node in the running configuration. */
-export function upsesOf({ config: { power } }: ClusterState, node: string): readonly UpsConfig[] {
+export function upsesOf({ config: { power } }: ReadonlyState, node: string): readonly UpsConfig[] {
   return power !== undefined && Object.hasOwn(power.ups, node) ? power.ups[node]! : [];
 }
 
 /** Whether a node has a UPS, and all its UPSes are among those with these ids. */
-export function dependsOn(state: ClusterState, node: string, ids: readonly string[]): boolean {
+export function dependsOn(state: ReadonlyState, node: string, ids: readonly string[]): boolean {
   const own = upsesOf(state, node);
   return own.length > 0 && own.every(({ id }) => ids.includes(id));
 }
 
 /** The supply of a node as it last reported it, or undefined if it has no UPS. */
-export function powerOf(state: ClusterState, node: string): StatedPower | undefined {
+export function powerOf(state: ReadonlyState, node: string): StatedPower | undefined {
   const { self, membership, config, power, now } = state;
   if (node !== self.node) return membership.peers.get(node)?.heartbeat?.power;
   if (config.power === undefined || power.ups.size === 0) return undefined;
@@ -30,7 +30,7 @@ export function powerOf(state: ClusterState, node: string): StatedPower | undefi
 }
 
 /** One of {@linkcode POWER_RISK}. */
-export function powerRisk(state: ClusterState, node: string): number {
+export function powerRisk(state: ReadonlyState, node: string): number {
   const { config, self } = state;
   if (config.power === undefined) return POWER_RISK.none;
   const ids = (name: string) => upsesOf(state, name).map(({ id }) => id).sort().join();

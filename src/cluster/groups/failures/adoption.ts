@@ -6,8 +6,13 @@
 import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { activeNodeText } from "../../../protocol/wording.ts";
 import { HOLD } from "../../register/windows.ts";
-import { type ClusterState, emit, knownGroup } from "../../state/cluster_state.ts";
-import { type Group, isAdoptable } from "../../state/group_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownGroup,
+  type ReadonlyState,
+} from "../../state/cluster_state.ts";
+import { type Group, isAdoptable, type ReadonlyGroup } from "../../state/group_state.ts";
 import { highestEpoch } from "../record/record_changes.ts";
 import { banAtStart } from "./failures.ts";
 
@@ -17,7 +22,7 @@ export function reviewLeft(state: ClusterState, group: Group): void {
   if (reason !== null) sweepLeft(state, group, reason);
 }
 
-function againstAdoption(state: ClusterState, group: Group): string | null {
+function againstAdoption(state: ReadonlyState, group: ReadonlyGroup): string | null {
   if (state.shutdown) return "the agent is shutting down";
   if (group.failures.ban !== null) return group.failures.ban.reason;
   if (state.registers.get(group.register)!.known === null) return null;
@@ -31,7 +36,7 @@ function againstAdoption(state: ClusterState, group: Group): string | null {
 }
 
 /** Whether this run has just begun, and what is left has no time to lose. */
-export function awaitsAdoption({ phase, groups }: ClusterState): boolean {
+export function awaitsAdoption({ phase, groups }: ReadonlyState): boolean {
   return phase === "starting" && [...groups.values()].some(isAdoptable);
 }
 

@@ -17,10 +17,11 @@ import {
   knownCluster,
   knownGroup,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import type { Group, Search } from "../../state/group_state.ts";
-import { isAlive, type Peer } from "../../state/peer_state.ts";
+import type { Group, ReadonlyGroup, Search } from "../../state/group_state.ts";
+import { isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
 
 /** How long a reachable node may take to read the record, in deadtimes. It may be unable to receive. */
 const READ_PATIENCE = 3;
@@ -75,14 +76,14 @@ export function handleSearched(state: ClusterState, name: string): void {
 }
 
 /** The key `searching` of the next heartbeat. */
-export function statedSearches({ groups }: ClusterState): Pick<GroupHints, "searching"> {
+export function statedSearches({ groups }: ReadonlyState): Pick<GroupHints, "searching"> {
   const searching = [...groups].filter(([, { search }]) => search?.isDone === false)
     .map(([name]) => name);
   return searching.length === 0 ? {} : { searching };
 }
 
 /** The nodes for whose search this node waits before it starts a resource of the group. */
-export function searchingNodes(state: ClusterState, group: Group): string[] {
+export function searchingNodes(state: ReadonlyState, group: ReadonlyGroup): string[] {
   const { search } = group;
   if (search === null) return [];
   return group.config.candidates.filter((node) => {
@@ -92,7 +93,12 @@ export function searchingNodes(state: ClusterState, group: Group): string[] {
   });
 }
 
-function maySearch(state: ClusterState, group: Group, search: Search, peer: Peer): boolean {
+function maySearch(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  search: Search,
+  peer: ReadonlyPeer,
+): boolean {
   const { searching = [], known = {} } = peer.heartbeat ?? {};
   if (searching.includes(group.config.name)) return true;
   const hasRead = (known["cluster"]?.version ?? 0) >= search.clusterVersion &&
@@ -101,7 +107,7 @@ function maySearch(state: ClusterState, group: Group, search: Search, peer: Peer
 }
 
 /** Milliseconds in which a node can check each resource, stop it, and stop it by force. */
-function searchLimit({ timing }: ClusterState, { config, usedVolumes }: Group): number {
+function searchLimit({ timing }: ReadonlyState, { config, usedVolumes }: ReadonlyGroup): number {
   return config.resources.filter(({ kind }) => kind !== "volume").reduce(
     (sum, each) => sum + each.monitorTimeout + 2 * stopTimeOf(each, usedVolumes),
     READ_PATIENCE * timing.deadtime,

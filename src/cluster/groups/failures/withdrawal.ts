@@ -6,8 +6,8 @@
  */
 import { acceptedCluster, acceptedGroup } from "../../register/own_voter.ts";
 import { HOLD } from "../../register/windows.ts";
-import type { ClusterState } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import type { ClusterState, ReadonlyState } from "../../state/cluster_state.ts";
+import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { fencesForQuorum } from "../../state/quorum_policy.ts";
 import { handleCrashLoop } from "./adoption.ts";
 import { banAtStart } from "./failures.ts";
@@ -52,7 +52,7 @@ export function countRun(state: ClusterState, last: RunHistory | null): RunHisto
 }
 
 /** Whether another node with the data might take over from this one, by the local voter's records. */
-function hasSuccessor({ acceptor, self: { node } }: ClusterState, group: Group): boolean {
+function hasSuccessor({ acceptor, self: { node } }: ReadonlyState, group: ReadonlyGroup): boolean {
   const [cluster, record] = [acceptedCluster(acceptor), acceptedGroup(acceptor, group.register)];
   if (!cluster || cluster.maintenance || cluster.solo === node) return false;
   if (!record || record.stopped || (record.owner?.node ?? node) !== node) return false;
@@ -61,7 +61,7 @@ function hasSuccessor({ acceptor, self: { node } }: ClusterState, group: Group):
     candidates.some((other) => other !== node && !cluster.standby.includes(other));
 }
 
-function isReplicated({ acceptor }: ClusterState, group: Group): boolean {
+function isReplicated({ acceptor }: ReadonlyState, group: ReadonlyGroup): boolean {
   const { volumes } = acceptedGroup(acceptor, group.register)!;
   return Object.values(volumes).every(({ upToDate }) => upToDate.length > 1);
 }

@@ -5,12 +5,12 @@ import type { Config } from "../../../config/types.ts";
 import type { Reservation } from "../../../protocol/config_hints.ts";
 import { digestOf, layoutOf } from "../../../protocol/layout.ts";
 import { conflictingReservation, fileOf, sharedResource } from "../../register/reservations.ts";
-import type { ClusterState } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import type { ReadonlyState } from "../../state/cluster_state.ts";
+import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
 
 /** The conflict that keeps a node from running a group, as the end of a sentence; null: none. */
-export function conflictAt(state: ClusterState, node: string, group: string): string | null {
+export function conflictAt(state: ReadonlyState, node: string, group: string): string | null {
   const file = fileOf(state, node);
   const reservation = conflictingReservation(state, file, group);
   if (reservation === null) return null;
@@ -26,7 +26,7 @@ export function conflictAt(state: ClusterState, node: string, group: string): st
  * Whether a conflict keeps this node from a lease. A lease that holds is left alone, because the
  * other node then gains none. Only survivors can both hold one, and the later name gives way.
  */
-export function isHeldBack(state: ClusterState, group: Group): boolean {
+export function isHeldBack(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const isLeased = group.lease.until > state.now;
   if (isLeased && !decidesApart(state.config)) return false;
   const reservation = conflictingReservation(
@@ -42,7 +42,7 @@ export function isHeldBack(state: ClusterState, group: Group): boolean {
  * that took their groups at the same moment, the later name leaves first. A group that has been
  * started waits longer than one that has not.
  */
-export function mustGiveWay(state: ClusterState, group: Group): boolean {
+export function mustGiveWay(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (group.lease.frozenSince === null || state.maintenance) return false;
   const reservation = conflictingReservation(
     state,
@@ -59,7 +59,10 @@ export function mustGiveWay(state: ClusterState, group: Group): boolean {
  * Whether a group has a resource that it lacked when this node last ran it, or that another group
  * had last. Without a quorum the node cannot learn whether that resource runs elsewhere.
  */
-export function hasGainedResource(state: ClusterState, { config: { name } }: Group): boolean {
+export function hasGainedResource(
+  state: ReadonlyState,
+  { config: { name } }: ReadonlyGroup,
+): boolean {
   const file = fileOf(state, state.self.node)!;
   const { reservations } = state.acceptor;
   const own = reservations.findLast(({ group, node }) => group === name && node === file.node);
@@ -71,7 +74,7 @@ export function hasGainedResource(state: ClusterState, { config: { name } }: Gro
 }
 
 /** A reservation that keeps a running group from being changed as a pushed file says; null: none. */
-export function reservationAgainst(state: ClusterState, config: Config): Reservation | null {
+export function reservationAgainst(state: ReadonlyState, config: Config): Reservation | null {
   const file = { node: state.self.node, config: config.hash, layout: layoutOf(config) };
   const own = [...state.groups.values()].filter(({ phase }) => phase !== "idle");
   return own.map((group) => conflictingReservation(state, file, group.config.name)).find(Boolean) ??

@@ -17,23 +17,24 @@ import { grant } from "../../register/acceptor.ts";
 import { countsForLease, ownVotersVersion } from "../../register/own_voter.ts";
 import { leasesAlone, peerServes } from "../../register/pair_quorum.ts";
 import { majorityOf, voteOf } from "../../register/quorum.ts";
-import { HOLD, windowFor } from "../../register/windows.ts";
+import { HOLD, prepareWindow } from "../../register/windows.ts";
 import {
   type ClusterState,
   emit,
   knownCluster,
   note,
+  type ReadonlyState,
   requestHeartbeat,
   sendingTime,
 } from "../../state/cluster_state.ts";
-import { type Group, isServing } from "../../state/group_state.ts";
+import { type Group, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import type { Peer } from "../../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../../state/quorum_policy.ts";
 import { isHeldBack } from "./conflicts.ts";
 import { isSuperseded } from "./superseded.ts";
 
 /** Groups and epochs to ask the lease for in the next heartbeat. */
-export function leaseAsks(state: ClusterState): Record<string, number> {
+export function leaseAsks(state: ReadonlyState): Record<string, number> {
   const asks: Record<string, number> = {};
   for (const group of state.groups.values()) {
     const wants = isServing(group) && state.now >= group.lease.yieldUntil &&
@@ -47,13 +48,13 @@ export function leaseAsks(state: ClusterState): Record<string, number> {
  * Whether an owner has had no lease for deadtime and has no quorum. The minority that still grants
  * its heartbeats would refuse every take, and another node may need those votes for its majority.
  */
-function isHopeless(state: ClusterState, { lease: { frozenSince } }: Group): boolean {
+function isHopeless(state: ReadonlyState, { lease: { frozenSince } }: ReadonlyGroup): boolean {
   return needsMajority(state.config) && state.quorumSince === null &&
     frozenSince !== null && state.now - frozenSince >= state.timing.deadtime;
 }
 
 /** What the next heartbeat asks for beyond the lease. */
-export function askedHold({ restart }: ClusterState): Pick<Heartbeat, "hold"> {
+export function askedHold({ restart }: ReadonlyState): Pick<Heartbeat, "hold"> {
   return restart === null ? {} : { hold: HOLD };
 }
 
@@ -61,7 +62,7 @@ export function askedHold({ restart }: ClusterState): Pick<Heartbeat, "hold"> {
 export function voteForOwn(state: ClusterState, asks: Heartbeat["asks"], seq: number): void {
   const version = ownVotersVersion(state);
   for (const [name, epoch] of Object.entries(asks)) {
-    const window = windowFor(state, askedHold(state).hold);
+    const window = prepareWindow(state, askedHold(state).hold);
     if (!grant(state, name, state.self, epoch, seq, window)) continue;
     addVote(state, state.groups.get(name)!, state.self.node, state.now, version, window);
   }
@@ -143,14 +144,14 @@ export function majorityTime(
 }
 
 /** Whether every volume of the group bears the mark of this epoch, and nothing is about to end it. */
-export function isSole(state: ClusterState, group: Group): boolean {
+export function isSole(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return group.volumes.length > 0 && group.epoch > 0 &&
     !group.memberRequests.some(({ kind }) => kind === "grow") &&
     group.volumes.every(({ name }) => state.replicas.get(name)?.sole === group.epoch);
 }
 
 /** In `survivor` mode a sole member may have a rival that is one, too. */
-function isDoubled(state: ClusterState, group: Group): boolean {
+function isDoubled(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (!decidesApart(state.config)) return false;
   // Under the mark no read can end while the peer is away: it gets the time to be heard, as after a start.
   const mayEnd = !group.servesAsSoleReplica || state.now < state.acceptor.restartedUntil;
@@ -158,7 +159,7 @@ function isDoubled(state: ClusterState, group: Group): boolean {
 }
 
 /** Whether another node may serve, so that not even a volume under its `sole` mark goes on. */
-function isWithdrawn(state: ClusterState, group: Group, until: number): boolean {
+function isWithdrawn(state: ReadonlyState, group: ReadonlyGroup, until: number): boolean {
   // What is being stopped by force stays as it was.
   if (!isServing(group)) return group.lease.withdrawn;
   if (until > state.now) return false;
@@ -167,7 +168,7 @@ function isWithdrawn(state: ClusterState, group: Group, until: number): boolean 
 }
 
 /** Until when the group may be served now. 0: not at all. */
-function heldUntil(state: ClusterState, group: Group): number {
+function heldUntil(state: ReadonlyState, group: ReadonlyGroup): number {
   if (!isServing(group) || isSuperseded(state, group) || isHeldBack(state, group)) return 0;
   if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
   const voters = knownCluster(state)?.voters;
@@ -180,20 +181,20 @@ function heldUntil(state: ClusterState, group: Group): number {
 }
 
 /** Until when a majority has stated that nobody takes the group from this node; 0: none has. */
-function keptByVotes(state: ClusterState, group: Group): number {
+function keptByVotes(state: ReadonlyState, group: ReadonlyGroup): number {
   return majorityTime(knownCluster(state)?.voters ?? [], (node) => group.lease.keeps.get(node)) ??
     0;
 }
 
 /** How much of a lease outlives this run. A survivor's own word does not: its peer may have said the same. */
-function keptOf(state: ClusterState, group: Group, until: number): number {
+function keptOf(state: ReadonlyState, group: ReadonlyGroup, until: number): number {
   if (until === 0) return 0;
   const needsNobody = until === Infinity || leasesAlone(state, group);
   return needsNobody && !decidesApart(state.config) ? until : keptByVotes(state, group);
 }
 
 /** Whether the lease holds now. */
-export function holdsLease(state: ClusterState, group: Group): boolean {
+export function holdsLease(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return heldUntil(state, group) > state.now;
 }
 
@@ -250,7 +251,7 @@ function sayLease(state: ClusterState, group: Group, until: number, kept: number
 }
 
 /** Milliseconds since the newest granted heartbeat, by voter; -1: none. */
-function voteAges(state: ClusterState, group: Group): Record<string, number> {
+function voteAges(state: ReadonlyState, group: ReadonlyGroup): Record<string, number> {
   const ages: Record<string, number> = {};
   for (const { node } of knownCluster(state)?.voters ?? []) {
     const vote = group.lease.votes.get(node);

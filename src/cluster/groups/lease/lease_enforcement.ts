@@ -9,6 +9,7 @@ import {
   type ClusterState,
   emit,
   knownCluster,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
 import { isAdoptable } from "../../state/group_state.ts";
@@ -38,14 +39,14 @@ export function driveEnforcement(state: ClusterState): void {
   emit(state, { type: "enforceLeases", on: false });
 }
 
-function isRequested(state: ClusterState, version: number): boolean {
+function isRequested(state: ReadonlyState, version: number): boolean {
   return requestsEnd(state) ||
     [...state.membership.peers.values()].some((peer) =>
       isAlive(peer) && peer.heartbeat?.endsMaintenance === version
     );
 }
 
-function requestsEnd({ commands }: ClusterState): boolean {
+function requestsEnd({ commands }: ReadonlyState): boolean {
   return commands.some(({ endsMaintenance }) => endsMaintenance);
 }
 
@@ -56,12 +57,12 @@ export function handleEnforced(state: ClusterState): void {
 }
 
 /** Whether resources on this node may keep running without a lease. */
-export function isUnleased({ maintenance, enforcement }: ClusterState): boolean {
+export function isUnleased({ maintenance, enforcement }: ReadonlyState): boolean {
   return enforcement === null ? maintenance : !enforcement.isDone;
 }
 
 /** The keys `unleased` and `endsMaintenance` of the next heartbeat. */
-export function statedEnforcement(state: ClusterState): GroupHints {
+export function statedEnforcement(state: ReadonlyState): GroupHints {
   const record = knownCluster(state);
   return {
     ...(isUnleased(state) && { unleased: true }),

@@ -2,9 +2,14 @@
 import { sameIncarnation } from "../../../protocol/ballot.ts";
 import type { GroupRecord, NodeIncarnation } from "../../../protocol/messages.ts";
 import { newerSince } from "../../register/learner.ts";
-import { type ClusterState, knownCluster, knownGroup } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
-import type { Peer } from "../../state/peer_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  knownGroup,
+  type ReadonlyState,
+} from "../../state/cluster_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
+import type { ReadonlyPeer } from "../../state/peer_state.ts";
 import { majorityTime } from "./lease.ts";
 
 /** Stores when a restarted owner was last heard, so that a crash loop cannot postpone the failover. */
@@ -15,7 +20,12 @@ export function rememberEndedOwner(state: ClusterState, group: Group): void {
   group.lease.endedRun = { run: owner, at: endedAt(state, group, owner, peer) };
 }
 
-function endedAt(state: ClusterState, group: Group, owner: NodeIncarnation, peer: Peer): number {
+function endedAt(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  owner: NodeIncarnation,
+  peer: ReadonlyPeer,
+): number {
   if (sameIncarnation(group.lease.endedRun?.run, owner)) return group.lease.endedRun!.at;
   return peer.formerHeard ?? state.startedAt;
 }
@@ -25,8 +35,8 @@ function endedAt(state: ClusterState, group: Group, owner: NodeIncarnation, peer
  * voters judge for themselves; this only says when it is worth asking them.
  */
 export function ownerLostSince(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   record: GroupRecord,
 ): number | null {
   const { owner } = record;
@@ -38,7 +48,11 @@ export function ownerLostSince(
 }
 
 /** When another node that owns the group will have lost its lease, if nothing new is heard. */
-export function ownerLostAt(state: ClusterState, group: Group, record: GroupRecord): number {
+export function ownerLostAt(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  record: GroupRecord,
+): number {
   const owner = record.owner!;
   const { deadtime } = state.timing;
   const learned = state.registers.get(group.register)?.known?.at ?? state.now;

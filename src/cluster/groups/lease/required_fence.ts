@@ -12,9 +12,14 @@ import type { Decision } from "../../../protocol/decision.ts";
 import { needsRead } from "../../register/proposer.ts";
 import { majorityOf } from "../../register/quorum.ts";
 import { refusalEnds } from "../../register/windows.ts";
-import { type ClusterState, knownCluster, knownGroup } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../../state/peer_state.ts";
+import {
+  type ClusterState,
+  knownCluster,
+  knownGroup,
+  type ReadonlyState,
+} from "../../state/cluster_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
 
 /** Milliseconds between the turns of nodes that hear each other: enough for a fence to take effect. */
 const TURN = 5000;
@@ -23,7 +28,11 @@ const TURN = 5000;
 export type Epochs = Readonly<Record<string, number>>;
 
 /** Turns the decision to take a group into a wait while its last owner has not been fenced. */
-export function afterFence(state: ClusterState, group: Group, decision: Decision): Decision {
+export function afterFence(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  decision: Decision,
+): Decision {
   if (decision.action !== "take" || !group.config.requiresFence) return decision;
   const { owner = null, epoch = 0 } = knownGroup(state, group) ?? {};
   const { node } = state.self;
@@ -40,7 +49,7 @@ export function afterFence(state: ClusterState, group: Group, decision: Decision
 }
 
 /** The groups that this node would take if their owner were fenced. */
-export function awaitingFence({ groups }: ClusterState): Group[] {
+export function awaitingFence({ groups }: ReadonlyState): ReadonlyGroup[] {
   return [...groups.values()].filter(({ placement: { decision } }) =>
     decision.why.rule === "awaits-fence"
   );
@@ -51,7 +60,7 @@ export function awaitingFence({ groups }: ClusterState): Group[] {
  * served by the other voters. It is fenced only when a majority that does not include it has stopped
  * granting its lease. That majority also keeps the quorum after the fence.
  */
-export function ownerToFence(state: ClusterState, group: Group): Peer | null {
+export function ownerToFence(state: ReadonlyState, group: ReadonlyGroup): ReadonlyPeer | null {
   const { now, self, timing, membership } = state;
   const { owner = null, epoch = 0 } = knownGroup(state, group) ?? {};
   const peer = membership.peers.get(owner?.node ?? "");
@@ -79,7 +88,7 @@ export function ownerToFence(state: ClusterState, group: Group): Peer | null {
 }
 
 /** The epochs in which a node owns groups, as far as this node knows. */
-export function epochsOf(state: ClusterState, node: string): Epochs {
+export function epochsOf(state: ReadonlyState, node: string): Epochs {
   return Object.fromEntries([...state.groups].flatMap(([name, group]) => {
     const record = knownGroup(state, group);
     return record?.owner?.node === node ? [[name, record.epoch]] : [];

@@ -1,8 +1,8 @@
 /** Detects, without a quorum read, that a forced promotion has ended the owner's epoch. */
 import type { Heartbeat } from "../../../protocol/messages.ts";
 import { isPast } from "../../register/era.ts";
-import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
-import { type Group, isServing } from "../../state/group_state.ts";
+import { type ClusterState, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
+import { type Group, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
 
 /**
@@ -23,7 +23,7 @@ export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: He
 }
 
 /** Whether a forced promotion has ended this life of the group, whatever marks and votes say. */
-export function isSuperseded(state: ClusterState, group: Group): boolean {
+export function isSuperseded(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return group.lease.supersededIn === group.epoch || isPast(state);
 }
 

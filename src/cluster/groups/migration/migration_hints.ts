@@ -1,5 +1,4 @@
 /** What the nodes tell each other about live migrations. */
-import { none, wait } from "../../ownership/decision.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import {
   type MigrationHints,
@@ -8,14 +7,16 @@ import {
   type StatedArrival,
   type StatedDeparture,
 } from "../../../protocol/migration.ts";
+import { none, wait } from "../../ownership/decision.ts";
 import { ownEra } from "../../register/era.ts";
-import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
+import { knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { PendingCommand } from "../../state/command_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import type { DeepReadonly } from "../../state/deep_readonly.ts";
+import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 
 /** The keys of the next heartbeat. */
-export function statedMigrations(state: ClusterState): MigrationHints {
+export function statedMigrations(state: ReadonlyState): MigrationHints {
   const departures: [string, StatedDeparture][] = [];
   const arrivals: [string, StatedArrival][] = [];
   for (const [name, { migration: { departure, arrival } }] of state.groups) {
@@ -36,14 +37,17 @@ export function statedMigrations(state: ClusterState): MigrationHints {
 }
 
 /** The latest hints of a peer that is reachable and in the same era. */
-export function hintsOf(state: ClusterState, node: string): MigrationHints {
+export function hintsOf(state: ReadonlyState, node: string): MigrationHints {
   const peer = state.membership.peers.get(node);
   const heartbeat = peer !== undefined && isAlive(peer) ? peer.heartbeat : null;
   return heartbeat !== null && (heartbeat.era ?? 0) === ownEra(state) ? heartbeat : {};
 }
 
 /** The migration that the group's owner reports for its current epoch. */
-export function departureOf(state: ClusterState, group: Group): StatedDeparture | undefined {
+export function departureOf(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+): StatedDeparture | undefined {
   const record = knownGroup(state, group);
   if (!record?.owner) return undefined;
   const departure = record.owner.node === state.self.node
@@ -53,7 +57,10 @@ export function departureOf(state: ClusterState, group: Group): StatedDeparture 
 }
 
 /** The pending commands of all nodes that would move the group away from this node. */
-export function requestsFor(state: ClusterState, { config: { name } }: Group): MoveRequest[] {
+export function requestsFor(
+  state: ReadonlyState,
+  { config: { name } }: ReadonlyGroup,
+): MoveRequest[] {
   const others = [...state.membership.peers.keys()]
     .flatMap((node) => hintsOf(state, node).moveRequests ?? []);
   return [...ownRequests(state), ...others]
@@ -62,9 +69,9 @@ export function requestsFor(state: ClusterState, { config: { name } }: Group): M
 
 /** The error for a command whose migration of this group has failed, or null. */
 export function migrationError(
-  state: ClusterState,
-  group: Group,
-  pending: PendingCommand,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  pending: DeepReadonly<PendingCommand>,
 ): string | null {
   const departure = departureOf(state, group);
   if (!departure?.answers?.includes(requestId(state, pending))) return null;
@@ -82,8 +89,8 @@ export function describeDeparture({ step, to, reason }: StatedDeparture): Decisi
     : wait("migrating", `The virtual machine ${verb} to ${to}`, { to });
 }
 
-function ownRequests(state: ClusterState): MoveRequest[] {
-  const migrates = (group?: Group) => group !== undefined && migrationOf(group.config);
+function ownRequests(state: ReadonlyState): MoveRequest[] {
+  const migrates = (group?: ReadonlyGroup) => group !== undefined && migrationOf(group.config);
   const distinct = state.commands.filter(({ firstId }, index, all) =>
     all.findIndex((each) => each.firstId === firstId) === index
   );
@@ -100,6 +107,6 @@ function ownRequests(state: ClusterState): MoveRequest[] {
   });
 }
 
-function requestId({ self }: ClusterState, { firstId }: PendingCommand): string {
+function requestId({ self }: ReadonlyState, { firstId }: DeepReadonly<PendingCommand>): string {
   return `${self.node}/${self.incarnation}/${firstId}`;
 }

@@ -18,9 +18,10 @@ import {
   emit,
   knownGroup,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import { type Group, isAdoptable } from "../../state/group_state.ts";
+import { type Group, isAdoptable, type ReadonlyGroup } from "../../state/group_state.ts";
 import { type Departure, isActive, isUnderWay } from "../../state/migration_state.ts";
 import type { Change } from "../../state/register_state.ts";
 import { setDecision } from "../placement/current_decision.ts";
@@ -66,7 +67,7 @@ export function withMigration(state: ClusterState, group: Group, decision: Decis
   return describeDeparture(enqueue(state, group, decision, decision.to));
 }
 
-function isCold(state: ClusterState, group: Group, to: string | undefined): boolean {
+function isCold(state: ReadonlyState, group: ReadonlyGroup, to: string | undefined): boolean {
   return to !== undefined && requestsFor(state, group).some(({ coldTo }) => coldTo === to);
 }
 
@@ -74,7 +75,7 @@ function isCold(state: ClusterState, group: Group, to: string | undefined): bool
  * A new command, another target or the passing of time justifies another attempt. Time does not while
  * a command is waiting for other guests, because that command would never end.
  */
-function failureStands(state: ClusterState, group: Group, { to, why }: Decision): boolean {
+function failureStands(state: ReadonlyState, group: ReadonlyGroup, { to, why }: Decision): boolean {
   const failed = group.migration.departure;
   if (failed === null) return false;
   const requests = requestsFor(state, group);
@@ -196,8 +197,8 @@ export function handleSent(state: ClusterState, group: Group, { id, error }: Mig
 
 /** Withdraws a `move` whose migration has failed, so that the guest does not move unexpectedly later. */
 export function abandonedMove(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   record: GroupRecord,
 ): Change | null {
   const { departure } = group.migration;

@@ -10,9 +10,10 @@ import {
   emit,
   knownGroup,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { type Arrival, isUnderWay } from "../../state/migration_state.ts";
 import { REASON_MOST } from "../placement/facts.ts";
 import { departureOf, hintsOf } from "./migration_hints.ts";
@@ -50,8 +51,8 @@ function acceptOffer(state: ClusterState, group: Group): void {
 }
 
 function againstKeeping(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   arrival: Arrival,
   isExpected: boolean,
 ): string | null {

@@ -10,8 +10,8 @@ import {
 } from "../../ownership/decide.ts";
 import { release, wait } from "../../ownership/decision.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
-import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import { type ClusterState, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { gatherFacts, gatherStanding, withNodes } from "./facts.ts";
 import { groupsNamed } from "./group_location.ts";
 import {
@@ -53,7 +53,7 @@ function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): 
 }
 
 /** Who has to make room does so first. */
-function awaitRoom(state: ClusterState, group: Group, node: string): Decision | null {
+function awaitRoom(state: ReadonlyState, group: ReadonlyGroup, node: string): Decision | null {
   const unread = groupsNamed(state, group.ties.placed).find((each) => isUnread(state, each));
   // A new group's register may stay unread for as long as a voter is away.
   if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
@@ -73,7 +73,7 @@ function awaitRoom(state: ClusterState, group: Group, node: string): Decision | 
   );
 }
 
-function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Decision {
+function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInput): Decision {
   const { node } = state.self;
   const own = decide(input);
   const places = placesAround(state, group);
@@ -105,7 +105,7 @@ function asOwner(state: ClusterState, group: Group, input: OwnershipInput): Deci
  * Only the first of several partners begins a move, and the others follow it. A failback or a better
  * score displaces no rival, but the loss of a client network does.
  */
-function mayLead(state: ClusterState, group: Group, { to, why }: Decision): boolean {
+function mayLead(state: ReadonlyState, group: ReadonlyGroup, { to, why }: Decision): boolean {
   const { config: { name }, ties } = group;
   if (why.rule === "network-lost") {
     const nodes = claimedNodes(group, gatherFacts(state, group));

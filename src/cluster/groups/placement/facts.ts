@@ -12,13 +12,13 @@ import { decidesAlone } from "../../register/pair_quorum.ts";
 import { hasQuorum } from "../../register/quorum.ts";
 import { slowestVote } from "../../register/retry.ts";
 import {
-  type ClusterState,
   groupOfRegister,
   knownCluster,
   knownGroup,
+  type ReadonlyState,
 } from "../../state/cluster_state.ts";
-import { type Group, isAdoptable, isServing } from "../../state/group_state.ts";
-import { answers, isAlive, type Peer } from "../../state/peer_state.ts";
+import { isAdoptable, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
+import { answers, isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
 import { networkFacts } from "../conditions/network_facts.ts";
 import { heldFor, peerRating, reachOf } from "../conditions/node_stability.ts";
 import { powerRisk } from "../conditions/power_risk.ts";
@@ -29,8 +29,8 @@ import { usesElsewhere } from "../record/volume_uses.ts";
 
 /** Whether the owner on record, another node, says that the group is still on its way up there. */
 export function isComingUp(
-  { membership }: ClusterState,
-  { config: { name } }: Group,
+  { membership }: ReadonlyState,
+  { config: { name } }: ReadonlyGroup,
   { owner }: GroupRecord,
 ): boolean {
   const heartbeat = membership.peers.get(owner?.node ?? "")?.heartbeat;
@@ -38,7 +38,7 @@ export function isComingUp(
 }
 
 /** Where the group runs, as far as its owner has said; null: nowhere, or not yet. */
-export function runsAt(state: ClusterState, group: Group): string | null {
+export function runsAt(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const record = knownGroup(state, group);
   const node = record?.owner?.node;
   if (record === null || node === undefined) return null;
@@ -54,7 +54,7 @@ export function runsAt(state: ClusterState, group: Group): string | null {
  * Lineage of a group's data: of its last forced promotion, before one the cluster's; null: not known.
  * Replicas of another one are not written to.
  */
-export function lineageOf(state: ClusterState, record: GroupRecord): string | null {
+export function lineageOf(state: ReadonlyState, record: GroupRecord): string | null {
   return record.lineage ?? knownCluster(state)?.lineage ?? null;
 }
 
@@ -63,7 +63,7 @@ export function lineageOf(state: ClusterState, record: GroupRecord): string | nu
  * is the replica's generation: only the superblock has not caught up.
  */
 export function replicaHealth(
-  state: ClusterState,
+  state: ReadonlyState,
   volume: string,
   report: ReplicaReport,
 ): ReplicaHealth {
@@ -91,7 +91,7 @@ export function replicaHealth(
 
 /** The local replicas of these volumes, or of all, as other nodes should see them. */
 export function ownReplicas(
-  state: ClusterState,
+  state: ReadonlyState,
   volumes: Iterable<string> = state.replicas.keys(),
 ): Record<string, ReplicaHealth> {
   const replicas: Record<string, ReplicaHealth> = {};
@@ -107,7 +107,7 @@ export const REASON_MOST = 300;
 const REASONS_MOST = 4096;
 
 /** The failures of all groups here, as the others are told: a heartbeat has to fit a datagram. */
-export function statedFailures(state: ClusterState): Record<string, GroupFailure> {
+export function statedFailures(state: ReadonlyState): Record<string, GroupFailure> {
   const stated: Record<string, GroupFailure> = {};
   for (const [name, group] of state.groups) {
     const failure = statedFailure(state, group);
@@ -119,7 +119,7 @@ export function statedFailures(state: ClusterState): Record<string, GroupFailure
 }
 
 /** What this machine lacks for groups that neither run nor have failed here: it takes a failure's room. */
-export function statedUnready(state: ClusterState): Pick<Heartbeat, "unready"> {
+export function statedUnready(state: ReadonlyState): Pick<Heartbeat, "unready"> {
   const stated = Object.entries(state.unready).flatMap(([name, reason]) => {
     const group = state.groups.get(name);
     return group?.phase === "idle" && group.failures.ban === null
@@ -129,13 +129,13 @@ export function statedUnready(state: ClusterState): Pick<Heartbeat, "unready"> {
   return stated.length === 0 ? {} : { unready: Object.fromEntries(stated) };
 }
 
-function shortened({ groups }: ClusterState, reason: string): string {
+function shortened({ groups }: ReadonlyState, reason: string): string {
   const room = Math.min(REASON_MOST, Math.floor(REASONS_MOST / groups.size));
   return reason.length <= room ? reason : `${reason.slice(0, room - 1)}…`;
 }
 
 /** What keeps the group off this node; null: nothing. */
-export function statedFailure(state: ClusterState, group: Group): GroupFailure | null {
+export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): GroupFailure | null {
   const { ban: failed, count: failures } = group.failures;
   if (failed === null) return null;
   const { reason, cause } = failed;
@@ -147,23 +147,27 @@ export function statedFailure(state: ClusterState, group: Group): GroupFailure |
 }
 
 /** Whether nothing of the group, not even what withstood its stop, can write to its volumes here. */
-function isReleased(state: ClusterState, { phase, volumes }: Group): boolean {
+function isReleased(state: ReadonlyState, { phase, volumes }: ReadonlyGroup): boolean {
   return phase === "idle" &&
     volumes.every(({ name }) => state.replicas.get(name)?.role === "Secondary");
 }
 
 /** Whether unplanned first takes still wait for nodes that were not heard since the start. */
-export function isBooting(state: ClusterState): boolean {
+export function isBooting(state: ReadonlyState): boolean {
   return state.allHeardAt === null && state.now - state.startedAt < state.timing.initdead;
 }
 
 /** The input of the decision about one group. */
-export function gatherFacts(state: ClusterState, group: Group): OwnershipInput {
+export function gatherFacts(state: ReadonlyState, group: ReadonlyGroup): OwnershipInput {
   return withNodes(state, group, gatherStanding(state, group));
 }
 
 /** Adds the facts about every node to `standing`. They cost more, and are not always needed. */
-export function withNodes(state: ClusterState, group: Group, standing: Standing): OwnershipInput {
+export function withNodes(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  standing: Standing,
+): OwnershipInput {
   const standby = knownCluster(state)?.standby ?? [];
   const nodes = state.config.nodes.map(({ name }) => {
     const facts = nodeFacts(state, group, name, standby.includes(name));
@@ -177,7 +181,7 @@ export function withNodes(state: ClusterState, group: Group, standing: Standing)
 }
 
 /** How the group stands, whatever the nodes are like. */
-export function gatherStanding(state: ClusterState, group: Group): Standing {
+export function gatherStanding(state: ReadonlyState, group: ReadonlyGroup): Standing {
   const cluster = knownCluster(state);
   const record = knownGroup(state, group);
   const { now, self, timing } = state;
@@ -213,27 +217,27 @@ export function gatherStanding(state: ClusterState, group: Group): Standing {
  * Where votes are slow a handover is a long outage, and the better node may lose its turn to this
  * one, again and again. So the group runs for longer than a handover takes. Milliseconds.
  */
-function restAfterTake(state: ClusterState): number {
+function restAfterTake(state: ReadonlyState): number {
   const { keepalive, deadtime } = state.timing;
   const slowest = slowestVote(state);
   return slowest < keepalive ? 0 : Math.min(8 * slowest, 6 * deadtime);
 }
 
 /** Who decides alone waits for nobody to be heard in a moment. */
-function quorumFor(state: ClusterState): number {
+function quorumFor(state: ReadonlyState): number {
   if (state.quorumSince === null) return 0;
   return decidesAlone(state) ? Infinity : state.now - state.quorumSince;
 }
 
 /** What a peer said before it knew of a cleanup is over: else whoever hears of that first takes the group. */
-function failureOf({ heartbeat }: Peer, group: Group): GroupFailure | null {
+function failureOf({ heartbeat }: ReadonlyPeer, group: ReadonlyGroup): GroupFailure | null {
   const knows = heartbeat?.known[group.register]?.version ?? 0;
   return knows < group.failures.cleanedIn ? null : heartbeat?.failed[group.config.name] ?? null;
 }
 
 function nodeFacts(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   node: string,
   standby: boolean,
 ): NodeFacts {
@@ -286,12 +290,12 @@ function nodeFacts(
 }
 
 /** A node that has just appeared has no quorum yet, and gets deadtime to find one. */
-function isCutOff({ now, timing }: ClusterState, peer: Peer): boolean {
+function isCutOff({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
   return !answers(peer, timing) ||
     peer.heartbeat?.cutOff === true && now - peer.aliveSince >= timing.deadtime;
 }
 
 /** Whether the list of voters lacks a node of the configuration. */
-export function isJoining(state: ClusterState, name: string): boolean {
+export function isJoining(state: ReadonlyState, name: string): boolean {
   return knownCluster(state)?.voters.every(({ node }) => node !== name) ?? false;
 }

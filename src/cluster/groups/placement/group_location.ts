@@ -4,19 +4,19 @@ import { rankReceivers } from "../../ownership/candidates.ts";
 import { firstTake } from "../../ownership/first_take.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
 import { refusalLasts } from "../../register/windows.ts";
-import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
-import { type Group, isAdoptable, isLeaving, isStarting } from "../../state/group_state.ts";
+import { type GroupIn, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
+import { isAdoptable, isLeaving, isStarting, type ReadonlyGroup } from "../../state/group_state.ts";
 import { ownerLostSince } from "../lease/owner_loss.ts";
 
 const HINTS = {
   starting: isStarting,
-  stopping: ({ phase }: Group) => phase === "stopping" || phase === "releasing",
-  leaving: (group: Group) => group.ties.isTied && isLeaving(group),
-  volumesOnly: (group: Group) => group.volumeSubset !== null,
+  stopping: ({ phase }: ReadonlyGroup) => phase === "stopping" || phase === "releasing",
+  leaving: (group: ReadonlyGroup) => group.ties.isTied && isLeaving(group),
+  volumesOnly: (group: ReadonlyGroup) => group.volumeSubset !== null,
 };
 
 /** What the next heartbeat says of the own groups. */
-export function statedGroups(state: ClusterState): GroupHints {
+export function statedGroups(state: ReadonlyState): GroupHints {
   const groups = [...state.groups.values()];
   const lists = Object.entries(HINTS).flatMap(([key, holds]) => {
     const names = groups.filter(holds).map(({ config }) => config.name);
@@ -28,17 +28,17 @@ export function statedGroups(state: ClusterState): GroupHints {
 
 /** Whether a node, this one too, said so of a group last. */
 export function says(
-  state: ClusterState,
+  state: ReadonlyState,
   node: string,
   hint: keyof typeof HINTS,
-  group: Group,
+  group: ReadonlyGroup,
 ): boolean {
   if (node === state.self.node) return HINTS[hint](group);
   return state.membership.peers.get(node)?.heartbeat?.[hint]?.includes(group.config.name) ?? false;
 }
 
 /** The node on which something of a group may run, also while its agent restarts or is not heard here. */
-export function holderOf(state: ClusterState, group: Group): string | null {
+export function holderOf(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const { node } = state.self;
   const record = knownGroup(state, group);
   if (record?.owner === null) return null;
@@ -52,7 +52,7 @@ export function holderOf(state: ClusterState, group: Group): string | null {
 }
 
 /** Whether voters still grant the group to heartbeats of this node that have not come here. */
-export function isHeardByOthers(state: ClusterState, group: Group, node: string): boolean {
+export function isHeardByOthers(state: ReadonlyState, group: ReadonlyGroup, node: string): boolean {
   const peer = state.membership.peers.get(node);
   if (peer === undefined) return false;
   // Frames of a run that has never heard this node are counted, but their contents are dropped.
@@ -75,6 +75,9 @@ export function ableNodes(input: OwnershipInput): string[] {
 }
 
 /** The groups of these names. */
-export function groupsNamed({ groups }: ClusterState, names: readonly string[]): Group[] {
-  return names.flatMap((name) => groups.get(name) ?? []);
+export function groupsNamed<State extends ReadonlyState>(
+  { groups }: State,
+  names: readonly string[],
+): GroupIn<State>[] {
+  return names.flatMap((name) => groups.get(name) ?? []) as GroupIn<State>[];
 }

@@ -6,7 +6,7 @@
  * other group can follow. The owner learns of the start from the other voters and releases its group.
  */
 import { place, type PlacementRequest } from "../../../config/constraints/placement.ts";
-import type { ClusterState } from "../../state/cluster_state.ts";
+import type { ReadonlyState } from "../../state/cluster_state.ts";
 import { answers } from "../../state/peer_state.ts";
 import { gatherFacts, gatherStanding } from "./facts.ts";
 import { ableNodes } from "./group_location.ts";
@@ -15,7 +15,10 @@ import { ableNodes } from "./group_location.ts";
 const PATIENCE = 5;
 
 /** The groups on unresponsive nodes that lose their place. The claims are in order of priority. */
-export function overruledAmong(state: ClusterState, claims: readonly PlacementRequest[]): string[] {
+export function overruledAmong(
+  state: ReadonlyState,
+  claims: readonly PlacementRequest[],
+): string[] {
   const isStranded = ({ at }: PlacementRequest) =>
     at !== undefined && silenceOf(state, at) !== null;
   return claims.filter((claim, rank) =>
@@ -28,13 +31,13 @@ export function overruledAmong(state: ClusterState, claims: readonly PlacementRe
 }
 
 /** The claim that a group would have if it were not running. */
-export function unplaced(state: ClusterState, claim: PlacementRequest): PlacementRequest {
+export function unplaced(state: ReadonlyState, claim: PlacementRequest): PlacementRequest {
   const nodes = ableNodes(gatherFacts(state, state.groups.get(claim.name)!));
   return { ...claim, nodes, at: undefined };
 }
 
 /** Whether `node` has had its time to start the group, and has the same constraints as this node. */
-function isOverdue(state: ClusterState, { name }: PlacementRequest, node: string): boolean {
+function isOverdue(state: ReadonlyState, { name }: PlacementRequest, node: string): boolean {
   const { hash } = state.config;
   const { freeFor } = gatherStanding(state, state.groups.get(name)!);
   return (state.membership.peers.get(node)!.heartbeat?.configHash ?? hash) === hash &&
@@ -43,7 +46,7 @@ function isOverdue(state: ClusterState, { name }: PlacementRequest, node: string
 
 /** Whether a responsive node has room for a group and for all of its partners that run on `node`. */
 function canLead(
-  state: ClusterState,
+  state: ReadonlyState,
   claims: readonly PlacementRequest[],
   leader: PlacementRequest,
   node: string,
@@ -57,7 +60,7 @@ function canLead(
 }
 
 /** Milliseconds since an unresponsive node last responded, or null if the node is responsive. */
-function silenceOf({ membership, now, timing }: ClusterState, node: string): number | null {
+function silenceOf({ membership, now, timing }: ReadonlyState, node: string): number | null {
   const peer = membership.peers.get(node);
   return peer === undefined || answers(peer, timing) ? null : now - peer.answeredAt;
 }

@@ -10,8 +10,8 @@ import {
 import { sameIncarnation } from "../../../protocol/ballot.ts";
 import { factsOf, lostNetworks, nodeObjection } from "../../ownership/candidates.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
-import { type ClusterState, knownGroup } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import { knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
+import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
 import { ableNodes, groupsNamed, holderOf, says } from "./group_location.ts";
 import { overruledAmong, unplaced } from "./overruled_partner.ts";
@@ -20,20 +20,20 @@ import { overruledAmong, unplaced } from "./overruled_partner.ts";
 const PLANS = new WeakMap<object, Record<string, { key: string; places: Places }>>();
 
 /** Whether the place of a group depends on others now. Volumes alone are in nobody's way. */
-export function isPlaced(state: ClusterState, group: Group): boolean {
+export function isPlaced(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return group.ties.placed.length > 1 && !knownGroup(state, group)?.stopped;
 }
 
 /** The node on which more than the volumes of a group may run. */
-export function occupiedBy(state: ClusterState, group: Group): string | undefined {
+export function occupiedBy(state: ReadonlyState, group: ReadonlyGroup): string | undefined {
   const node = holderOf(state, group);
   return node === null || says(state, node, "volumesOnly", group) ? undefined : node;
 }
 
 /** Where the group and those tied to it belong; `supposed`: if this were so of the group. */
 export function placesAround(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   supposed?: Partial<PlacementRequest>,
 ): Places {
   const claims = claimsAround(state, group).map((each) => ({
@@ -52,7 +52,7 @@ export function placesAround(
 type GroupClaim = PlacementRequest & { readonly isFixed: boolean; readonly isOverruled?: boolean };
 
 /** The claims of a group and of those that are placed with it, in order of priority. */
-export function claimsAround(state: ClusterState, { ties }: Group): GroupClaim[] {
+export function claimsAround(state: ReadonlyState, { ties }: ReadonlyGroup): GroupClaim[] {
   const claims = groupsNamed(state, ties.placed).map((each) => claimOf(state, each));
   const overruled = overruledAmong(state, claims);
   return claims.map((each) =>
@@ -63,7 +63,7 @@ export function claimsAround(state: ClusterState, { ties }: Group): GroupClaim[]
 }
 
 /** The nodes that a group asks for. It displaces a lesser rival rather than become unreachable. */
-export function claimedNodes({ config, ties }: Group, input: OwnershipInput): string[] {
+export function claimedNodes({ config, ties }: ReadonlyGroup, input: OwnershipInput): string[] {
   const able = ableNodes(input);
   const lesser = ties.placed.slice(ties.placed.indexOf(config.name) + 1);
   return lesser.some((name) => ties.rivals.includes(name))
@@ -71,7 +71,7 @@ export function claimedNodes({ config, ties }: Group, input: OwnershipInput): st
     : able;
 }
 
-function claimOf(state: ClusterState, group: Group): GroupClaim {
+function claimOf(state: ReadonlyState, group: ReadonlyGroup): GroupClaim {
   const { config: { name }, ties: { partners, rivals } } = group;
   const input = gatherFacts(state, group);
   const { record } = input;
@@ -100,7 +100,11 @@ function claimOf(state: ClusterState, group: Group): GroupClaim {
 }
 
 /** The first of a placed group's partners, if its checks rate `node` below its best node. */
-export function failingLeader(state: ClusterState, { ties }: Group, node: string): string | null {
+export function failingLeader(
+  state: ReadonlyState,
+  { ties }: ReadonlyGroup,
+  node: string,
+): string | null {
   const leader = ties.placed.find((name) =>
     ties.partners.includes(name) && !knownGroup(state, state.groups.get(name)!)?.stopped
   )!;
@@ -110,13 +114,13 @@ export function failingLeader(state: ClusterState, { ties }: Group, node: string
 }
 
 /** Whether nothing is known of its record yet. */
-export function isUnread(state: ClusterState, group: Group): boolean {
+export function isUnread(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return state.registers.get(group.register)!.known === null;
 }
 
 /** Which other group keeps this one off a node, as the end of a sentence about the node; null: none. */
 export function tieAgainst(
-  { config, ties }: Group,
+  { config, ties }: ReadonlyGroup,
   node: string,
   placeOf: (group: string) => string | undefined,
 ): string | null {
@@ -129,7 +133,11 @@ export function tieAgainst(
 }
 
 /** The facts, with what other groups have against each node. */
-export function withTies(state: ClusterState, group: Group, input: OwnershipInput): OwnershipInput {
+export function withTies(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  input: OwnershipInput,
+): OwnershipInput {
   // One that no node can take has no place yet, and may need a resync to any of them.
   if (!isPlaced(state, group) || ableNodes(input).length === 0) return input;
   const places = placesAround(state, group);
@@ -141,7 +149,7 @@ export function withTies(state: ClusterState, group: Group, input: OwnershipInpu
 }
 
 /** Whether anything of a group that this one is never with is on this node. It rests on nothing that others say. */
-export function hasRivalHere(state: ClusterState, { ties }: Group): boolean {
+export function hasRivalHere(state: ReadonlyState, { ties }: ReadonlyGroup): boolean {
   return groupsNamed(state, ties.rivals).some((
     { phase, volumeSubset, leftoverEpoch },
   ) =>

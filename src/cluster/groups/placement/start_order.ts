@@ -12,8 +12,13 @@ import {
 import type { Decision } from "../../../protocol/decision.ts";
 import { wait } from "../../ownership/decision.ts";
 import { resyncsFirst } from "../../ownership/resync_first.ts";
-import { type ClusterState, knownGroup, note } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import {
+  type ClusterState,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "../../state/cluster_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 import { failureMended } from "../failures/failures.ts";
 import { gatherFacts, runsAt } from "./facts.ts";
@@ -21,7 +26,7 @@ import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./group
 import { isUnread, occupiedBy, withTies } from "./places.ts";
 
 /** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
-export function isUp(state: ClusterState, group: Group): boolean {
+export function isUp(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const node = occupiedBy(state, group);
   if (node === undefined) return isPrimaryGroup(group.config.name) && isReportedUp(state, group);
   const peer = state.membership.peers.get(node);
@@ -33,14 +38,14 @@ export function isUp(state: ClusterState, group: Group): boolean {
  * Whether the Primary of a shared volume is running. A node may see too few of the grants to its owner,
  * so the report of an owner that has a quorum is enough.
  */
-function isReportedUp(state: ClusterState, primary: Group): boolean {
+function isReportedUp(state: ReadonlyState, primary: ReadonlyGroup): boolean {
   const peer = state.membership.peers.get(runsAt(state, primary) ?? "");
   return peer !== undefined && isAlive(peer) && !peer.heartbeat?.cutOff &&
     !says(state, peer.node, "leaving", primary) && !says(state, peer.node, "volumesOnly", primary);
 }
 
 /** Whether a group is somewhere, or some node can take it, or has yet to say whether it can. */
-export function canCome(state: ClusterState, group: Group): boolean {
+export function canCome(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (isUnread(state, group) || holderOf(state, group) !== null) return true;
   const input = withTies(state, group, gatherFacts(state, group));
   return ableNodes(input).length > 0 ||
@@ -54,14 +59,18 @@ export function canCome(state: ClusterState, group: Group): boolean {
 }
 
 /** The longest that these groups may take to stop and to start, each on every candidate; milliseconds. */
-export function timeFor(groups: readonly Group[]): number {
+export function timeFor(groups: readonly ReadonlyGroup[]): number {
   return groups.flatMap(({ config: { resources, candidates }, usedVolumes }) =>
     resources.map((each) => (startTimeOf(each) + stopTimeOf(each, usedVolumes)) * candidates.length)
   ).reduce((sum, time) => sum + time, 0);
 }
 
 /** The groups that start before this one does on `node`. Instances on other nodes do not count. */
-function earlierOn(state: ClusterState, { ties }: Group, node = state.self.node): Group[] {
+function earlierOn(
+  state: ReadonlyState,
+  { ties }: ReadonlyGroup,
+  node = state.self.node,
+): ReadonlyGroup[] {
   return groupsNamed(state, ties.earlier.filter((name) => !isForeignInstance(name, node)));
 }
 
@@ -96,7 +105,7 @@ export function awaitEarlier(state: ClusterState, group: Group, node: string): D
 }
 
 /** Whether the node of `earlier` spoke last when it still had `later`: what has ended the one may end the other. */
-function isOldNews(state: ClusterState, earlier: Group, later: Group): boolean {
+function isOldNews(state: ReadonlyState, earlier: ReadonlyGroup, later: ReadonlyGroup): boolean {
   const peer = state.membership.peers.get(holderOf(state, earlier) ?? "");
   return peer !== undefined && isAlive(peer) &&
     peer.heartbeat?.asks[later.config.name] !== undefined;

@@ -10,8 +10,8 @@ import type {
 import { isLatestUse } from "../../ownership/record_volumes.ts";
 import { emptyVersion } from "../../register/era.ts";
 import { decidesAlone } from "../../register/pair_quorum.ts";
-import { type ClusterState, knownCluster } from "../../state/cluster_state.ts";
-import { type Group, isAdoptable } from "../../state/group_state.ts";
+import { knownCluster, type ReadonlyState } from "../../state/cluster_state.ts";
+import { isAdoptable, type ReadonlyGroup } from "../../state/group_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
 import type { Change, Draft } from "../../state/register_state.ts";
 import { usesElsewhere } from "./volume_uses.ts";
@@ -23,8 +23,8 @@ import { usesElsewhere } from "./volume_uses.ts";
  * first, and the replica could not be recognised by the record that names it.
  */
 function mintGeneration(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   base: GroupRecord | null,
   volume: string,
 ): string {
@@ -45,7 +45,7 @@ function mintGeneration(
  * The epoch of a take. Survivors may take at the same time without hearing each other: the remainder
  * names the node, so that no epoch ever has two owners.
  */
-function nextEpoch(state: ClusterState, after: number): number {
+function nextEpoch(state: ReadonlyState, after: number): number {
   const { config: { nodes }, self } = state;
   if (!decidesApart(state.config)) return after + 1;
   const place = nodes.findIndex(({ name }) => name === self.node);
@@ -54,7 +54,11 @@ function nextEpoch(state: ClusterState, after: number): number {
 }
 
 /** The highest epoch that the record or any replica has seen, as far as it is known here. */
-export function highestEpoch(state: ClusterState, group: Group, base: GroupRecord | null): number {
+export function highestEpoch(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  base: GroupRecord | null,
+): number {
   const elsewhere = usesElsewhere(state, group).map(({ epoch }) => epoch);
   let highest = Math.max(group.epoch, base?.epoch ?? 0, ...elsewhere);
   for (const { heartbeat } of state.membership.peers.values()) {
@@ -73,15 +77,15 @@ export function highestEpoch(state: ClusterState, group: Group, base: GroupRecor
  * The lineage that the own replicas bear, where it is not the cluster's. A first record keeps it: the record of a
  * forced promotion is gone with its era, or with its group's name, and the data are still the same.
  */
-function borneLineage(state: ClusterState, group: Group): string | undefined {
+function borneLineage(state: ReadonlyState, group: ReadonlyGroup): string | undefined {
   const borne = group.volumes.flatMap(({ name }) => state.replicas.get(name)?.lineage ?? []);
   return borne.find((lineage) => lineage !== knownCluster(state)?.lineage);
 }
 
 /** The group's volumes that the record names, and that have not served another group since. */
 function describedVolumes(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   base: GroupRecord | null,
 ): Set<string> {
   const elsewhere = usesElsewhere(state, group);
@@ -106,8 +110,8 @@ export interface Unusual {
  * is not for keeps its generation, as when an owner's own disk fails, and names the replica that keeps it.
  */
 export function takeChange(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   base: GroupRecord | null,
   { forced, leaves }: Unusual = {},
 ): Change {
@@ -179,7 +183,7 @@ export function plainChange(
 
 /** RELEASE, after the group was stopped, drained and flushed, and its volumes are Secondary. */
 export function releaseChange(
-  { placement: { decision: { why } } }: Group,
+  { placement: { decision: { why } } }: ReadonlyGroup,
   record: GroupRecord,
 ): Change {
   const { bare: _ofItsEpoch, ...base } = record;
@@ -197,8 +201,8 @@ export function releaseChange(
  * leaves the remaining members the generation that they bear.
  */
 export function shrinkChange(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   base: GroupRecord,
   volume: string,
   replicaId: string,
@@ -229,7 +233,7 @@ export function shrinkChange(
  * The other volumes whose in-sync sets shrink in the same change. A survivor that decides alone drops its peer
  * from all of them, so that a reunion keeps or overwrites the volumes of a group together.
  */
-function partedWith(state: ClusterState, base: GroupRecord, volume: string): string[] {
+function partedWith(state: ReadonlyState, base: GroupRecord, volume: string): string[] {
   if (!decidesApart(state.config) || !decidesAlone(state)) return [];
   return Object.entries(base.volumes).filter(([name, { upToDate }]) => {
     const own = state.replicas.get(name);

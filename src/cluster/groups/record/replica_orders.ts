@@ -10,8 +10,14 @@
 import type { ClusterEffect } from "../../../protocol/events.ts";
 import { serves, twinOf } from "../../ownership/copies.ts";
 import { acceptedGroup } from "../../register/own_voter.ts";
-import { type ClusterState, emit, knownGroup, note } from "../../state/cluster_state.ts";
-import { type Group, isServing } from "../../state/group_state.ts";
+import {
+  type ClusterState,
+  emit,
+  knownGroup,
+  note,
+  type ReadonlyState,
+} from "../../state/cluster_state.ts";
+import { type Group, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
 
 /** Gives the orders that apply now, at most once per keepalive. */
@@ -29,7 +35,10 @@ export function orderReplicas(state: ClusterState, group: Group): void {
  * new epoch. The owner of an earlier epoch could then still write to the replica, and leave mixed data
  * under the name of the only good copy. So the replica is told of the take until the record is known.
  */
-function recallTake({ acceptor, replicas, self }: ClusterState, group: Group): ClusterEffect[] {
+function recallTake(
+  { acceptor, replicas, self }: ReadonlyState,
+  group: ReadonlyGroup,
+): ClusterEffect[] {
   const value = acceptedGroup(acceptor, group.register);
   if (value?.owner?.node !== self.node) return [];
   return Object.entries(value.volumes).flatMap(([volume, { generation, upToDate }]) => {
@@ -79,7 +88,7 @@ function disownCopies(state: ClusterState, group: Group): ClusterEffect[] {
  * and none of them has writes of its own. The volumes of a group belong together, so a write to one
  * protects all of them.
  */
-function giveWay(state: ClusterState, group: Group): ClusterEffect[] {
+function giveWay(state: ReadonlyState, group: ReadonlyGroup): ClusterEffect[] {
   if (!decidesApart(state.config) || isServing(group)) return [];
   const record = knownGroup(state, group);
   const reports = group.volumes.map(({ name }) => state.replicas.get(name));

@@ -5,11 +5,11 @@
  */
 import type { GroupHints, VolumeUse } from "../../../protocol/group_hints.ts";
 import { ownEra } from "../../register/era.ts";
-import { type ClusterState, isClusterRecord } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
+import { isClusterRecord, type ReadonlyState } from "../../state/cluster_state.ts";
+import type { ReadonlyGroup } from "../../state/group_state.ts";
 
 /** The uses of a volume in the records that the local voter holds. */
-function acceptedUses({ acceptor }: ClusterState, volume: string): VolumeUse[] {
+function acceptedUses({ acceptor }: ReadonlyState, volume: string): VolumeUse[] {
   const uses: VolumeUse[] = [];
   for (const register of acceptor.volumeRegisters.get(volume) ?? []) {
     const value = acceptor.accepted.get(register)?.proposal.value;
@@ -20,7 +20,7 @@ function acceptedUses({ acceptor }: ClusterState, volume: string): VolumeUse[] {
 }
 
 /** What a heartbeat states: the latest use of each volume that several records name. */
-export function statedVolumeUses(state: ClusterState): Pick<GroupHints, "volumeUses"> {
+export function statedVolumeUses(state: ReadonlyState): Pick<GroupHints, "volumeUses"> {
   const volumeUses = [...state.acceptor.volumeRegisters.keys()]
     .map((volume) => acceptedUses(state, volume))
     .filter((uses) => uses.length > 1)
@@ -29,7 +29,10 @@ export function statedVolumeUses(state: ClusterState): Pick<GroupHints, "volumeU
 }
 
 /** Where the records of other groups name volumes of this group, as far as any voter has told. */
-export function usesElsewhere(state: ClusterState, { config, volumes }: Group): VolumeUse[] {
+export function usesElsewhere(
+  state: ReadonlyState,
+  { config, volumes }: ReadonlyGroup,
+): VolumeUse[] {
   if (volumes.length === 0) return [];
   const told = [...state.membership.peers.values()].flatMap(({ heartbeat }) =>
     (heartbeat?.era ?? 0) === ownEra(state) ? heartbeat?.volumeUses ?? [] : []

@@ -5,9 +5,14 @@
  * @module
  */
 import type { UpsReport } from "../../../protocol/power.ts";
+import { assess, isOnBattery, remember, type UpsMemory } from "../../../protocol/power_supply.ts";
 import type { BatteryEnding } from "../../../protocol/shutdown_plan.ts";
-import { assess, isOnBattery, remember, type UpsMemory } from "../../power/supply.ts";
-import { type ClusterState, note, requestHeartbeat } from "../../state/cluster_state.ts";
+import {
+  type ClusterState,
+  note,
+  type ReadonlyState,
+  requestHeartbeat,
+} from "../../state/cluster_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 import { createPower } from "../../state/power_state.ts";
 import { dependsOn, powerOf, upsesOf } from "../conditions/power_risk.ts";
@@ -28,7 +33,7 @@ export function handleUps(state: ClusterState, id: string, report: UpsReport): v
   note(state, "warning", "ups-unreadable", text, {}, { node });
 }
 
-function peerReading({ membership }: ClusterState, id: string): UpsReport["reading"] {
+function peerReading({ membership }: ReadonlyState, id: string): UpsReport["reading"] {
   const readings = [...membership.peers.values()].filter(isAlive).flatMap(({ heartbeat }) => {
     const { reading, error } = heartbeat?.power?.ups[id] ?? {};
     return reading !== undefined && error === undefined ? [reading] : [];
@@ -68,7 +73,7 @@ export function drivePower(state: ClusterState): void {
  * The nodes that lose their power together with this one. If that takes a data node away and leaves
  * none with mains power, all nodes on battery join, so that the replicas are equal when they stop.
  */
-function affectedRuns(state: ClusterState): Record<string, number> {
+function affectedRuns(state: ReadonlyState): Record<string, number> {
   const { self, membership, config, power } = state;
   const running = [self, ...[...membership.peers.values()].filter(isAlive)];
   const isData = ({ node }: { readonly node: string }) =>
@@ -83,7 +88,7 @@ function affectedRuns(state: ClusterState): Record<string, number> {
 }
 
 /** What the machine does after a shutdown for which the battery was the reason. */
-export function batteryEnding(state: ClusterState): BatteryEnding {
+export function batteryEnding(state: ReadonlyState): BatteryEnding {
   const { config, power, shutdown, membership, self } = state;
   if (config.power === undefined) return "resume";
   const planned = [...membership.peers.values()].filter(({ node, incarnation }) =>

@@ -2,12 +2,12 @@
  * Stops a group whose volume can no longer serve any request. Volumes have no health check, so the
  * failure is detected from their reports.
  */
-import { type ClusterState, note } from "../../state/cluster_state.ts";
-import type { Group } from "../../state/group_state.ts";
-import { isAlive } from "../../state/peer_state.ts";
 import type { VolumeConfig } from "../../../config/types.ts";
-import { endByForce } from "./ending.ts";
+import { type ClusterState, note, type ReadonlyState } from "../../state/cluster_state.ts";
+import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
 import { deferFailure } from "../failures/maintenance.ts";
+import { endByForce } from "./ending.ts";
 
 /**
  * Ends it by force, as a stop in order would wait for the volume. Whoever has an up-to-date replica takes it then;
@@ -38,7 +38,7 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
 }
 
 /** Whether the resources of the group may be waiting for a lost volume. */
-function waitsFor(state: ClusterState, { phase }: Group, volume: VolumeConfig): boolean {
+function waitsFor(state: ReadonlyState, { phase }: ReadonlyGroup, volume: VolumeConfig): boolean {
   const { role, replicaId } = state.replicas.get(volume.name)!;
   const hasThread = replicaId !== "";
   // A thread that ends in the promotion fails the start, which bans the node and keeps the cause.
@@ -48,7 +48,7 @@ function waitsFor(state: ClusterState, { phase }: Group, volume: VolumeConfig): 
   return phase === "running";
 }
 
-function isLost(state: ClusterState, volume: VolumeConfig): boolean {
+function isLost(state: ReadonlyState, volume: VolumeConfig): boolean {
   const report = state.replicas.get(volume.name);
   if (report?.disk !== "Diskless" || report.throughPeer) return false;
   // While the peer is away nobody could serve, and what waits may go on through it when it is back.
@@ -57,7 +57,7 @@ function isLost(state: ClusterState, volume: VolumeConfig): boolean {
 }
 
 /** Whether a peer is heard, or another node went on hearing it for deadtime after this one last did. */
-function isHeardByAny({ membership: { peers }, timing }: ClusterState, node: string): boolean {
+function isHeardByAny({ membership: { peers }, timing }: ReadonlyState, node: string): boolean {
   const peer = peers.get(node);
   if (peer === undefined) return false;
   return isAlive(peer) || [...peers.values()].some((other) => {

@@ -5,8 +5,8 @@
  */
 import { rankReceivers } from "../../ownership/candidates.ts";
 import { whyLessConnected } from "../../ownership/lost_network.ts";
-import { type ClusterState, note } from "../../state/cluster_state.ts";
-import { type Group, isLeaving, isServing } from "../../state/group_state.ts";
+import { type ClusterState, note, type ReadonlyState } from "../../state/cluster_state.ts";
+import { type Group, isLeaving, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import type { MemberRequest } from "../../state/lifecycle.ts";
 import { recoveryTime } from "../conditions/interface_faults.ts";
 import { mayBeCutOff } from "../conditions/network_facts.ts";
@@ -14,7 +14,11 @@ import { gatherFacts } from "../placement/facts.ts";
 import { endByForce } from "./ending.ts";
 
 /** Whether a SHRINK must wait, because the group may be about to move to the replica's node. */
-export function delaysShrink(state: ClusterState, group: Group, request: MemberRequest): boolean {
+export function delaysShrink(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  request: MemberRequest,
+): boolean {
   if (state.now - request.at >= recoveryTime(state) + state.config.cluster.pingSettle) return false;
   const target = targetAtStake(state, group, request);
   return target !== null && (target.advantage !== null || mayBeCutOff(state, group));
@@ -39,8 +43,8 @@ export function endWithoutReplication(state: ClusterState, group: Group): void {
 
 /** Returns the node that can take over only until the request is granted, or null if none can. */
 function targetAtStake(
-  state: ClusterState,
-  group: Group,
+  state: ReadonlyState,
+  group: ReadonlyGroup,
   { kind, volume, replicaId }: MemberRequest,
 ): { readonly node: string; readonly advantage: string | null } | null {
   if (kind !== "shrink" || state.network.outages.size === 0) return null;

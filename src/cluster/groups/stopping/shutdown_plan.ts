@@ -15,10 +15,11 @@ import {
   type ClusterState,
   enterPhase,
   note,
+  type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
-import { type Group, isAdoptable } from "../../state/group_state.ts";
-import { isAlive, type Peer } from "../../state/peer_state.ts";
+import { isAdoptable, type ReadonlyGroup } from "../../state/group_state.ts";
+import { isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
 import { totalStopTime } from "./stop_time.ts";
 
 /** Deadtimes within which a reachable node follows a plan, unless it is of an earlier version. */
@@ -43,7 +44,7 @@ export function beginShutdown(state: ClusterState, plan: ShutdownPlan | null = n
 }
 
 /** Whether a shutdown may begin now. Resources stop in order only after they have been adopted. */
-export function mayBeginShutdown({ restart, groups }: ClusterState): boolean {
+export function mayBeginShutdown({ restart, groups }: ReadonlyState): boolean {
   return restart === null && ![...groups.values()].some(isAdoptable);
 }
 
@@ -55,21 +56,21 @@ export function hearShutdown(state: ClusterState, { shutdown: plan }: Heartbeat)
 }
 
 /** The peers that the plan lists and that are still reachable. */
-export function plannedPeers({ shutdown, membership }: ClusterState): Peer[] {
+export function plannedPeers({ shutdown, membership }: ReadonlyState): ReadonlyPeer[] {
   return [...membership.peers.values()].filter((peer) =>
     isAlive(peer) && shutdown?.plan?.runs[peer.node] === peer.incarnation
   );
 }
 
 /** Whether a peer has not followed the plan yet, but can still be expected to. */
-export function awaitsFollowers(state: ClusterState): boolean {
+export function awaitsFollowers(state: ReadonlyState): boolean {
   const { shutdown, now, timing } = state;
   return shutdown !== null && now - shutdown.at < FOLLOWS_WITHIN * timing.deadtime &&
     plannedPeers(state).some(({ heartbeat }) => heartbeat?.phase !== "stopping");
 }
 
 /** Whether a peer of the plan has to exit before this agent does. */
-export function awaitsTurn(state: ClusterState): boolean {
+export function awaitsTurn(state: ReadonlyState): boolean {
   const turn = state.shutdown?.plan?.turn ?? 0;
   return plannedPeers(state).some(({ heartbeat }) => {
     const theirs = heartbeat?.shutdown;
@@ -81,7 +82,7 @@ export function awaitsTurn(state: ClusterState): boolean {
  * Whether a witness stays for a node that keeps running. That node needs the witness's vote to take
  * the released groups, and to remove the stopped replicas from the in-sync sets.
  */
-export function staysForSurvivor({ shutdown, membership, now, timing }: ClusterState): boolean {
+export function staysForSurvivor({ shutdown, membership, now, timing }: ReadonlyState): boolean {
   if (shutdown?.plan?.turn !== TURN.witness) return false;
   const peers = [...membership.peers.values()];
   return peers.some((peer) => isAlive(peer) && peer.heartbeat?.phase === "running") &&
@@ -92,14 +93,17 @@ export function staysForSurvivor({ shutdown, membership, now, timing }: ClusterS
 }
 
 /** Whether a shutdown stops the group now. Groups that depend on it stop first, on any node. */
-export function isShutDown(state: ClusterState, { config: { name }, related }: Group): boolean {
+export function isShutDown(
+  state: ReadonlyState,
+  { config: { name }, related }: ReadonlyGroup,
+): boolean {
   const { shutdown, now, groups, timing } = state;
   if (shutdown === null || awaitsFollowers(state)) return false;
   // The users of a shared volume cannot stop without it, even if no plan has stopped their agents.
   const peers = isPrimaryGroup(name)
     ? [...state.membership.peers.values()].filter(isAlive)
     : plannedPeers(state);
-  const isStopping = ({ config }: Group) =>
+  const isStopping = ({ config }: ReadonlyGroup) =>
     config.name !== name &&
     peers.some(({ heartbeat }) =>
       heartbeat?.phase === "stopping" && Object.hasOwn(heartbeat.asks, config.name)

@@ -1,9 +1,9 @@
 /** The time that a node needs to stop its groups. */
 import { stopTimeOf } from "../../../config/constraints/resource_times.ts";
-import type { Group } from "../../state/group_state.ts";
+import type { ReadonlyGroup } from "../../state/group_state.ts";
 
 /** The milliseconds that these groups may take to stop, one resource after another. */
-export function totalStopTime(groups: Iterable<Group>): number {
+export function totalStopTime(groups: Iterable<ReadonlyGroup>): number {
   let total = 0;
   for (const { config, usedVolumes } of groups) {
     for (const resource of config.resources) total += stopTimeOf(resource, usedVolumes);

@@ -1,7 +1,7 @@
 /** Judges the supply of a node from the readings of its UPSes and the time. */
-import { formatSeconds } from "../../base/format.ts";
-import type { PowerConfig } from "../../config/power_types.ts";
-import type { StatedPower, Supply, UpsReading, UpsReport } from "../../protocol/power.ts";
+import { formatSeconds } from "../base/format.ts";
+import type { PowerConfig } from "../config/power_types.ts";
+import type { StatedPower, Supply, UpsReading, UpsReport } from "./power.ts";
 
 /**
  * Milliseconds for which FSD counts while there is mains power. upsd keeps the flag until it is

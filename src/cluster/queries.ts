@@ -1,0 +1,34 @@
+/**
+ * The read-only interface of the cluster core. Code outside the core and the simulator reads the
+ * state only through these types and functions, none of which can change it. The agent's shell
+ * creates and advances the state through `cluster.ts`.
+ */
+export { missedPush, pushedConfig } from "./groups/conditions/missed_push.ts";
+export { reachOf } from "./groups/conditions/node_stability.ts";
+export { powerOf } from "./groups/conditions/power_risk.ts";
+export { searchingNodes } from "./groups/failures/search.ts";
+export type { RunHistory } from "./groups/failures/withdrawal.ts";
+export { ownerLostSince } from "./groups/lease/owner_loss.ts";
+export { gatherFacts, isComingUp, lineageOf, runsAt } from "./groups/placement/facts.ts";
+export { holderOf, says } from "./groups/placement/group_location.ts";
+export { factsOf, riskOf } from "./ownership/candidates.ts";
+export { whyLessConnected } from "./ownership/lost_network.ts";
+export { hasJustStarted } from "./register/silent_voters.ts";
+export { HOLD } from "./register/windows.ts";
+export {
+  knownCluster,
+  knownGroup,
+  protocolInForce,
+  type ReadonlyState,
+} from "./state/cluster_state.ts";
+export {
+  isAdoptable,
+  isServing,
+  isStarting,
+  type ReadonlyGroup,
+  volumesOf,
+} from "./state/group_state.ts";
+export { isUnderWay } from "./state/migration_state.ts";
+export { isAlive, type ReadonlyPeer } from "./state/peer_state.ts";
+export { type ClusterView, type GroupView, view } from "./view.ts";
+export { copiedVoter, votedLog } from "./voters/copied_voter.ts";
