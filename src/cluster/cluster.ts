@@ -110,14 +110,17 @@ export { EventQueue } from "./event_queue.ts";
 export { countRun } from "./groups/failures/withdrawal.ts";
 export { tickPeriod, wakeAt } from "./wake.ts";
 
-/** Rounds of local messages within one step; more would be a loop. */
+/**
+ * The maximum number of rounds of local messages in one step. Exceeding it indicates an infinite
+ * loop.
+ */
 const MAX_ROUNDS = 1000;
 
 /**
- * The core at the start of an agent.
+ * Creates the state of the core for a starting agent.
  *
- * @throws {UnfitProgram} if the program does not speak the version that the cluster's record says
- * @throws if the configuration does not name the node
+ * @throws {UnfitProgram} if this program does not support the cluster's protocol version
+ * @throws if the node is not in the configuration
  */
 export function createCluster(init: ClusterInit): ClusterState {
   const { config, node, incarnation, now, hold = 0 } = init;
@@ -130,9 +133,10 @@ export function createCluster(init: ClusterInit): ClusterState {
   const accepted = acceptedCluster(acceptor);
   const unfit = unfitFor(accepted, speaks);
   if (unfit !== null) throw new UnfitProgram(`${node}: ${unfit}`);
-  // Until the record is read: hands off what an operator may have begun.
+  // Until the record has been read, rely on the local voter's copy, so that an administrator's work
+  // is not disturbed.
   const maintenance = accepted?.maintenance ?? false;
-  // Nodes that start together shall not read all at the same time.
+  // Delay the first read randomly, so that nodes that start together do not compete.
   const tables = createRegisters(init, nextBetween(random, 0, keepalive / 2), acceptor);
   return {
     config,
@@ -200,7 +204,10 @@ function firstEffects({ log, voterId }: ClusterInit, maintenance: boolean): Clus
   return effects;
 }
 
-/** @param pause before the first read, milliseconds; what an earlier run left cannot wait for that */
+/**
+ * @param pause the delay of the first read in milliseconds, which is skipped if resources await
+ * adoption
+ */
 function createRegisters(
   { config, now, left = {} }: ClusterInit,
   pause: number,
@@ -240,7 +247,8 @@ export function step(state: ClusterState, now: number, ...events: ClusterEvent[]
   for (const event of events) handleEvent(state, event);
   tickMembership(state);
   listen(state, gap);
-  // Peers drop the requests of a run that has not told them that it hears them: that would cost a keepalive.
+  // Send a heartbeat before any request. Peers drop the requests of an agent that has not echoed
+  // them yet, which would delay the adoption by a `keepalive`.
   if (state.heartbeatRequested && awaitsAdoption(state)) sendHeartbeat(state);
   scope = settle(state, scope);
   if (heartbeatDue(state)) {
@@ -327,7 +335,8 @@ function handleFrame(state: ClusterState, link: number, frame: Frame): void {
   if (peer === null) return;
   const { body } = frame;
   if (body.type === "HEARTBEAT") return handleHeartbeat(state, peer, frame.seq, body);
-  // A voter that forgot has no vote, and gets none: it would count its own beside that.
+  // Ignore a peer that has lost votes. Its own vote must not count, and it would form a quorum from
+  // that vote and this node's answer.
   if (!peer.forgetful) handleMessage(state, frame.node, body);
 }
 
@@ -349,8 +358,8 @@ function handleMessage(state: ClusterState, from: string, message: Message): voi
 }
 
 /**
- * Draws all conclusions from what is known now, including the local voter's answers. Returns the scope
- * that this needed in the end.
+ * Applies the rules until no local message or outcome is left. Returns the scope, which may have
+ * widened.
  */
 function settle(state: ClusterState, scope: Scope): Scope {
   for (let round = 0; round < MAX_ROUNDS; round++) {
@@ -383,7 +392,10 @@ function handleOutcome(state: ClusterState, outcome: Outcome): void {
   if (group !== undefined) groupOutcome(state, group, outcome);
 }
 
-/** Whoever admitted a voter brings it what the groups' registers hold: it grants nothing before. */
+/**
+ * Writes every group's record back after this node has changed the voters. A new voter grants no
+ * lease until it holds the record.
+ */
 function fillVoters(state: ClusterState): void {
   for (const { register } of state.groups.values()) {
     const each = state.registers.get(register)!;
@@ -392,7 +404,10 @@ function fillVoters(state: ClusterState): void {
   }
 }
 
-/** When the voters become known everybody wants to read every group: likely owners go first. */
+/**
+ * Staggers the first reads of the groups, which all nodes begin once the voters are known. Likely
+ * owners read first.
+ */
 function spreadFirstReads(state: ClusterState): void {
   for (const { register, leftoverEpoch } of state.groups.values()) {
     const each = state.registers.get(register)!;

@@ -2,8 +2,9 @@
  * Orders effects while votes are being written to a slow disk.
  *
  * An effect that follows a `persist` is held back until the `persist` is durable, and the core
- * keeps running meanwhile. Effects that depend on no vote are not held back: signs of life, forced
- * stops on this node, the leases of its groups, and the effects of groups that no waiting vote concerns.
+ * keeps running meanwhile. Effects that depend on no vote are not held back: forced stops on this
+ * node, the leases of its groups, and the effects of groups that no waiting vote concerns. A
+ * heartbeat that waits too long is replaced by a substitute that depends on no vote.
  */
 import { sameIncarnation } from "../protocol/ballot.ts";
 import type { ClusterEffect } from "../protocol/events.ts";
@@ -13,40 +14,49 @@ import { ownVotersVersion } from "./register/own_voter.ts";
 import { leasesAlone } from "./register/pair_quorum.ts";
 import { groupRegister, type ReadonlyState } from "./state/cluster_state.ts";
 
-/** An effect that is carried out at once when its turn comes. */
+/** Any effect except `persist`. The queue does not wait for its completion. */
 export type PromptEffect = Exclude<ClusterEffect, { type: "persist" }>;
 
 type Ending = Extract<ClusterEffect, { type: "suspend" | "stop" }>;
 type Send = Extract<ClusterEffect, { type: "send" }>;
 
-/** What the queue asks for. */
+/** The callbacks through which the queue carries out effects. */
 export interface EffectPorts {
-  /** Does what an effect says; called in the order in which they may be carried out. */
+  /** Carries out one effect. The calls are made in a safe order. */
   carryOut(effect: PromptEffect): void;
-  /** Begins to make votes durable; {@linkcode EffectQueue.durable} says that they are. Called again only then. */
+  /**
+   * Starts writing votes. It is not called again until {@linkcode EffectQueue.durable} has reported
+   * their completion.
+   */
   persist(records: readonly VoterLogRecord[]): void;
 }
 
-/** What is carried out while a vote is on its way to the disk: it depends on none. */
+/** The types of effects that depend on no vote, and therefore never wait. */
 const WAITS_FOR_NONE: ReadonlySet<ClusterEffect["type"]> = new Set([
   "note",
   "remember",
   "rememberFiles",
 ]);
-/** An owner whose disk does not end a vote within this time, milliseconds, or three times deadtime, ends itself. */
+/**
+ * An owner's agent exits if a vote takes this many milliseconds or three deadtimes, whichever is
+ * longer.
+ */
 const PATIENCE = 5000;
 
-/** Effects of one agent's core. */
+/** Holds back the core's effects until the votes on which they depend are durable. */
 export class EffectQueue {
   readonly #state: ReadonlyState;
   readonly #ports: EffectPorts;
   readonly #now: () => number;
   readonly #running: () => number;
-  /** In order; the first one is a vote that is not durable yet, or nothing waits. */
+  /**
+   * The waiting effects in their original order. If there are any, the first is a vote that is not
+   * durable yet.
+   */
   #effects: ClusterEffect[] = [];
   /** What each waiting effect concerns. */
   readonly #subjects = new WeakMap<ClusterEffect, RegisterName | undefined>();
-  /** Which votes at the head of the effects are being made durable, and since when. */
+  /** The votes that are being written, and when the write began. */
   #writing: {
     readonly votes: ReadonlySet<ClusterEffect>;
     readonly since: number;
@@ -54,11 +64,13 @@ export class EffectQueue {
   } | null = null;
   /** The newest heartbeat that waits for votes. */
   #late: PromptEffect | null = null;
-  /** The newest waiting heartbeat, until it is decided whether a sign of life replaces it. */
+  /** The newest waiting heartbeat, until it is decided whether a substitute replaces it. */
   #unsent: Send | null = null;
   /** The epochs of the groups that this run owns, according to votes that are durable. */
   readonly #owned = new Map<string, number>();
-  /** Heartbeats whose sequence number a sign of life has used. Later signs of life carry their content. */
+  /**
+   * Heartbeats whose sequence number a substitute has used. Later substitutes carry their content.
+   */
   readonly #replaced = new WeakSet<ClusterEffect>();
   /** The newest heartbeat whose votes are all durable. */
   #heartbeat: Heartbeat | null = null;
@@ -74,28 +86,36 @@ export class EffectQueue {
     this.#running = running;
   }
 
-  /** Whether everything is carried out. */
+  /** Whether no effect is waiting. */
   get isEmpty(): boolean {
     return this.#effects.length === 0;
   }
 
-  /** For how long a vote has been on its way to the disk, in milliseconds without pauses of the agent. */
+  /**
+   * How long the current write of votes has taken, in milliseconds, excluding pauses of the agent.
+   */
   get waitsFor(): number {
     return this.#writing === null ? 0 : this.#running() - this.#writing.runningSince;
   }
 
-  /** When {@linkcode drain} has a sign of life to send. Most votes are durable before that time. */
+  /**
+   * When {@linkcode drain} has a substitute heartbeat to send. Most votes are durable before that
+   * time.
+   */
   get dueAt(): number {
     if (this.#unsent === null || this.#writing === null) return Infinity;
     return this.#writing.since + this.#state.timing.keepalive / 4;
   }
 
-  /** Whether a vote takes so long that it may take for ever. */
+  /** Whether the current write has taken so long that the disk appears to hang. */
   get stalls(): boolean {
     return this.waitsFor >= 2 * PATIENCE;
   }
 
-  /** Whether the agent has to end: an owner that cannot vote hears of no successor, and stops nothing. */
+  /**
+   * Whether the agent must exit because a vote hangs. An owner that cannot vote would not learn of
+   * a successor, and so would never stop its groups.
+   */
   get isTooLate(): boolean {
     const { groups, timing: { deadtime } } = this.#state;
     return this.waitsFor >= Math.max(PATIENCE, 3 * deadtime) &&
@@ -119,7 +139,7 @@ export class EffectQueue {
     this.#late = this.#unsent = effect;
   }
 
-  /** Carries out what no vote stands before, and begins to write the next votes. */
+  /** Carries out the effects that no longer wait for a vote, and starts writing the next votes. */
   drain(): void {
     while (this.#writing === null && this.#effects.length > 0) {
       const next = this.#effects[0]!.type === "persist" ? this.#firstFree() : 0;
@@ -136,7 +156,7 @@ export class EffectQueue {
     this.#carryOut(late);
   }
 
-  /** The votes that were asked for last are durable; gives how long that took, milliseconds. */
+  /** Reports that the last `persist` has completed. Returns its duration in milliseconds. */
   durable(): number {
     const { votes, runningSince } = this.#writing!;
     this.#remove((effect) => votes.has(effect));
@@ -215,8 +235,9 @@ export class EffectQueue {
   }
 
   /**
-   * What ends here by force does so at once, or right behind a start of the group that still waits, ahead of
-   * later votes. What waits and would bring the group's addresses back, or stop it once more, must not follow.
+   * Carries out a suspension or forced stop immediately or, if a start of the group is waiting,
+   * directly after that start. Waiting effects that would restore the group's addresses or stop it
+   * again are dropped.
    */
   #overtake(effect: Ending): void {
     const isOwn = (each: ClusterEffect, type: "start" | "stop" | "resume") =>
@@ -226,16 +247,21 @@ export class EffectQueue {
     const behind = left.splice(start + 1)
       .filter((each) => effect.type !== "stop" || !isOwn(each, "stop"));
     this.#effects.push(...left, ...start < 0 ? [] : [effect], ...behind);
-    // A group that goes on in a new epoch is up before that start.
+    // Suspend immediately even if a start is waiting, because a group that continues in a new epoch
+    // is already running.
     if (start < 0 || effect.type === "suspend") this.#carryOut(effect);
   }
 
   /**
-   * The others must not take this node for dead because its disk is slow. They hear what they were told last,
-   * and what no vote is needed for: whom it hears, and that it lets nobody take a group from its owner. And
-   * what its replicas hold now: by that a taker judges whether its own may lack writes.
+   * Sends a substitute for a waiting heartbeat, so that peers do not declare this node dead because
+   * its disk is slow. Returns whether it was sent.
    *
-   * A node is silent if its disk seems to hang. So is an owner whose voters or file are changing.
+   * The substitute repeats the last full heartbeat, with current values for the fields that need no
+   * vote: the echoed frames, the grants, and the state of the replicas, from which a candidate
+   * judges whether its own replica lacks writes.
+   *
+   * Nothing is sent if the disk seems to hang, or by an owner whose voters or configuration are
+   * changing.
    */
   #saysAlive({ to, frame }: Send): boolean {
     const { body } = frame;
@@ -257,7 +283,8 @@ export class EffectQueue {
     // A grant must never leave without the reservations that stand against it.
     const granted = isSame &&
       { grants, ...(reservations && { reservations }), ...(layout && { layout }) };
-    // Who does not know it gives up and asks anew: then the disk never rests, and no whole heartbeat leaves.
+    // Report the delay. Otherwise proposers time out and retry, which keeps the disk busy and
+    // blocks every full heartbeat.
     const voteTime = Math.max(body.voteTime ?? 0, Math.ceil(this.waitsFor));
     // A reunion takes the claims to be as recent as `heard`. Only a durable vote may withdraw one.
     const claimed = body.claims && { claims: { ...said.claims, ...body.claims } };
@@ -283,8 +310,9 @@ function subjectOf(state: ReadonlyState, effect: ClusterEffect): RegisterName | 
 }
 
 /**
- * The leases that a sign of life asks for: those of the last whole heartbeat that are still wanted, and
- * those of the `free` groups. A group counts as starting until a whole heartbeat has described it.
+ * Returns the leases that a substitute heartbeat requests: those of the last full heartbeat that
+ * are still wanted, and those of the `free` groups. A group counts as starting until a full
+ * heartbeat has described it.
  */
 function asksMeanwhile(said: Heartbeat, now: Heartbeat, free: readonly string[]) {
   const added = free.filter((group) => said.asks[group] !== now.asks[group]);

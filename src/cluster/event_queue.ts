@@ -8,7 +8,10 @@
 import type { ClusterEvent } from "../protocol/events.ts";
 import type { ReadonlyState } from "./state/cluster_state.ts";
 
-/** Events wait one millisecond for so many groups. In a smaller cluster they do not wait at all. */
+/**
+ * The batching delay grows by one millisecond for this many groups. With fewer groups, events do
+ * not wait.
+ */
 const GROUPS_PER_MILLISECOND = 8;
 
 /** How long an event of one group may wait for further events, in milliseconds. */

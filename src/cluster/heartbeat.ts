@@ -44,10 +44,16 @@ import type { Peer } from "./state/peer_state.ts";
 import type { ReadonlyRegister } from "./state/register_state.ts";
 import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
 
-/** Milliseconds between two heartbeats that ask for a hold: the restart begins with a fresh one. */
+/**
+ * The milliseconds between heartbeats that request a hold, so that the restart begins with a nearly
+ * full hold.
+ */
 const HOLD_SPACING = 50;
 
-/** Milliseconds from the last heartbeat to the next. News do not wait, but what changes at once is told in one. */
+/**
+ * Returns the milliseconds between the last heartbeat and the next. A change is reported early,
+ * after a short delay that combines simultaneous changes.
+ */
 export function heartbeatSpacing(state: ReadonlyState): number {
   const { timing: { keepalive }, heartbeatRequested, restart } = state;
   // A heartbeat lists every group, so one for each piece of news would overload a large cluster.
@@ -55,12 +61,11 @@ export function heartbeatSpacing(state: ReadonlyState): number {
   return restart === null ? spacing : Math.min(spacing, HOLD_SPACING);
 }
 
-/** Whether a heartbeat is due. */
 export function heartbeatDue(state: ReadonlyState): boolean {
   return state.now - state.lastHeartbeat >= heartbeatSpacing(state);
 }
 
-/** Sends a heartbeat; the own voter grants what it asks in the same moment. */
+/** Sends a heartbeat to all peers, and submits its lease requests to the local voter. */
 export function sendHeartbeat(state: ClusterState): void {
   const asks = leaseAsks(state);
   const { endpoints } = state.network;
@@ -126,7 +131,7 @@ function knownVersions(state: ReadonlyState): Heartbeat["known"] {
   return versions;
 }
 
-/** Registers of which the own voter holds nothing, though they have a record or may have one. */
+/** Counts the registers that have, or may have, a record that the local voter does not hold. */
 function lackedRegisters(state: ReadonlyState): number {
   let lacked = 0;
   for (const { name, known } of state.registers.values()) {
@@ -136,7 +141,9 @@ function lackedRegisters(state: ReadonlyState): number {
   return lacked;
 }
 
-/** Takes a fresh heartbeat of a confirmed run. Older ones than the newest say nothing new. */
+/**
+ * Processes a heartbeat that has passed the replay checks, unless a newer one has already arrived.
+ */
 export function handleHeartbeat(
   state: ClusterState,
   peer: Peer,
@@ -160,7 +167,10 @@ export function handleHeartbeat(
   }
 }
 
-/** A peer that may run no group says why: its own journal may be out of reach by the time it matters. */
+/**
+ * Logs when a peer becomes unable or able to run groups, because the peer's own event log may be
+ * unreachable later.
+ */
 function noteUnfit(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void {
   const { unfit = null } = heartbeat;
   if (unfit === peer.unfit) return;
@@ -173,7 +183,7 @@ function noteUnfit(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void 
     });}
 }
 
-/** A peer says that a newer version is chosen: a quorum read will tell. */
+/** Schedules a read if a peer reports a newer version of a register than this node knows. */
 function hearVersion(state: ClusterState, name: RegisterName, version: number): void {
   const register = state.registers.get(name);
   if (!register) return;
@@ -184,8 +194,8 @@ function hearVersion(state: ClusterState, name: RegisterName, version: number): 
 }
 
 /**
- * Not all at once: each read costs every voter a promise, and rivals refuse each other. Who runs the
- * group, or may run it next, goes first.
+ * Returns the delay that staggers the nodes' reads, because each read costs every voter a disk
+ * write and concurrent reads conflict. The owner and its likely successors read first.
  */
 function readDelay(state: ReadonlyState, register: ReadonlyRegister): number {
   const { keepalive } = state.timing;

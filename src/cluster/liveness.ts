@@ -25,10 +25,16 @@ import {
 } from "./state/peer_state.ts";
 import { formatSeconds } from "../base/format.ts";
 
-/** Silences are counted in steps of a quarter of a keepalive; so many steps, the last without end. */
+/**
+ * The number of buckets in the histogram of gaps between frames. Each is a quarter of `keepalive`
+ * wide, and the last is unbounded.
+ */
 const SILENCE_STEPS = 40;
 
-/** Follows another list of nodes: those that stay keep their state, with as many links as they have now. */
+/**
+ * Updates the peers for a new list of nodes. A remaining peer keeps its state, but its links are
+ * reset if their number has changed.
+ */
 export function changeMembers(
   state: ClusterState,
   nodes: readonly { readonly name: string; readonly links: readonly unknown[] }[],
@@ -48,8 +54,8 @@ export function changeMembers(
 }
 
 /**
- * Takes a genuine frame. Gives the peer if the frame is fresh and of a confirmed run, so that its
- * body may be acted upon; otherwise the frame was dropped and counted.
+ * Applies the replay checks to an authenticated frame. Returns its sender if the body may be
+ * processed. Otherwise counts the frame as dropped and returns null.
  */
 export function receiveFrame(state: ClusterState, link: number, frame: Frame): Peer | null {
   const { peers, counters } = state.membership;
@@ -110,7 +116,10 @@ function keepHeartbeat(state: ClusterState, peer: Peer, seq: number, heartbeat: 
   peer.heartbeatAt = state.now;
 }
 
-/** A run never changes its deadtime, so the first heartbeat tells about all its frames. */
+/**
+ * Whether the peer's agent uses a different `deadtime`. The value is fixed for each process, so one
+ * heartbeat decides for all its frames.
+ */
 function rejectOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): boolean {
   const { deadtime } = state.timing;
   if (body.type !== "HEARTBEAT" || body.deadtime === deadtime || peer.otherDeadtime) {
@@ -139,12 +148,14 @@ function sayOtherProtocol(state: ClusterState, peer: Peer, protocol: number): vo
   note(state, "error", "other-protocol", text, { protocol, least, newest }, { node: peer.node });
 }
 
-/** Length of a step of a peer's `silences`, milliseconds. */
+/** Returns the width in milliseconds of one bucket of a peer's `silences` histogram. */
 export function silenceStep(keepalive: number): number {
   return keepalive / 4;
 }
 
-/** How near it came to be taken for dead while it lived. */
+/**
+ * Records the gap since a live peer's previous frame, which shows how close it came to `deadtime`.
+ */
 function countSilence(state: ClusterState, peer: Peer): void {
   if (peer.lastHeard === null || !isAlive(peer)) return;
   const silence = state.now - peer.lastHeard;
@@ -180,11 +191,14 @@ function beginRun(
   peer.heartbeat = null;
   peer.heartbeatSeq = 0;
   for (const link of peer.links) link.lastSeq = 0;
-  // It must hear its own number from us before it counts.
+  // The new process ignores this node until a heartbeat echoes its incarnation.
   requestHeartbeat(state);
 }
 
-/** The peer's present run is over for certain: no frame of it counts any more. */
+/**
+ * Records that the peer's agent process has certainly ended, so that its remaining frames are
+ * dropped.
+ */
 export function endRun(state: ClusterState, peer: Peer): void {
   const { incarnation, lastHeard } = peer;
   beginRun(state, peer, incarnation + 1, true);
@@ -193,7 +207,7 @@ export function endRun(state: ClusterState, peer: Peer): void {
   }
 }
 
-/** Whether this number was not processed before; keeps the window and the state of the link. */
+/** Whether a sequence number is new. Also updates the replay window and the state of the link. */
 function acceptSequenceNumber(state: ClusterState, peer: Peer, link: number, seq: number): boolean {
   const { counters } = state.membership;
   const via = peer.links[link];
@@ -216,7 +230,7 @@ function acceptSequenceNumber(state: ClusterState, peer: Peer, link: number, seq
   return true;
 }
 
-/** Lets time pass: late, dead, links down; each change is noted once. */
+/** Updates the liveness of all peers and links from the current time, and logs each change. */
 export function tickMembership(state: ClusterState): void {
   const { now, timing } = state;
   for (const peer of state.membership.peers.values()) {
@@ -282,8 +296,8 @@ function tickLinks(state: ClusterState, peer: Peer): void {
 }
 
 /**
- * After an own pause everybody looks dead though nobody is: frames wait in the sockets. Silence is
- * counted anew from now for all who were alive when the pause began.
+ * Restarts the timers of all live peers after a pause of this agent. They would otherwise appear
+ * dead, although their frames are waiting in the sockets.
  */
 export function forgivePause(state: ClusterState): void {
   for (const peer of state.membership.peers.values()) {

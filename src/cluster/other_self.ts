@@ -8,12 +8,16 @@ import type { Frame, Heartbeat } from "../protocol/messages.ts";
 import { type ClusterState, note } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 
-/** A run is over when it was silent for so many times keepalive and a later one is heard. */
+/**
+ * A newer agent process replaces the current one once that has been silent for this multiple of
+ * `keepalive`.
+ */
 const SILENT = 1.5;
 
 /**
- * Whether a later run is another machine's, as far as can be seen: the present one has been heard until now.
- * Where that went on beside the later one, only its silence for deadtime ends it.
+ * Whether to reject a higher incarnation as a possible second machine, because the current one is
+ * still sending. Once both have been seen running together, the current one must be silent for a
+ * full `deadtime`.
  */
 export function rejectSecondMachine(
   state: ClusterState,
@@ -23,7 +27,7 @@ export function rejectSecondMachine(
   const { now, timing: { keepalive, deadtime } } = state;
   const { lastHeard, heartbeat } = peer;
   if (heartbeat === null || lastHeard === null || heartbeat.phase === "stopping") return false;
-  // Another one than was refused before may be the next run of the machine that goes on.
+  // Judge each new incarnation separately, because it may be a restart of the original machine.
   if (peer.second?.incarnation !== incarnation) {
     peer.second = { incarnation, since: now, proven: false, told: false };
   }
@@ -42,13 +46,19 @@ export function rejectSecondMachine(
   return true;
 }
 
-/** The present run is heard: is a later one's beside it? What was on its way when it ended proves nothing. */
+/**
+ * Confirms a second machine if the current agent process is still sending well after a newer one
+ * appeared. Earlier frames may merely have been in transit.
+ */
 export function heardBeside({ now, timing: { keepalive } }: ClusterState, peer: Peer): void {
   const { second } = peer;
   if (second !== null && now - second.since >= SILENT * keepalive) second.proven = true;
 }
 
-/** Whoever is refused for another machine under its name would never learn why. */
+/**
+ * Logs an error if a peer's heartbeat shows that it accepts a different agent under this node's
+ * name. This agent would otherwise never learn why it is ignored.
+ */
 export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Heartbeat): void {
   const { self, membership, now, startedAt, timing } = state;
   const other = heard[self.node];
@@ -60,7 +70,8 @@ export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Hea
     if (earlier?.incarnation !== other.incarnation) {
       membership.earlierSelf = { ...other, since: now, told: false };
     } else if (!earlier.told && other.seq > earlier.seq && now - earlier.since >= timing.deadtime) {
-      // What waited in the sockets during a pause comes in one moment, and may be about the run before.
+      // The evidence must span `deadtime`, because frames that queued up during a pause arrive
+      // together and may refer to this node's previous process.
       earlier.told = true;
       const text =
         `${node} rejects this agent of ${self.node}, because another machine was already ` +

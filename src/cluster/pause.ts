@@ -14,10 +14,11 @@ import { isServing } from "./state/group_state.ts";
 import { decidesApart } from "./state/quorum_policy.ts";
 
 /**
- * Assumes the worst: every leased group is frozen until a quorum read, running operations are given up,
- * and the own voter takes no group from anybody for deadtime, as after a restart.
+ * Assumes that another node has taken over. Groups that need a lease are frozen until a quorum
+ * read, running operations are abandoned, and the local voter refuses all takes for `deadtime`, as
+ * after a restart.
  *
- * @param gap milliseconds since the step before
+ * @param gap milliseconds since the previous step
  */
 export function handlePause(state: ClusterState, gap: number): void {
   const { deadtime, lease } = state.timing;

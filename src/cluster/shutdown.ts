@@ -28,11 +28,13 @@ import { isAlive } from "./state/peer_state.ts";
 import { needsMajority } from "./state/quorum_policy.ts";
 import { handOver } from "./voters/solo.ts";
 
-/** Ends the agent when everything is released, or when waiting for that has no more use. */
+/**
+ * Lets the agent exit once all groups are released and no other node needs it, or after a timeout.
+ */
 export function driveShutdown(state: ClusterState): void {
   const { shutdown, timing, now } = state;
   if (!shutdown || shutdown.done) return;
-  // An older program in its place would not know of the hold.
+  // Do not exit before the granted hold expires. After a downgrade, the agent would not honour it.
   if (now < state.acceptor.hold.until) return;
   if (awaitsFollowers(state)) return;
   const groups = [...state.groups.values()];
@@ -49,7 +51,8 @@ export function driveShutdown(state: ClusterState): void {
     if (waits && now - shutdown.at < patienceOf(state)) return;
     if (groups.some((group) => now - shutdown.at < staysFor(state, group))) return;
     concludePlan(state);
-    // Ended without a last word, the others would learn of the release only after deadtime.
+    // Send a final heartbeat first, or the other nodes would learn of the release only after
+    // `deadtime`.
     if (state.heartbeatRequested || state.lastHeartbeat < shutdown.idleAt) return;
     shutdown.done = true;
     emit(state, { type: "shutdownDone" });
@@ -82,12 +85,15 @@ function concludePlan(state: ClusterState): void {
   finishPlan(state, shutdown.plan.action === "battery" ? batteryEnding(state) : null);
 }
 
-/** The longest that a stop of all groups may take, milliseconds. */
+/** Returns the time limit for stopping all groups, in milliseconds. */
 function patienceOf({ groups, timing }: ReadonlyState): number {
   return totalStopTime(groups.values()) + 10 * timing.deadtime;
 }
 
-/** Whether an owner that goes on would wait for the replica here: it asks for that to leave the in-sync set. */
+/**
+ * Whether a local replica is still in the in-sync set of an owner that keeps running. Its writes
+ * would stall if this agent exited before the replica is removed.
+ */
 function isCounted(state: ReadonlyState): boolean {
   return [...state.groups.values()].some((group) => {
     const isGoingOn = ownerOf(state, group)?.phase === "running";
@@ -100,15 +106,16 @@ function isCounted(state: ReadonlyState): boolean {
 }
 
 /**
- * Whether another node stops as well and still has a group. When all are shut down together it needs the
- * votes to release that, and the replicas to leave them up to date.
+ * Whether another node is also shutting down and still owns a group. It needs this node's vote for
+ * the release, and this node's replicas to keep them in sync.
  */
 function isNeeded(state: ReadonlyState): boolean {
   return [...state.groups.values()].some((group) => {
     const owner = ownerOf(state, group);
     if (owner?.phase !== "stopping") return false;
     if (owner.asks[group.config.name] !== undefined) return true;
-    // It asks for no lease while it releases. It is through when it knows a newer record than its own.
+    // An owner requests no lease during its release. It has finished once it reports a newer record
+    // than the one that names it.
     const { version, owner: run } = knownGroup(state, group)!;
     return state.membership.peers.get(run!.node)?.incarnation === run!.incarnation &&
       (owner.known[group.register]?.version ?? 0) <= version;
@@ -116,9 +123,10 @@ function isNeeded(state: ReadonlyState): boolean {
 }
 
 /**
- * How long after its announcement this voter stays for an owner that goes on, in milliseconds. When all are shut
- * down together, the owner's signal may be the last by seconds. A replica of the group does not stay: it would be
- * asked to join again, and the owner could not go on alone.
+ * Returns for how many milliseconds after announcing its shutdown this voter stays for a running
+ * owner. When all nodes are shut down together, the owner's signal may arrive seconds later. A node
+ * with a replica of the group does not stay, because the replica would rejoin and the owner could
+ * not become sole.
  */
 function staysFor(state: ReadonlyState, group: ReadonlyGroup): number {
   const { timing, self, config, membership } = state;
@@ -133,18 +141,22 @@ function staysFor(state: ReadonlyState, group: ReadonlyGroup): number {
     const peer = membership.peers.get(node);
     return peer !== undefined && isAlive(peer) && peer.heartbeat?.phase !== "stopping";
   });
-  // Not at once: two that stop together would each rely on the other.
+  // Wait briefly even if enough voters remain, because two voters that stop together would each
+  // rely on the other.
   if (2 * remaining.length > voters.length) return timing.keepalive;
   return (mayBeSole(record) ? 1 : 3) * timing.deadtime;
 }
 
-/** What another node that owns the group says of itself; null: it is not heard, or there is none. */
+/** Returns the last heartbeat of the group's owner, or null unless the owner is a live peer. */
 function ownerOf(state: ReadonlyState, group: ReadonlyGroup): Heartbeat | null {
   const peer = state.membership.peers.get(knownGroup(state, group)?.owner?.node ?? "");
   return peer && isAlive(peer) ? peer.heartbeat : null;
 }
 
-/** A take of this run may still be chosen: better to see its end and release it. */
+/**
+ * Whether a take by this agent may still be chosen. The agent waits for its outcome, so that it can
+ * release the group.
+ */
 function takesInFlight(state: ReadonlyState): boolean {
   for (const { name, attempt, doubt } of state.registers.values()) {
     if (name !== "cluster" && (doubt || attempt?.change?.purpose === "take")) return true;

@@ -44,7 +44,7 @@ import { type FrameCounters, isAlive } from "./state/peer_state.ts";
 import { needsMajority } from "./state/quorum_policy.ts";
 import { leavingNodes, pushUnderWay, votersToPush } from "./voters/config_push.ts";
 
-/** How regularly a node is heard: how often its silences lasted so many steps. Milliseconds. */
+/** A histogram of the gaps between a node's frames, in buckets of `stepMs` milliseconds. */
 export interface SilenceView {
   readonly stepMs: number;
   readonly counts: readonly number[];
@@ -58,66 +58,81 @@ export interface NodeView {
   readonly role: "node" | "witness";
   /** Whether the record lists it as a voter under its present id. */
   readonly voter: boolean;
-  /** Own links are always up here: what is bound the agent knows. */
+  /**
+   * The state of each link. The local node's links always show as up, because only the agent knows
+   * whether they are bound.
+   */
   readonly links: readonly { readonly index: number; readonly up: boolean }[];
   readonly incarnation: number;
   readonly phase: AgentPhase | null;
-  /** Milliseconds since its newest frame; null: none since the own start; 0 for this node. */
+  /**
+   * Milliseconds since the node's last frame. It is 0 for the local node, and null if no frame has
+   * arrived.
+   */
   readonly heardAgo: number | null;
-  /** Silences between its frames while it lived; null for this node. */
+  /** The gaps between the node's frames while it was alive. It is null for the local node. */
   readonly silence: SilenceView | null;
-  /** Whether it runs the same configuration; null: not said yet. */
+  /** Whether the node runs the same configuration, or null before its first heartbeat. */
   readonly sameConfig: boolean | null;
-  /** Hash of what it runs; null: not said yet. */
+  /** The hash of the node's running configuration, or null before its first heartbeat. */
   readonly configHash: string | null;
-  /** By volume. */
+  /** The state of the node's replicas, by volume name. */
   readonly replicas: Readonly<Record<string, ReplicaHealth>>;
-  /** By ping target. */
+  /** The node's result for each ping target and check. */
   readonly reach: Readonly<Record<string, boolean>>;
-  /** null: not heard. */
+  /** The protocol versions that the node supports, or null before its first heartbeat. */
   readonly speaks: ProtocolRange | null;
-  /** Why it may run no group, as it said last; null: it may. */
+  /** The last reported reason why the node may not run any group, or null. */
   readonly unfit: string | null;
-  /** Milliseconds that its votes take to be durable, where that is long. */
+  /**
+   * The milliseconds that the node needs to make a vote durable. It is 0 for a peer whose votes are
+   * fast.
+   */
   readonly voteTime: number;
 }
 
 /** One group as this node sees it. */
 export interface GroupView {
   readonly name: string;
-  /** By the known-chosen record; null: released, never started, or not known. */
+  /**
+   * The owner in the known-chosen record. It is null if the group is released, was never started or
+   * has not been read.
+   */
   readonly owner: string | null;
   readonly state: GroupState;
   readonly epoch: number;
-  /** On the owner, until when by its clock; Infinity: sole; 0: no lease, or another node owns it. */
+  /**
+   * The end of this node's lease on its own clock. It is Infinity for a sole owner, and 0 without a
+   * lease.
+   */
   readonly leaseUntil: number;
-  /** Where an operator moved it, if that still counts. */
+  /** The target of a manual move that is still in effect. */
   readonly movedTo: string | null;
-  /** The newest decision of this node about it. */
+  /** This node's latest decision about the group. */
   readonly why: Decision;
-  /** By node: why it will not run there before a cleanup. */
+  /** The reason for each node's ban, by node name. */
   readonly failed: Readonly<Record<string, string>>;
-  /** By node: the same with how often, and when it may try again. */
+  /** The same bans, with their failure counts and remaining times. */
   readonly failures: Readonly<Record<string, GroupFailure>>;
-  /** Nodes that are heard, and do not take it since they missed a push. */
+  /** The reachable nodes that do not take the group because they missed a push. */
   readonly oldFile: readonly string[];
-  /** By node that is heard: what it lacks to start the group. */
+  /** The prerequisites of the group that are missing on each reachable node. */
   readonly unready: Readonly<Record<string, string>>;
-  /** Most wanted first, each with what speaks against it now. */
+  /** The candidates, best first, each with any reason why it cannot run the group. */
   readonly candidates: readonly Ranked[];
 }
 
 /** A fence as `status` shows it. */
 export interface FenceView {
   readonly node: string;
-  /** `pending`: it is being tried; `failed`: it will be tried again. */
+  /** A `pending` fence is in progress, and a `failed` one will be retried. */
   readonly state: "pending" | "failed";
   readonly attempts: number;
-  /** What the last attempt that did not succeed said. */
+  /** The error of the last failed attempt. */
   readonly detail: string;
 }
 
-/** All that `status` shows of the cluster. */
+/** The cluster core's contribution to `status`. */
 export interface ClusterView {
   readonly node: string;
   readonly incarnation: number;
@@ -130,11 +145,11 @@ export interface ClusterView {
     readonly expected: number;
     readonly needed: number;
     readonly missing: Votes["missing"];
-    /** What keeps the voters that are heard from deciding, and the mend. */
+    /** The reason why the reachable voters cannot decide, with the remedy. */
     readonly problem?: string;
-    /** The node that decides alone by the record. */
+    /** The node that the record allows to decide alone. */
     readonly solo?: string;
-    /** In a mode for pairs: whether this node may go on without its peer, as the mode says. */
+    /** In a two-node quorum mode, whether this node could continue if its peer failed. */
     readonly joint?: boolean;
     /** A fence that is under way or did not succeed. */
     readonly fence?: FenceView;
@@ -145,30 +160,32 @@ export interface ClusterView {
     readonly cluster: ClusterRecord | null;
     readonly groups: Readonly<Record<string, GroupRecord | null>>;
   };
-  /** Dropped and doubled frames since the start. */
+  /** The counts of dropped and duplicate frames since the agent started. */
   readonly frames: Readonly<FrameCounters>;
   readonly maintenance: boolean;
   readonly protocol: { readonly inForce: number; readonly speaks: ProtocolRange };
   readonly config: ConfigView;
 }
 
-/** Which configuration runs, is on the disk, and was pushed. */
+/** The running configuration, the one on disk and the one that was pushed. */
 export interface ConfigView {
-  /** Hash of what runs here. */
+  /** The hash of the running configuration. */
   readonly running: string;
-  /** Hash of what the file holds, where that is another and good one. */
+  /**
+   * The hash of the configuration file, if it is valid and differs from the running configuration.
+   */
   readonly file: string | null;
-  /** Hash of what was pushed last; null: nothing was yet. */
+  /** The hash of the last pushed configuration, or null if there was no push. */
   readonly pushed: string | null;
   /** Voters that the running configuration does not name any more. */
   readonly leaving: readonly string[];
-  /** What the change of voters still waits for; null: nothing. */
+  /** What an unfinished change of the voters is waiting for, or null. */
   readonly waitsFor: string | null;
-  /** What only a push puts right about the voters; null: nothing. */
+  /** A difference between the voters and the configuration that requires a push, or null. */
   readonly voters: string | null;
 }
 
-/** Looks at the core. `now`: of the same clock as the steps. */
+/** Returns a snapshot of the core's state. `now` must come from the same clock as in `step`. */
 export function view(state: ReadonlyState, now: number): ClusterView {
   const { config, self, groups } = state;
   const { have, votes, expected, needed, missing } = countVotes(state);
@@ -318,7 +335,10 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
   };
 }
 
-/** Whether it serves nothing now: after a pause of the process nobody may have noticed yet. */
+/**
+ * Whether the group has no valid lease. The time is checked too, because no step may have run since
+ * a pause.
+ */
 function isFrozen(
   { lease: { frozenSince, until: leaseUntil } }: ReadonlyGroup,
   now: number,
@@ -326,7 +346,10 @@ function isFrozen(
   return frozenSince !== null || leaseUntil <= now;
 }
 
-/** The newest decision, unless what is known since says more about why the group does not run. */
+/**
+ * Returns the latest decision, or a more current explanation if the lease or the quorum has been
+ * lost or a migration has begun.
+ */
 function decisionNow(state: ReadonlyState, group: ReadonlyGroup, now: number): Decision {
   const { decision } = group.placement;
   if (isServing(group) && isFrozen(group, now) && decision.why.rule === "serving") {
@@ -380,8 +403,8 @@ function groupStateOf(
 }
 
 /**
- * Whether the owner on record is silent: cut off, it may serve on as the only one that is up to date.
- * Without a quorum any candidate that is silent may have become the owner.
+ * Whether an unreachable node may be serving the group. The recorded owner may continue as a sole
+ * owner, and without a quorum any unreachable candidate may have taken the group.
  */
 function mayServeUnheard(
   state: ReadonlyState,
@@ -396,7 +419,10 @@ function mayServeUnheard(
   });
 }
 
-/** Whether candidates that are heard have all failed the group: it waits for one of them, or for a human. */
+/**
+ * Whether all reachable candidates are banned, so that the group waits for a ban to expire or for a
+ * cleanup.
+ */
 function hasFailedEverywhere(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const heard = gatherFacts(state, group).nodes.filter(({ node, alive }) =>
     alive && group.config.candidates.includes(node)

@@ -1,7 +1,10 @@
 /** Tracks how long the local voter takes to make a vote durable. */
 import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
 
-/** After a vote that took long, the others have waited for news. */
+/**
+ * Records the duration of a vote. After a slow one, it requests the heartbeat for which the peers
+ * have been waiting.
+ */
 export function handleVoteTime(state: ClusterState, took: number): void {
   const { self: { node }, timing: { keepalive, warntime }, config: { paths } } = state;
   state.voteTime = Math.max(took, 0.8 * state.voteTime);

@@ -15,7 +15,7 @@ import { isAlive } from "./state/peer_state.ts";
 /** Regular ticks: their number in each keepalive, and their least distance in milliseconds. */
 const TICK = { perKeepalive: 4, least: 10 } as const;
 
-/** The next time, of the clock of the steps, at which the core wants a tick; Infinity: never. */
+/** Returns the time at which the core next needs a tick, on the same clock as in `step`. */
 export function wakeAt(state: ReadonlyState): number {
   const heartbeat = state.lastHeartbeat + heartbeatSpacing(state);
   return Math.min(heartbeat, state.review?.at ?? nextDeadline(state, state.groups.values()));

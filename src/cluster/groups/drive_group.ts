@@ -117,7 +117,10 @@ function updateDecision(state: ClusterState, group: Group): Decision {
   return decision;
 }
 
-/** A take on data that a loss of power may have cut short is allowed here, and said. */
+/**
+ * Logs a warning if this node takes the group with a replica that may have lost writes in a power
+ * failure.
+ */
 function warnOfLoss(state: ClusterState, group: Group): void {
   const members = knownGroup(state, group)?.volumes ?? {};
   for (const { name } of group.volumes) {

@@ -19,7 +19,10 @@ import type { Change } from "../state/register_state.ts";
 import { growChange, plainChange, shrinkChange } from "./record/record_changes.ts";
 import { delaysShrink } from "./stopping/lost_replication.ts";
 
-/** Takes a volume's request. Those of another epoch, or of a volume of no group, are dropped. */
+/**
+ * Queues a volume's request to change the in-sync set. It is ignored unless this node serves the
+ * volume's group in that epoch.
+ */
 export function requestMember(
   state: ClusterState,
   event: Extract<ClusterEvent, { type: "shrink" | "grow" }>,
@@ -34,7 +37,8 @@ export function requestMember(
 function push(group: Group, request: MemberRequest): void {
   const requests = group.tenure!.memberRequests;
   if (request.kind === "shrink") {
-    // A grow that was not proposed yet is overtaken; one that was is settled first.
+    // A SHRINK cancels a queued GROW of the same replica. A GROW that was already proposed is
+    // settled first.
     const waiting = requests.findIndex((each) =>
       each.kind === "grow" && each.volume === request.volume &&
       each.replicaId === request.replicaId
@@ -48,7 +52,7 @@ function push(group: Group, request: MemberRequest): void {
   if (!same) requests.push(request);
 }
 
-/** The next change of the in-sync set that the group's record needs; null: none. */
+/** Returns the next change of an in-sync set to propose, or null if none is due. */
 export function nextMemberChange(
   state: ClusterState,
   group: Group,
@@ -84,8 +88,8 @@ function changeFor(
     if (state.replicas.get(volume)?.sole === group.epoch) return "wait";
     const phase = holderOf(state, volume, replicaId)?.heartbeat?.phase;
     if (phase === undefined || phase === "stopping") {
-      // It would be shrunk away again at once, or is gone: after a while a newer record says to the
-      // volume that it has not become a member, so that nothing stays in doubt.
+      // Do not add a replica whose node is stopping or unreachable. After a short wait, propose an
+      // unchanged record with a new version, which tells the volume that the replica was not added.
       const { keepalive, deadtime } = state.timing;
       const waited = state.now - request.at >= (phase === undefined ? deadtime / 2 : keepalive);
       return waited ? plainChange("confirm", record, {}) : "wait";
@@ -94,7 +98,7 @@ function changeFor(
     return growChange(record, volume, replicaId);
   }
   if (!isMember) {
-    // Already out, but the volume waits for a newer record that says so.
+    // The replica is already out of the set, but the volume needs a newer record to confirm that.
     return record.version > version ? null : plainChange("confirm", record, {});
   }
   if (members.upToDate.length === 1) {
@@ -113,7 +117,7 @@ function memberKey(volume: string, replicaId: string): string {
   return `${volume}/${replicaId}`;
 }
 
-/** Notes which replicas a live node shows. */
+/** Records the current time for each replica that a peer's heartbeat lists. */
 export function seeMembers(state: ClusterState, heartbeat: Heartbeat): void {
   for (const group of state.groups.values()) {
     for (const { name } of group.volumes) {
@@ -124,14 +128,15 @@ export function seeMembers(state: ClusterState, heartbeat: Heartbeat): void {
 }
 
 /**
- * Asks for the members to leave that announced a stop, were not heard of for `shrinkAfter`, or hold an old
- * copy of their disk.
+ * Requests the removal of members that are shutting down, have been unreachable for `shrinkAfter`,
+ * or have an old copy of their disk.
  */
 function watchMembers(state: ClusterState, group: Group, record: GroupRecord): void {
   for (const { name } of group.volumes) {
     const own = state.replicas.get(name);
     const upToDate = record.volumes[name]?.upToDate ?? [];
-    // The last one cannot leave, and where it is another node's, its return is waited for.
+    // The last member cannot be removed. If it is on another node, the owner waits for that node to
+    // return.
     if (upToDate.length < 2) continue;
     for (const replicaId of upToDate) {
       if (replicaId === own?.replicaId) continue;
@@ -140,7 +145,8 @@ function watchMembers(state: ClusterState, group: Group, record: GroupRecord): v
         group.epochBeganAt,
         group.memberSeen.get(memberKey(name, replicaId)) ?? 0,
       );
-      // When both are shut down the other waits for this node, and stays up to date.
+      // If both nodes are shutting down, the peer waits for this node and its replica stays in
+      // sync.
       const reason = holder?.heartbeat?.phase === "stopping" && state.phase !== "stopping"
         ? `${holder.node} is shutting down`
         : own && holder && isOldCopyOf(holder.heartbeat!.replicas[name]!, own)

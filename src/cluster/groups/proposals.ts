@@ -48,14 +48,15 @@ export function driveProposals(state: ClusterState, group: Group, decision: Deci
 }
 
 /**
- * While the group stops, promises for its release are gathered once; the ACCEPT leaves when it has
- * stopped. A stop that takes long, or needs a change of members, is not held up by that.
+ * Sends the PREPARE for the release while the group is still stopping, so that only the ACCEPT
+ * remains afterwards. This is tried once, and abandoned if the stop is slow or another change needs
+ * the register.
  */
 function gatherForRelease(state: ClusterState, group: Group, register: Register): void {
   const record = knownGroup(state, group);
   if (group.isStoppingByForce || group.servesAsSoleReplica || record === null) return;
   const { attempt } = register;
-  // The command that made it stop waits for the successor, not for the register.
+  // The command that caused the stop does not count here, because it only waits for the next owner.
   const wanted = group.memberRequests.length > 0 ||
     state.commands.some(({ wants }) => wants === group.register);
   const late = attempt !== null && state.now - attempt.startedAt >= state.timing.keepalive;
@@ -76,7 +77,8 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
   const { phase } = group;
   const isSuperseded = phase !== "idle" && group.lease.supersededIn === group.epoch;
   if (isSuperseded && record === null && decision.action === "take") {
-    // A life of a past era, which nobody else may end: the first one of this era begins after it.
+    // The group still runs from an earlier era, and no other node would depose it. Stop it before
+    // the first take of this era.
     endByForce(state, group);
     return null;
   }
@@ -98,15 +100,15 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
   const retake = group.servesAsSoleReplica && (phase === "running" || phase === "starting");
   if ((phase !== "idle" && !retake) || decision.action !== "take" || state.shutdown) return null;
   if (state.restart !== null) return null;
-  // A person who promotes by force wants something else.
+  // A pending forced promotion has priority over a take for a resync.
   if (decision.leaves && isPromoted(state, group)) return null;
   const change = takeChange(state, group, record, { leaves: decision.leaves });
-  // The own voter would refuse: asking the others now would only be noise.
+  // Do not ask the other voters while even the local voter would refuse the take.
   if (change.takes && refusalEnds(state, group.config.name, change.takes) > 0) return null;
   return change;
 }
 
-/** An operation in the group's register has ended. */
+/** Handles the result of a read or a change of the group's register. */
 export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome): void {
   const { attempt: { phase, proposal, accepted, acceptSentAt }, failure } = outcome;
   if (failure !== null) {
@@ -116,9 +118,9 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
       from && sameIncarnation(from, state.self) &&
       (group.lease.frozenSince !== null || isSole(state, group))
     ) {
-      // A take from this run is half made and cannot be completed while the own voter holds it off;
-      // without it no voter grants. Giving way ends the deadlock: the lease is lost anyway, or needs
-      // no votes, and then a person has forced that take.
+      // A take from this node is partly accepted. The local voter refuses to complete it, and until
+      // it completes no other voter grants the lease. Yield to break this deadlock: either the
+      // lease is already lost, or this node is sole and an administrator forced the take.
       yieldLease(state, group);
       const text =
         `${state.self.node} is allowing an interrupted failover of group ${group.config.name} ` +
@@ -130,10 +132,11 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
   setAwaitingRead(group, false);
   const record = knownGroup(state, group);
   if (chosenPurpose(outcome) !== "take" || record === null) return;
-  // An ACCEPTED take is a grant, dated at the sending of the ACCEPT.
+  // An ACCEPTED for a take counts as a grant from the time at which the ACCEPT was sent.
   followRecord(state, group);
   if (group.epoch !== record.epoch || !isServing(group)) return;
-  // Only a grant in a heartbeat comes with the reservations that stand against it.
+  // While configurations differ, wait for grants in heartbeats, because only those report
+  // conflicting reservations.
   if (filesDiffer(state)) return;
   // After slow votes, the group would start under a lease that is nearly over.
   if (state.now - acceptSentAt > state.timing.lease / 4) return;

@@ -19,15 +19,16 @@ import { groupsNamed } from "./placement/group_location.ts";
 import { hasRivalHere } from "./placement/places.ts";
 
 /**
- * No quorum answers, but the superblocks say that nobody else could have taken the group since an
- * earlier run of this agent served it alone: it is served on, in the marked epoch.
+ * Starts the group without a quorum, in the epoch of its `sole` marks, and returns whether it did.
+ * The marks prove that no other node can have taken the group since a previous agent process served
+ * it alone.
  */
 export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   const { self, now, startedAt, timing } = state;
   const [first] = group.volumes;
   const epoch = first && state.replicas.get(first.name)?.sole;
   if (group.phase !== "idle" || !epoch || epoch <= group.epoch) return false;
-  // Without a quorum what the own voter accepted last says best whether somebody works here.
+  // Without a quorum, the local voter's record is the best evidence of maintenance mode.
   const maintenance = acceptedCluster(state.acceptor)?.maintenance ?? false;
   const barred = state.unfit !== null || group.failures.ban !== null;
   const adopts = group.leftoverEpoch === epoch;
@@ -40,7 +41,7 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   if (record && (record.epoch !== epoch || record.owner?.node !== self.node)) return false;
   const marked = group.volumes.every(({ name }) => {
     const replica = state.replicas.get(name);
-    // Whoever raised its epoch has written to it since.
+    // A later epoch means that another Primary has written to the replica since it was marked.
     return replica?.sole === epoch && replica.epoch <= epoch;
   });
   if (!marked || !isBorneOut(state, group, epoch) || hasGainedResource(state, group)) return false;
@@ -64,13 +65,15 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
 }
 
 /**
- * Whether the newest record at hand says what the marks say. They do not tell that an operator has stopped the
- * group; and a disk that was put back to a backup bears the mark of before another replica joined.
+ * Whether the newest locally available record confirms the `sole` marks. The marks do not show that
+ * an administrator has stopped the group, and a disk restored from a backup may have a mark from
+ * before another replica joined.
  */
 function isBorneOut(state: ReadonlyState, group: ReadonlyGroup, epoch: number): boolean {
   const record = newestAtHand(state, group);
   if (record === null || record.epoch < epoch || record.stopped) return false;
-  // The start that it tells of may never have been chosen, or a stop has followed it.
+  // This epoch is only for the volumes. The `start` in the record may never have been chosen, or
+  // another `stop` may have followed it.
   if (record.bare) return false;
   return group.volumes.every(({ name }) => record.volumes[name]?.upToDate.length === 1);
 }

@@ -11,7 +11,10 @@ import { decideWithTies } from "./placement/constrained_decision.ts";
 import { setDecision } from "./placement/current_decision.ts";
 import { beginStop } from "./stopping/ending.ts";
 
-/** A planned stop. It is not taken back: other groups, on other nodes too, act on it. */
+/**
+ * Begins or queues a planned stop. It is never cancelled, because other groups and nodes react to
+ * it.
+ */
 export function leave(state: ClusterState, group: Group, reason: string): void {
   if (!isStaying(group)) return;
   if (!group.ties.isTied) return beginStop(state, group, reason);
@@ -23,10 +26,11 @@ function isStaying(group: ReadonlyGroup): boolean {
   return group.pendingStopReason === null && (isStarting(group) || group.phase === "running");
 }
 
-/** Stops the groups whose turn it is. */
+/** Begins each queued stop that no longer has to wait for a dependent group. */
 export function driveLeaving(state: ClusterState, groups: readonly Group[]): void {
   if (groups.every(({ pendingStopReason }) => pendingStopReason === null)) return;
-  // Those that go for the same cause may not have been asked yet, or still start.
+  // First queue the other groups that must leave for the same reason. They may not have been
+  // reviewed yet, or may still be starting.
   for (const group of groups) {
     if (!group.ties.isTied || !isStaying(group)) continue;
     join(state, group, withMigration(state, group, decideWithTies(state, group)));

@@ -27,13 +27,14 @@ import { noteStartWithout } from "./placement/start_order.ts";
 import { noteRunning, watchArrival } from "./start_announcement.ts";
 import { beginStop, depose, endTenure, handleStopped } from "./stopping/ending.ts";
 
-/** Compares the life of the group here with its known-chosen record. */
+/** Begins, continues or ends this node's ownership as the known-chosen record requires. */
 export function followRecord(state: ClusterState, group: Group): void {
   const record = knownGroup(state, group);
   if (record === null) return;
   const mine = sameIncarnation(record.owner, state.self);
   const ownEpoch = record.epoch === group.epoch;
-  // The volumes serve in the epoch of an earlier run, and would take its record for a stranger's.
+  // The volumes are serving in a previous agent process's epoch, and would mistake its record for
+  // another owner's.
   if (ownEpoch && group.servesAsSoleReplica && record.owner?.node === state.self.node) return;
   const fresh = record.version > (group.followedRecord?.version ?? 0);
   if (fresh) {
@@ -81,15 +82,17 @@ export function isPromoted(state: ReadonlyState, { config: { name } }: ReadonlyG
 }
 
 /**
- * A take for all volumes names own replicas of all: what its record leaves to another's is not this
- * life's. Of a replica that tells nothing now that cannot be said, and its start fails by itself.
+ * Determines whether a take covers the whole group or only a resync. It excludes each volume whose
+ * local replica is not in the record's in-sync set. A replica that has not reported is included,
+ * and its start then fails.
  */
 function serviceFor(state: ReadonlyState, group: ReadonlyGroup, record: GroupRecord): TakenService {
   const part = group.volumes.map(({ name }) => name).filter((name) => {
     const own = state.replicas.get(name)?.replicaId ?? "";
     return own === "" || record.volumes[name]?.upToDate.includes(own);
   });
-  // Who may not run the group took it to bring its data to another node, unless a person wanted it here.
+  // An ineligible node took the group only to resync its data to another node, unless it adopts the
+  // group or an administrator promoted it.
   const isBarred = group.failures.ban !== null || ratingOf(group.config, state.reach).failed ||
     knownCluster(state)?.standby.includes(state.self.node) ||
     isPlaced(state, group) && group.placement.decision.leaves !== undefined;
@@ -98,19 +101,19 @@ function serviceFor(state: ReadonlyState, group: ReadonlyGroup, record: GroupRec
   return isPartial ? { kind: "resync", volumes: part } : { kind: "all" };
 }
 
-/** The take under a standing mark is chosen: the group goes on, in the new epoch. */
+/** Moves a started group into the epoch of this node's new take, without stopping it. */
 function continueInNewEpoch(state: ClusterState, group: Group, record: GroupRecord): void {
   clearVotes(group);
   const service = serviceFor(state, group, record);
   transition(group, { type: "retake", epoch: record.epoch, at: state.now, service });
   requestHeartbeat(state);
-  // It runs already: without a lease it is suspended, not held back.
+  // Do not wait for a lease. The group is already running, and is suspended if it has none.
   emitStart(state, group);
 }
 
 /**
- * The lease is there. A stopped group that was not taken for its volumes, or one whose rival stays, is released
- * again.
+ * Starts a taken group once it has a lease. It does not start, and is later released, if it was
+ * stopped after the take or a `never_with` group remains on this node.
  */
 export function startTaken(state: ClusterState, group: Group): void {
   if (group.pendingStopReason !== null) return;
@@ -152,7 +155,10 @@ function emitStart(state: ClusterState, group: Group): void {
   emit(state, part === null ? start : { ...start, part });
 }
 
-/** The group failed here beyond mending: it is stopped, and others may take it. */
+/**
+ * Handles a failure that restarts could not fix: bans and stops the group, so that another node can
+ * take it.
+ */
 function failHere(state: ClusterState, group: Group, reason: string): void {
   if (state.restart === "parked") return;
   if (state.maintenance) return deferFailure(state, group, reason);
@@ -160,14 +166,16 @@ function failHere(state: ClusterState, group: Group, reason: string): void {
   beginStop(state, group, reason);
 }
 
-/** What was held back in maintenance is acted upon when that is over. */
+/** Handles a failure that occurred in maintenance mode, once that mode has ended. */
 export function applyDeferredFailure(state: ClusterState, group: Group): void {
   const reason = takeDeferredFailure(state, group);
   if (reason === null) return;
   if (group.phase === "starting" || group.phase === "running") failHere(state, group, reason);
 }
 
-/** The runner's answers. Those of another epoch are of an earlier life and say nothing. */
+/**
+ * Handles a report from the group runner. Reports from another epoch are outdated and are ignored.
+ */
 export function runnerAnswered(
   state: ClusterState,
   event: Extract<ClusterEvent, { type: "started" | "startFailed" | "stopped" | "failed" }>,

@@ -2,17 +2,20 @@
 import { type ClusterState, emit, knownGroup } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 
-/** How long before a silent owner's lease is surely over what can be prepared is, milliseconds. */
+/** Preparations for a start begin this many milliseconds before a silent owner is declared dead. */
 export const WARM_UP_AHEAD = 50;
 
-/** Asks for what a start will need, once for each time that it comes near. */
+/** Asks the agent to prepare the group's start, at most once per half `deadtime`. */
 export function warmUp(state: ClusterState, group: Group): void {
   if (state.now - group.warmedUpAt < state.timing.deadtime / 2) return;
   group.warmedUpAt = state.now;
   emit(state, { type: "warmUp", group: group.config.name });
 }
 
-/** The owner is silent and the group may have to be taken in a moment: nothing is decided by that. */
+/**
+ * Prepares a start shortly before a silent owner is declared dead. This does not affect any
+ * decision.
+ */
 export function warmUpAhead(state: ClusterState, group: Group): void {
   const owner = knownGroup(state, group)?.owner ?? null;
   if (owner === null || group.phase !== "idle") return;

@@ -40,10 +40,13 @@ import { push } from "./push.ts";
 import { shutDown } from "./shutdown.ts";
 import { stopOrStart } from "./stop.ts";
 
-/** An agent that has just started finds its majority within this time, in milliseconds. */
+/**
+ * The minimum milliseconds that a command waits for a quorum, which is enough for an agent that has
+ * just started.
+ */
 const QUORUM_PATIENCE = 3000;
 
-/** Takes a command. `commandDone` answers it. */
+/** Queues a command with its deadline. A `commandDone` effect answers it later. */
 export function handleCommand(state: ClusterState, id: number, command: OperatorCommand): void {
   const { deadtime } = state.timing;
   let patience = 10 * deadtime + 5000;
@@ -57,7 +60,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
   const known = Object.fromEntries(
     Object.entries(command).map(([key, value]) => [key, `${value}`]),
   );
-  // No person says that word: the restart that it is for has been noted.
+  // `hold` is an internal command, and the restart that needs it has already been logged.
   note(
     state,
     command.type === "hold" ? "debug" : "info",
@@ -88,7 +91,7 @@ export function handleCommand(state: ClusterState, id: number, command: Operator
   });
 }
 
-/** Groups that a command stops at one node and starts at another. */
+/** Returns the groups that a command may stop or start, whose timeouts extend its deadline. */
 function movedBy({ groups }: ReadonlyState, command: OperatorCommand): ReadonlyGroup[] {
   const endsMaintenance = command.type === "maintenance" && !command.on && !command.force;
   if (command.type === "standby" || endsMaintenance) return [...groups.values()];
@@ -97,7 +100,7 @@ function movedBy({ groups }: ReadonlyState, command: OperatorCommand): ReadonlyG
   return [...new Set([...placed, ...earlier])].flatMap((name) => groups.get(name) ?? []);
 }
 
-/** Brings every pending command forward. */
+/** Advances all pending commands, and removes those that have been answered. */
 export function driveCommands(state: ClusterState): void {
   for (let i = 0; i < state.commands.length;) {
     const pending = state.commands[i]!;
@@ -106,7 +109,7 @@ export function driveCommands(state: ClusterState): void {
   }
 }
 
-/** Whether the command is answered. */
+/** Advances one command, and returns whether it has been answered. */
 function advance(state: ClusterState, pending: PendingCommand): boolean {
   const progress = progressOf(state, pending);
   if (progress !== "waiting" && "done" in progress) {
@@ -149,7 +152,10 @@ function wayToQuorum({ config, membership, pair, self }: ReadonlyState): string 
     : `. If ${peer} is powered off, run "bascule confirm-off ${peer}" on ${self.node} first`;
 }
 
-/** Whether it waits for a majority that will not come by itself; a fence may bring one, a person too. */
+/**
+ * Whether a command has waited too long for a quorum. It keeps waiting if a fence may provide one,
+ * or if it needs none.
+ */
 function trackLackOfQuorum(state: ClusterState, pending: PendingCommand): boolean {
   if (hasQuorum(state) || expectsFence(state)) {
     pending.noQuorumSince = null;
@@ -245,7 +251,10 @@ function standby(
   return clusterChange(purpose, record, { standby: on ? [...others, node] : others });
 }
 
-/** A node in standby may be switched off as soon as the command is answered: nothing runs there then. */
+/**
+ * Waits until a node in standby mode runs no group, so that it can be powered off as soon as the
+ * command returns.
+ */
 function emptied(state: ClusterState, pending: PendingCommand, node: string): Progress {
   const groups = [...state.groups.values()];
   const owner = (group: Group) => knownGroup(state, group)?.owner?.node;
@@ -262,7 +271,7 @@ function emptied(state: ClusterState, pending: PendingCommand, node: string): Pr
   return "waiting";
 }
 
-/** Whether a node is starting the group, or will: one can run it. */
+/** Whether the group is not running yet, but is expected to start because a node can run it. */
 function comesUp(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return runsAt(state, group) === null && !knownGroup(state, group)?.stopped &&
     rankCandidates(withTies(state, group, gatherFacts(state, group))).some(({ against }) =>

@@ -38,7 +38,9 @@ import { announcePromotion, isAnnouncing } from "./announced_promotion.ts";
 import { beginEra } from "./new_era.ts";
 import { ensureCurrent, markRecorded, refuse } from "./progress.ts";
 
-/** Deadtimes in which an era that has a quorum admits a node that it hears. */
+/**
+ * The time in which a newer era with a quorum admits a reachable node, as a multiple of `deadtime`.
+ */
 const ADMITTED_WITHIN = 6;
 
 /** An administrator states that a node is off. In a pair, this counts as a confirmed fence. */
@@ -132,9 +134,9 @@ export function forceQuorum(state: ClusterState, pending: PendingCommand): Progr
 }
 
 /**
- * A promotion that a person forces. With a quorum the record says so, in the voters' own order of
- * things; without one a new era begins. In both cases the data get a lineage of their own: a
- * replica of another one is not written to until a person discards it.
+ * Advances a forced promotion. With a quorum it is a take, and without one it begins a new era. In
+ * both cases the data gets a new lineage, and a replica of the old lineage is not overwritten until
+ * an administrator discards it.
  */
 export function promote(state: ClusterState, pending: PendingCommand, group: Group): Progress {
   const { name } = group.config;
@@ -148,7 +150,8 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
           `${failureText(group.failures.ban)}`,
       );
     }
-    // The record that the new era began with.
+    // Incarnation 0 marks the opening record of the new era, from which this node must still take
+    // the group.
     if (incarnation !== 0 || node !== state.self.node || group.phase !== "idle") return "waiting";
     const unfit = whyUnfit(state, group);
     if (unfit !== null) return refuse(unfit);
@@ -172,7 +175,7 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     .update(JSON.stringify([cluster?.lineage ?? "", name, state.self, state.now, pending.id]))
     .digest("hex").slice(0, 16);
   if (group.phase !== "idle") {
-    // A frozen life of it, in an epoch that is given up.
+    // First stop what remains of the group from the epoch that is being abandoned.
     endByForce(state, group);
     return "waiting";
   }
@@ -241,7 +244,7 @@ function hasQuorumWithout(state: ReadonlyState, peer: ReadonlyPeer): boolean {
     !heartbeat.cutOff && Object.keys(heartbeat.asks).length > 0;
 }
 
-/** Why this node cannot be the one; null: it can. */
+/** Returns the reason why the group cannot be promoted on this node, or null if it can. */
 function whyUnfit(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const { name } = group.config;
   const { node } = state.self;
@@ -249,7 +252,8 @@ function whyUnfit(state: ReadonlyState, group: ReadonlyGroup): string | null {
     return `${node} cannot run group ${name}. Run this command on one of these nodes: ` +
       `${group.config.candidates.join(", ")}`;
   }
-  // An era that has just begun for another group has voided what this one was started on.
+  // An era that was just begun for another group has discarded the record under which this group
+  // started.
   const record = knownGroup(state, group);
   const isVoid = record === null && !state.acceptor.accepted.has(group.register);
   const runs = isServing(group) && group.lease.frozenSince === null && !isVoid &&
@@ -296,7 +300,7 @@ function whyUnfit(state: ReadonlyState, group: ReadonlyGroup): string | null {
   return null;
 }
 
-/** Whether a node's replicas are up to date, those of all volumes of the group. */
+/** Whether a node's replicas are in sync for all volumes of the record. */
 function holdsAll(replicas: Heartbeat["replicas"], record: GroupRecord): boolean {
   return Object.entries(record.volumes).every(([volume, { upToDate }]) =>
     upToDate.includes(replicas[volume]?.replicaId ?? "")

@@ -17,12 +17,18 @@ import type { ReadonlyGroup } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 
-/** What has to be left of the hold when the restart begins, in milliseconds. */
+/** The minimum remaining time of the hold when the restart begins, in milliseconds. */
 const ENOUGH = 2800;
-/** Voters have deadtime to give it, and no less than these milliseconds: each writes a file first. */
+/**
+ * The voters get `deadtime` to grant the hold, but at least this many milliseconds, because each
+ * must write a file first.
+ */
 const PATIENCE = 2000;
 
-/** Asks until every own group is held; then this run begins nothing new. */
+/**
+ * Requests a hold until the voters have granted it for all local groups. The agent is then parked,
+ * and begins no further action.
+ */
 export function hold(state: ClusterState, pending: PendingCommand): Progress {
   const first = state.commands.find(({ command }) => command.type === "hold");
   if (state.restart === "parked" || first !== pending) {
@@ -81,7 +87,10 @@ function againstRestart(state: ReadonlyState, own: readonly ReadonlyGroup[]): st
     : `group ${other.config.name} would lose its lease without the vote of ${state.self.node}`;
 }
 
-/** Another node runs it, and has no majority but with this one. A stop in order lets it become sole first. */
+/**
+ * Whether another node's lease for the group depends on this node's vote. A clean shutdown, unlike
+ * a restart in place, would first let that node become sole.
+ */
 function restsOnThisVoter(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const record = knownGroup(state, group);
   const needsNone = record !== null && mayBeSole(record);
@@ -90,7 +99,10 @@ function restsOnThisVoter(state: ReadonlyState, group: ReadonlyGroup): boolean {
     runsAt(state, group) !== null;
 }
 
-/** Only grants since the command count: the next run needs these voters for its take. */
+/**
+ * Describes what the restart is still waiting for, or returns null. Only grants given since the
+ * command count, because the restarted agent needs these voters to be alive for its take.
+ */
 function awaitedFor(
   state: ReadonlyState,
   own: readonly ReadonlyGroup[],

@@ -99,7 +99,10 @@ function groupsByOwner(state: ReadonlyState): Map<string, string[]> {
   return owned;
 }
 
-/** Also those of groups that only an earlier file names, because a silent node may still run that. */
+/**
+ * Includes the owners of groups that only an earlier configuration has, because an unreachable node
+ * may still be running it.
+ */
 function recordsOfGroups(state: ReadonlyState): Map<string, GroupRecord | null> {
   const records = new Map<string, GroupRecord | null>();
   for (const [name, group] of state.groups) records.set(name, knownGroup(state, group));

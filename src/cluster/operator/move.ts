@@ -21,7 +21,10 @@ import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { isUnderWay } from "../state/migration_state.ts";
 import { ensureCurrent, markRecorded } from "./progress.ts";
 
-/** Another node may have ended a standby or the maintenance a moment ago: what is known has to be as new. */
+/**
+ * Refuses a command, but only after a fresh read, because another node may have just ended standby
+ * or maintenance mode.
+ */
 function refuse(state: ClusterState, pending: PendingCommand, error: string): Progress {
   return ensureCurrent(state, "cluster", pending) ? { done: true, error } : "waiting";
 }
@@ -61,7 +64,8 @@ export function move(
     const now = ranked.find(({ node }) => node === owner);
     const worse = now === undefined ? null : whyWorse(state, group, chosen, now);
     if (worse !== null) return { done: true, error: worse };
-    // No node holds that against itself, but the owner does, and would never let go.
+    // A node's own facts never show it as joining, but the owner sees that and would never release
+    // the group to it.
     const against = chosen.against ?? (isJoining(state, chosen.node) ? JOINING : null);
     if (chosen.node !== owner && against !== null) {
       return refuse(state, pending, `${chosen.node} cannot run ${name} now: it ${against}`);
@@ -122,7 +126,10 @@ function whyWithdrawn(
   return `${target} ${why}. Group ${group.config.name} ${place}`;
 }
 
-/** Partners go along and rivals make room, but none of them is left without a node for a move. */
+/**
+ * Ranks the targets of a move. Colocated groups follow and `never_with` groups make room, but a
+ * target is ruled out if one of them would be left without a node.
+ */
 function rankTargets(state: ReadonlyState, group: ReadonlyGroup): Ranked[] {
   return rankReceivers(gatherFacts(state, group)).map((ranked) => {
     if (ranked.against !== null || !isPlaced(state, group)) return ranked;
@@ -136,7 +143,7 @@ function rankTargets(state: ReadonlyState, group: ReadonlyGroup): Ranked[] {
 export function unmove(state: ClusterState, pending: PendingCommand, group: Group): Progress {
   const record = knownGroup(state, group);
   const { wanted, ...rest }: Partial<GroupRecord> = record ?? {};
-  // Whatever was asked for since counts.
+  // Do not remove a different target that a later move has set.
   if (record === null || wanted === undefined || wanted !== (pending.target ??= wanted)) {
     return { done: true };
   }

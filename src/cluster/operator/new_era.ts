@@ -45,7 +45,10 @@ import {
 import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import { leaveEra } from "../voters/era_change.ts";
 
-/** So many eras lie between one and the next that a node makes which knows of it. */
+/**
+ * A new era number starts from the next multiple of this value. The remainder identifies the agent
+ * that began it.
+ */
 const STRIDE = 2 ** 16;
 
 /**
@@ -58,7 +61,7 @@ const EPOCH_GAP = 1000;
 /** Stands in the record of a volume whose generation is unknown. No replica is a member there. */
 const NO_GENERATION = "0".repeat(16);
 
-/** An era above all that is known here, and one that no run of any node ever makes again. */
+/** Returns an era number that is higher than `known` and specific to this agent process. */
 function nextEra({ self, acceptor, config }: ReadonlyState, known: number): number {
   const place = config.nodes.findIndex(({ name }) => name === self.node);
   const run = createHash("sha256")
@@ -142,7 +145,10 @@ export function openingEpoch(state: ReadonlyState, group: ReadonlyGroup): number
   return highestEpoch(state, group, newestAtHand(state, group)) + EPOCH_GAP;
 }
 
-/** Null: the register begins empty, and the group starts by the rule for a first record. */
+/**
+ * Returns a group's first record in the new era, or null to leave its register empty, as for a new
+ * group.
+ */
 function openingRecord(
   state: ReadonlyState,
   group: ReadonlyGroup,
@@ -183,7 +189,10 @@ function unpromotedRecord(
   return { ...before, epoch, owner, volumes };
 }
 
-/** The data are those of the own replicas, and an earlier run of this node had them: it takes again. */
+/**
+ * Builds the opening record of a promoted group. It lists only the local replicas, and names
+ * incarnation 0 of this node as the owner, so that this node takes the group next.
+ */
 function promotedRecord(state: ReadonlyState, group: ReadonlyGroup, lineage: string): Opening {
   const last = newestAtHand(state, group);
   const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = last ?? {};

@@ -4,7 +4,10 @@ import { ensureReadSince } from "../register/proposer.ts";
 import type { ClusterState } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 
-/** Whether what is known of a register is as new as the command: an older one may answer wrongly. */
+/**
+ * Whether the register has been read since the command arrived, so that the command does not act on
+ * an outdated record. Requests a read if not.
+ */
 export function ensureCurrent(
   state: ClusterState,
   name: RegisterName,

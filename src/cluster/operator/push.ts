@@ -5,7 +5,7 @@ import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
 import { clusterChange, ensureCurrent, explainWait, markRecorded } from "./progress.ts";
 
-/** A file that was copied just before a push is seen within this time, in milliseconds. */
+/** The milliseconds within which an agent notices a configuration file that was just copied. */
 const COPY_PATIENCE = 3000;
 
 /** Records the hash, and waits for as much of the change as needs no restart. */
@@ -29,7 +29,7 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
       };
     }
     const missing = lacksFile(state, config);
-    // It may have been copied a moment ago, and is looked at now and then.
+    // Wait briefly, because the file may have just been copied and agents only poll it.
     if (missing !== null && state.now - pending.at < COPY_PATIENCE) return "waiting";
     const error = missing ?? objectionToPush(state, config);
     return error === null ? clusterChange("push", record, { config: hash }) : { done: true, error };
@@ -43,16 +43,16 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
         `${reservation.node} to apply it, because a resource is still part of group ` +
           `${reservation.group} on that node`,
     );
-    // What needs a restart cannot be waited for.
+    // Do not wait for a change that requires a restart.
     return state.file?.live ? "waiting" : { done: true };
   }
   explainWait(pending, pushWaitsFor(state, record));
   if (pending.waitsFor !== null) {
-    // A server with a replica is set up after the push, as a rule.
+    // Do not keep waiting for a new node with a replica, which is usually set up after the push.
     const comesLater = config.volumes.flatMap(({ replicas }) => replicas)
       .some(({ node }) => !record.voters.some((voter) => voter.node === node));
     return comesLater && state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
   }
-  // The others look at their files now and then, too; who needs a restart is not waited for.
+  // Give the other agents time to poll their files, but do not wait for those that need a restart.
   return isRunByAll(state) || state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
 }

@@ -16,7 +16,9 @@ import { type Group, isPinned } from "../state/group_state.ts";
 import { againstProtocol, protocolChange } from "../voters/protocol_upgrade.ts";
 import { ensureCurrent, explainWait, markRecorded, refuse } from "./progress.ts";
 
-/** Records the word, and waits until it is carried out. */
+/**
+ * Sets or clears `stopped` in the group's record, and waits until the group has stopped or started.
+ */
 export function stopOrStart(state: ClusterState, pending: PendingCommand, group: Group): Progress {
   const { name } = group.config;
   const stops = pending.command.type === "stop";
@@ -95,7 +97,10 @@ function awaitStart(state: ClusterState, pending: PendingCommand, group: Group):
     : "waiting";
 }
 
-/** Whether no node can take the group, for longer than it may seem so between two owners. */
+/**
+ * Whether no node has been able to take the group for `deadtime`. A shorter period is normal while
+ * it changes owners.
+ */
 function trackLackOfCandidates(
   state: ClusterState,
   pending: PendingCommand,

@@ -2,21 +2,33 @@
 import type { Reservation } from "../../protocol/config_hints.ts";
 import type { Ballot, Grant, Proposal, RegisterName } from "../../protocol/messages.ts";
 
-/** State of the voter: the first three are durable, the rest is lost in a restart. */
+/**
+ * The state of the local voter. `voterId`, `promised` and `accepted` are restored from the voter
+ * log.
+ */
 export interface Acceptor {
   readonly voterId: string;
   readonly promised: Map<RegisterName, Ballot>;
   readonly accepted: Map<RegisterName, { readonly ballot: Ballot; readonly proposal: Proposal }>;
   /** By volume, the registers whose accepted records have ever named it in this run. */
   readonly volumeRegisters: Map<string, Set<RegisterName>>;
-  /** Until then it does not know whom it granted what, and takes nothing from anybody. */
+  /**
+   * Until this time the voter refuses all takes, because it does not know which earlier grants are
+   * still valid.
+   */
   restartedUntil: number;
-  /** Whether the next run would know that a hold was given, and until when one may be open. */
+  /**
+   * The state of the file that tells a restarted agent of a granted hold, and when the last hold
+   * ends.
+   */
   readonly hold: { file: "absent" | "asked" | "durable"; until: number };
   readonly granted: Map<string, Granted>;
-  /** By group and node: until when no other node may take the group from that one. */
+  /**
+   * The end of each refusal window, by group and owner node. No other node may take the group
+   * before then.
+   */
   readonly windows: Map<string, Map<string, number>>;
-  /** The newest last. They are remembered over a restart, without their times. */
+  /** The reservations, oldest first. They survive a restart, but their end times do not. */
   reservations: readonly KeptReservation[];
 }
 
@@ -25,7 +37,7 @@ export interface KeptReservation extends Reservation {
   until: number;
 }
 
-/** The newest grant for a group and when it was given or first seen, by the own clock. */
+/** The newest grant for a group, and the local time at which it was given or first seen. */
 export interface Granted {
   readonly grant: Grant;
   readonly at: number;

@@ -39,25 +39,31 @@ export interface ClusterInit {
   readonly config: Config;
   /** Name of this node in the configuration. */
   readonly node: string;
-  /** Durable, raised at each start. */
+  /** The number of this agent process. It is stored durably and increases at each start. */
   readonly incarnation: number;
   /** Random id for a voter whose log is empty; ignored when the log holds an identity. */
   readonly voterId: string;
   /** Monotonic milliseconds, the same clock as in every later step. */
   readonly now: number;
-  /** Any number; makes back-off of different nodes differ. */
+  /** Seeds the random retry delays. It should differ between nodes. */
   readonly seed: number;
   /** The voter's log as it was read back; empty for a new voter, or one that lost its state. */
   readonly log: readonly VoterLogRecord[];
-  /** How far the other voters were, as earlier runs have seen. */
+  /** The progress of the voters, as previous agent processes stored it. */
   readonly seenVotes?: Readonly<Record<string, SeenVotes>>;
-  /** Of the last `rememberFiles` effect of an earlier run. */
+  /** The content of the last `rememberFiles` effect of a previous agent process. */
   readonly files?: FileMemory;
-  /** Milliseconds of the last `keepHold`. */
+  /** The length in milliseconds that the last `keepHold` effect stored. */
   readonly hold?: number;
-  /** By group: the epoch in which an earlier run started what it has left running. */
+  /**
+   * The groups that a previous agent process left running, each with the epoch in which it was
+   * started.
+   */
   readonly left?: Readonly<Record<string, number>>;
-  /** Versions of the cluster protocol; default: what this program speaks. */
+  /**
+   * The supported versions of the cluster protocol. The default is the range that this program
+   * implements.
+   */
   readonly speaks?: ProtocolRange;
 }
 
@@ -68,13 +74,16 @@ export interface Timing {
   readonly deadtime: number;
   readonly initdead: number;
   readonly shrinkAfter: number;
-  /** 0.8 × deadtime: covers clocks that drift by 10 % in opposite directions, 0.8/0.9 < 1/1.1. */
+  /**
+   * The length of a lease, 0.8 × deadtime. This tolerates clocks that drift by 10% in opposite
+   * directions, because 0.8 / 0.9 < 1 / 1.1.
+   */
   readonly lease: number;
 }
 
-/** The whole core. Mutated by `step` only; others look at it through `view`. */
+/** The complete state of the core, which `step` modifies. */
 export interface ClusterState {
-  /** What runs. Another one comes by a push, see `voters/config_push.ts`. */
+  /** The running configuration. A push replaces it (see `voters/config_push.ts`). */
   config: Config;
   readonly self: NodeIncarnation;
   readonly speaks: ProtocolRange;
@@ -86,22 +95,25 @@ export interface ClusterState {
   now: number;
   readonly random: Random;
   phase: AgentPhase;
-  /** Of the newest frame sent. */
+  /** The sequence number of the last frame sent. */
   seq: number;
   /** Sending times of the newest own frames. The last one belongs to `seq`. */
   sentAt: number[];
   lastHeartbeat: number;
-  /** Something changed that others should hear of before the next keepalive. */
+  /** The peers should learn of a change before the next regular heartbeat. */
   heartbeatRequested: boolean;
   readonly membership: Membership;
   readonly acceptor: Acceptor;
   readonly pair: Pair;
   readonly fencing: Fencing;
-  /** Milliseconds that the own votes took to be durable, those of late the most. */
+  /** A decaying maximum of the milliseconds that local votes took to become durable. */
   voteTime: number;
-  /** How far the own voter was when this run began. */
+  /** The local voter's progress when this agent started. */
   readonly votesBegun: number;
-  /** How far each other voter was at most; under the own name, when the own voter was filled. */
+  /**
+   * The highest progress seen of each other voter. This node's entry records when its own voter
+   * held all registers.
+   */
   readonly seenVotes: Map<string, SeenVotes>;
   readonly registers: Map<RegisterName, Register>;
   readonly outcomes: Outcome[];
@@ -117,33 +129,39 @@ export interface ClusterState {
   review: { at: number; readonly facts: string } | null;
   readonly replicas: Map<string, ReplicaReport>;
   readonly commands: PendingCommand[];
-  /** Since when a quorum is heard without a break; null: none is. */
+  /** The time since which this node has continuously had a quorum, or null if it has none. */
   quorumSince: number | null;
-  /** When every configured node had been heard for the first time; null before. */
+  /** The time by which every configured node had been heard at least once, or null until then. */
   allHeardAt: number | null;
   shutdown: {
     readonly at: number;
     stoppedAt: number | null;
-    /** Since when nothing is left to be released. */
+    /** The time since which no group remains to be released. */
     idleAt: number | null;
     done: boolean;
     /** Null: the agent was stopped by a signal. */
     plan: StatedShutdown | null;
   } | null;
-  /** A restart in place: the hold is asked for; then it is there, and nothing new is begun. */
+  /**
+   * The stage of a restart in place: `asking` for the hold, and then `parked`, in which no new
+   * action begins.
+   */
   restart: "asking" | "parked" | null;
-  /** Memory of the rules about voters, see `voters/voters.ts`. */
+  /** The state of the rules in `voters/voters.ts`. */
   readonly voters: {
     /**
-     * Refused for the list of voters: try the other one that may be right. The first record may be half
-     * made (everybody, rather than its voters), and so may one that adds a voter.
+     * Toggles whenever an operation is refused for its voter list, so that the next attempt uses
+     * the other possible list. There are two while the first record, or a record that adds a voter,
+     * is only partly accepted.
      */
     alternate: boolean;
-    /** Since when the own voter holds other voters than are known; null: it does not. */
+    /**
+     * The time since which the local voter has held a newer voter list than the known one, or null.
+     */
     aheadSince: number | null;
     repairedAt: number;
   };
-  /** As last told by a `maintenance` effect. */
+  /** Whether maintenance mode is on, as the last `maintenance` effect reported it. */
   maintenance: boolean;
   /** Frames are ignored until then. See `groups/failures/withdrawal.ts`. */
   withdrawnUntil: number;
@@ -154,25 +172,31 @@ export interface ClusterState {
     readonly requestedAt: number;
     readonly isDone: boolean;
   } | null;
-  /** The configuration that runs, as it was written; `config` also names the nodes that leave. */
+  /**
+   * The running configuration exactly as in its file. `config` additionally lists the nodes that
+   * are being removed.
+   */
   pushed: Config;
-  /** What the configuration file holds, where that is not what runs. */
+  /** The content of the configuration file, if it differs from the running configuration. */
   file: { readonly config: Config; readonly live: boolean } | null;
   /** Hashes of the files that this node has run, the newest last, see `groups/conditions/missed_push.ts`. */
   ran: readonly string[];
   /** Groups that this node does not take, because it has missed a push that changed them. */
   oldFile: readonly string[];
-  /** By group: what this machine lacks to start it. */
+  /** The prerequisites that are missing on this machine, by group. */
   unready: Readonly<Record<string, string>>;
   /** Which ping targets answer this node. */
   reach: Readonly<Record<string, boolean>>;
   readonly network: NetworkState;
-  /** Why this node may run no group; null: it may. */
+  /** The reason why this node may not run any group, or null if it may. */
   unfit: string | null;
   power: PowerState;
   /** The last effects about shared volumes, see `groups/shared_volumes.ts`. */
   readonly sharing: Map<string, string>;
-  /** Messages to the own acceptor and proposer: they take the path of all others without the network. */
+  /**
+   * The messages from this node to itself. They are handled like any others, but bypass the
+   * network.
+   */
   readonly inbox: Message[];
   effects: ClusterEffect[];
 }
@@ -180,7 +204,7 @@ export interface ClusterState {
 /** The state as queries, and all code outside the core, see it. */
 export type ReadonlyState = DeepReadonly<ClusterState>;
 
-/** Puts an effect behind those of this step. */
+/** Appends an effect to the output of the current step. */
 export function emit(state: ClusterState, effect: ClusterEffect): void {
   state.effects.push(effect);
 }
@@ -222,7 +246,7 @@ export function rememberFiles(state: ClusterState): void {
   emit(state, { type: "rememberFiles", memory: { ran: state.ran, reservations } });
 }
 
-/** Says what was decided or seen. */
+/** Emits an entry for the event log. */
 export function note(
   state: ClusterState,
   level: Note["level"],
@@ -234,13 +258,13 @@ export function note(
   emit(state, { type: "note", note: { level, rule, ...about, text, known } });
 }
 
-/** Sends a body to one node; to the own node through the inbox, without a frame. */
+/** Sends a message to one node. A message to the local node goes to the inbox. */
 export function sendTo(state: ClusterState, node: string, body: Message): void {
   if (node === state.self.node) state.inbox.push(body);
   else emit(state, { type: "send", to: node, frame: nextFrame(state, body) });
 }
 
-/** Sends a body to all other nodes and gives its sequence number. */
+/** Sends a heartbeat to all other nodes, and returns its sequence number. */
 export function broadcast(state: ClusterState, body: Heartbeat): number {
   const frame = nextFrame(state, body);
   emit(state, { type: "send", to: "*", frame });
@@ -253,22 +277,25 @@ function nextFrame(state: ClusterState, body: Message): Frame {
   return { ...state.self, seq: state.seq, protocol: protocolInForce(state), body };
 }
 
-/** When the own frame of this number was sent; null if that is too long ago to matter. */
+/**
+ * Returns when this node sent the frame with this sequence number, or null if it is too old to
+ * matter.
+ */
 export function sendingTime(state: ReadonlyState, seq: number): number | null {
   return state.sentAt[state.sentAt.length - 1 - (state.seq - seq)] ?? null;
 }
 
-/** Forgets sending times older than anything that still counts. */
+/** Discards the sending times that are too old to affect any lease or grant. */
 export function forgetSendingTimes(state: ClusterState): void {
   const limit = state.now - 2 * state.timing.deadtime;
   let old = 0;
   while (old < state.sentAt.length && state.sentAt[old]! < limit) old++;
-  // In blocks: cutting the head of an array costs its length.
+  // Remove them in batches, because each removal from the front moves the whole array.
   if (old < 64) return;
   state.sentAt.splice(0, old);
 }
 
-/** The register of a group. */
+/** Returns the name of a group's register. */
 export function groupRegister(group: string): RegisterName {
   return `group:${group}`;
 }
@@ -287,7 +314,10 @@ export function isRetired(state: ReadonlyState, name: RegisterName): boolean {
   return name !== "cluster" && groupOfRegister(state, name) === undefined;
 }
 
-/** Gives each group what a configuration says of it; one that is new gets its register. */
+/**
+ * Applies a configuration to the existing groups, and creates the state and register of each new
+ * group.
+ */
 export function configureGroups(
   state: Pick<ClusterState, "groups" | "registers" | "groupOfVolume">,
   all: Config,
@@ -321,7 +351,7 @@ export function knownCluster(state: ReadonlyState): ClusterRecord | null {
   return (state.registers.get("cluster")?.known?.record ?? null) as ClusterRecord | null;
 }
 
-/** The version in which this node writes its messages. */
+/** Returns the protocol version in which this node sends its messages. */
 export function protocolInForce(state: ReadonlyState): number {
   return Math.max(protocolOf(knownCluster(state)), state.speaks.least);
 }

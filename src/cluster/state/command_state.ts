@@ -14,32 +14,35 @@ export interface PendingCommand {
   readonly firstId: number;
   readonly command: OperatorCommand;
   readonly at: number;
-  /** It is given up then. */
+  /** The time at which the command times out. */
   readonly deadline: number;
-  /** For `move`: where to, once that is settled. For `unmove`: where the group was moved to. */
+  /** For `move`, the target node once it has been selected. For `unmove`, the target to remove. */
   target: string | null;
   /**
-   * For `move`, `push` and `standby`: its record was seen. What differs from then on was asked for later.
-   * For `promote` and `forceQuorum`: it has written the records of a new era.
+   * The command's change has appeared in the record, so any later difference comes from a later
+   * command. For `promote` and `forceQuorum`, the records of the new era have been written.
    */
   recorded: boolean;
-  /** For `standby`: groups that the node had when it was recorded. */
+  /** For `standby`, the groups that the node owned when the change was recorded. */
   emptied: readonly Group[] | null;
-  /** A change of a record was proposed: it may come into force whatever is answered. */
+  /** A change has been proposed, so it may take effect even if the command reports a failure. */
   proposed: boolean;
   /** For `maintenance off`: every owner has responded, and is now asked to enforce its leases. */
   endsMaintenance: boolean;
-  /** Since when no majority is heard; null: one is. */
+  /** The time since which the command has been waiting for a quorum, or null. */
   noQuorumSince: number | null;
-  /** For `stop` and `start`: when a node last had the group, or could take it. */
+  /** For `stop` and `start`, the last time at which a node owned the group or could take it. */
   hopeAt: number;
-  /** For `cleanup`: the count that its record must reach. */
+  /** For `cleanup`, the value that the record's `cleanups` counter must reach. */
   cleanups: number | null;
-  /** The register that it is about to change; null: it waits for others, or for a read. */
+  /**
+   * The register that the command is about to change, or null while it waits for a read or for
+   * other nodes.
+   */
   wants: RegisterName | null;
-  /** What it waits for, where it can say so. */
+  /** A description of what the command is waiting for, if one is available. */
   waitsFor: string | null;
-  /** For `promote`: the lineage that its record must have. */
+  /** For `promote`, the new lineage that the group's record must get. */
   lineage: string | null;
   /** For `promote`: when the replicas were last told of the new era, and their answers by volume. */
   readonly announcement: {
@@ -48,7 +51,7 @@ export interface PendingCommand {
   };
 }
 
-/** What a command needs next. */
+/** The next step of a command: finish, propose a change, or wait. */
 export type Progress =
   | { readonly done: true; readonly error?: string }
   | { readonly register: RegisterName; readonly change: Change }

@@ -1,14 +1,14 @@
 /** The failures of one group on this node. `groups/failures/failures.ts` writes this state. */
 
-/** Why a group may not run on this node now. */
+/** The ban of a group from this node. */
 export interface OwnFailure {
   readonly reason: string;
   /** After an unclean stop: the failure that made the stop necessary. */
   readonly cause?: string;
-  /** A cleanup with a higher number forgets it. */
+  /** The record's cleanup count when the ban began. A higher count lifts the ban. */
   readonly cleanups: number;
   readonly at: number;
-  /** Infinity: only a cleanup ends it. */
+  /** The end of the ban, or Infinity if only a cleanup ends it. */
   readonly until: number;
 }
 

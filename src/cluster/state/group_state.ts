@@ -133,7 +133,7 @@ export class Group implements HasLifecycle {
 /** A group as queries see it. */
 export type ReadonlyGroup = DeepReadonly<Group>;
 
-/** The volumes that the resources of a group name. */
+/** Returns the volumes that are resources of the group. */
 export function volumesOf(
   group: GroupConfig,
   volumes: readonly VolumeConfig[],
@@ -145,28 +145,28 @@ export function volumesOf(
   return volumes.filter((volume) => names.has(volume.name));
 }
 
-/** Whether an earlier run has left it running, and it may go on. */
+/** Whether a previous agent process left the group running, and it may still be adopted. */
 export function isAdoptable({ leftoverEpoch }: ReadonlyGroup): boolean {
   return typeof leftoverEpoch === "number";
 }
 
-/** Whether it is this node's and does not run yet. */
+/** Whether this node has taken the group and has not finished starting it. */
 export function isStarting({ phase }: ReadonlyGroup): boolean {
   return phase === "taken" || phase === "starting";
 }
 
-/** Whether it is this node's and on its way down. */
+/** Whether this node is about to stop, is stopping or is releasing the group. */
 export function isLeaving({ phase, pendingStopReason }: ReadonlyGroup): boolean {
   return pendingStopReason !== null || phase === "stopping" || phase === "releasing";
 }
 
-/** Phases in which the group's lease is asked for. */
+/** Whether the group is in a phase in which this node requests its lease. */
 export function isServing(group: ReadonlyGroup): boolean {
   return group.phase === "taken" || group.phase === "starting" || group.phase === "running" ||
     group.phase === "stopping" && !group.isStoppingByForce;
 }
 
-/** The record that `start` gives when a sole replica serves without a quorum's word. */
+/** Builds a substitute record for the `start` effect of a sole owner that has no quorum. */
 export function markedRecord(
   self: NodeIncarnation,
   epoch: number,

@@ -3,16 +3,25 @@
  */
 import type { RegisterName } from "../../protocol/messages.ts";
 
-/** What this run knows of the pair. Volatile: it is worth nothing after a restart. */
+/**
+ * This agent's knowledge about a two-node cluster. It is not stored, because it is invalid after a
+ * restart.
+ */
 export interface Pair {
   joint: boolean;
-  /** Since when it is known, by both votes, that nobody is `solo`; null: it is not. */
+  /** The time since which a read with both votes has shown that neither node is `solo`, or null. */
   togetherSince: number | null;
-  /** The run of the peer that a person states to be over; 0: none. */
+  /** The peer's incarnation when an administrator confirmed that it is powered off, or 0. */
   confirmedOff: number;
-  /** As of the last look: what was begun together is given up when it becomes so. */
+  /**
+   * Whether this node decided alone at the last step. When this becomes true, operations that need
+   * both votes are abandoned.
+   */
   decidesAlone: boolean;
-  /** As last noted. */
+  /**
+   * Whether this node had missed a decision of its peer at the last step, so that the warning is
+   * logged once.
+   */
   behind: boolean;
   /**
    * The versions that a peer has reported as chosen and that are newer than the known records. A read
@@ -21,7 +30,6 @@ export interface Pair {
   readonly reported: Map<RegisterName, number>;
 }
 
-/** Nothing is known. */
 export function createPair(): Pair {
   return {
     joint: false,
@@ -33,17 +41,20 @@ export function createPair(): Pair {
   };
 }
 
-/** Memory of `voters/fencing.ts`. */
+/** The state of the rules in `voters/fencing.ts`. */
 export interface Fencing {
   attempt: number;
   /** The target of the last attempt; empty before the first. */
   target: string;
   pending: PendingFence | null;
-  /** Unconfirmed ones in a row, what the last of them said, and when the next is due. */
+  /**
+   * The number of consecutive failed attempts, followed by the last error and the time of the next
+   * attempt.
+   */
   failures: number;
   detail: string;
   retryAt: number;
-  /** The peer is certainly off and its vote not taken yet. */
+  /** The peer is confirmed to be off, and this node has not yet used its vote to become `solo`. */
   lent: boolean;
   /** As the last `carrier` event reported. */
   hasCarrier: boolean;
@@ -51,14 +62,13 @@ export interface Fencing {
 
 /** The last attempt to fence, while it is not answered. */
 export interface PendingFence {
-  /** The newest run of the peer that was heard of when it was asked for. */
+  /** The peer's newest known incarnation when the fence was requested. */
   readonly incarnation: number;
   /** By group: the epochs that the peer was known to own at that time. */
   readonly epochs: Readonly<Record<string, number>>;
   readonly at: number;
 }
 
-/** Nothing is fenced. */
 export function createFencing(): Fencing {
   return {
     attempt: 0,

@@ -2,20 +2,26 @@
 import type { Heartbeat } from "../../protocol/messages.ts";
 import type { DeepReadonly } from "./deep_readonly.ts";
 
-/** Sequence numbers older than the newest by this much are dropped. */
+/**
+ * The size of the replay window. Frames that are this many sequence numbers behind the newest are
+ * dropped.
+ */
 export const WINDOW = 1024;
 
 /** All peers and the counters of dropped frames. */
 export interface Membership {
   readonly peers: Map<string, Peer>;
-  /** The newest run of this node that the others remember and that is not this one; 0: none. */
+  /** The highest incarnation of this node above the current one that a peer has echoed, or 0. */
   laterSelf: number;
-  /** An earlier run that they hear instead of this one. */
+  /** A lower incarnation of this node that peers accept instead of the current one. */
   earlierSelf: EarlierSelf | null;
   readonly counters: FrameCounters;
 }
 
-/** An earlier run of this node of which others speak, and what they had heard of it first. */
+/**
+ * A lower incarnation of this node that a peer echoes, with the first echoed sequence number and
+ * its time.
+ */
 export interface EarlierSelf {
   readonly incarnation: number;
   readonly seq: number;
@@ -23,25 +29,31 @@ export interface EarlierSelf {
   told: boolean;
 }
 
-/** One configured node other than this. */
+/** The local view of one other configured node. */
 export interface Peer {
   readonly node: string;
-  /** Newest run heard of; 0 before any. */
+  /** The peer's newest known incarnation, or 0 before its first frame. */
   incarnation: number;
-  /** Newest sequence number of the run, and which of the last {@linkcode WINDOW} were seen. */
+  /**
+   * The highest sequence number of this incarnation. `seen` records which of the last {@linkcode
+   * WINDOW} have arrived.
+   */
   highest: number;
   readonly seen: Float64Array;
-  /** Newest fresh frame of a confirmed run. */
+  /** When the newest frame that passed the replay checks arrived. */
   lastHeard: number | null;
   /** When a heartbeat of the peer last showed that it had received a newer frame of this node. */
   answeredAt: number;
   liveness: Liveness;
-  /** How often it was silent for so many steps between two frames, since the own start. */
+  /** A histogram of the gaps between the peer's frames since this agent started. */
   readonly silences: number[];
   longestSilence: number;
-  /** Since when it has been heard without a silence of deadtime; meaningful while alive. */
+  /**
+   * The time since which the peer has been continuously alive. It is meaningless while the peer is
+   * not.
+   */
   aliveSince: number;
-  /** Newest frame of the run before this one, if that was heard. */
+  /** When the last frame of the peer's previous incarnation arrived, if any did. */
   formerHeard: number | null;
   readonly links: PeerLink[];
   /** Newest heartbeat of the run; null until it is confirmed by an echo of the own incarnation. */
@@ -49,26 +61,26 @@ export interface Peer {
   heartbeatSeq: number;
   /** When that heartbeat arrived. */
   heartbeatAt: number;
-  /** Why it may run no group, as it said last; null: it may. */
+  /** The last reported reason why the peer may not run any group, or null. */
   unfit: string | null;
-  /** Its voter has forgotten how it voted, and counts for nothing. */
+  /** The peer has lost votes that it cast, so its vote does not count. */
   forgetful: boolean;
-  /** The run has another deadtime: nothing that it says is taken. */
+  /** This incarnation uses a different `deadtime`, so all its frames are dropped. */
   otherDeadtime: boolean;
-  /** A later run that was refused; null: none. */
+  /** A higher incarnation that is being rejected as a possible second machine, or null. */
   second: SecondRun | null;
-  /** The version of the protocol that was refused last; each is said once. */
+  /** The last unsupported protocol version that the peer used, so that it is logged only once. */
   refusedProtocol?: number;
 }
 
 /** A peer as queries see it. */
 export type ReadonlyPeer = DeepReadonly<Peer>;
 
-/** A later run of a node whose present one was heard until then. */
+/** A higher incarnation that appeared while the peer's current one was still sending. */
 export interface SecondRun {
   readonly incarnation: number;
   readonly since: number;
-  /** The present one went on beside it: it is another machine's. */
+  /** Both incarnations have kept sending, so they are on different machines. */
   proven: boolean;
   told: boolean;
 }
@@ -76,31 +88,34 @@ export interface SecondRun {
 /** One link to one peer. */
 export interface PeerLink {
   lastSeq: number;
-  /** null: never in this run of the own agent. */
+  /** When the last frame arrived on this link, or null if none has since this agent started. */
   lastHeard: number | null;
   up: boolean;
 }
 
-/** Frames that were not taken, and those that came twice. */
+/** The numbers of dropped frames, by reason. */
 export interface FrameCounters {
-  /** Copies over another link: ordinary. */
+  /** Copies that arrived over another link, which is normal. */
   duplicate: number;
-  /** A number that came before over this link, or is older than the window. */
+  /** Frames that already arrived over the same link, or are older than the replay window. */
   replayed: number;
   olderIncarnation: number;
-  /** Genuine, but of a node that the configuration does not name, or of the own name. */
+  /** Authenticated frames from an unconfigured node, or with this node's own name. */
   unknownNode: number;
-  /** Of a run that has not shown yet that it is not a recording. */
+  /** Frames from an agent that has not yet echoed this one, so that they could be replays. */
   unconfirmed: number;
-  /** In a version of the protocol that this program does not speak. */
+  /** Frames with an unsupported protocol version. */
   otherProtocol: number;
-  /** Of a run with another deadtime. */
+  /** Frames from an agent with a different `deadtime`. */
   otherDeadtime: number;
-  /** Of a later run, while the one before it still speaks. */
+  /** Frames from a higher incarnation while the previous one is still sending. */
   secondMachine: number;
 }
 
-/** How a peer stands. `unknown`: not heard since the own start. */
+/**
+ * The reachability of a peer. It is `unknown` until the first frame arrives after this agent's
+ * start.
+ */
 export type Liveness = "unknown" | "alive" | "late" | "dead";
 
 /** Whether the peer was heard less than deadtime ago. */
@@ -116,7 +131,7 @@ export function answers(peer: ReadonlyPeer, { deadtime }: { readonly deadtime: n
   return isAlive(peer) && peer.lastHeard! - peer.answeredAt < deadtime;
 }
 
-/** Peers as the configuration names them, none heard yet. */
+/** Creates the initial state of all configured peers. */
 export function createMembership(
   nodes: readonly { readonly name: string; readonly links: readonly unknown[] }[],
   self: string,
@@ -144,7 +159,7 @@ export function createMembership(
   };
 }
 
-/** A node that has not been heard. */
+/** Creates the state of a peer from which no frame has arrived yet. */
 export function createPeer(node: string, links: number, now: number): Peer {
   return {
     node,
@@ -169,12 +184,12 @@ export function createPeer(node: string, links: number, now: number): Peer {
   };
 }
 
-/** Whether what this node says as a voter counts. */
+/** Whether the peer's votes count: it is alive and has not lost any. */
 export function isVoting(peer: ReadonlyPeer): boolean {
   return isAlive(peer) && !peer.forgetful;
 }
 
-/** Its links, none of them heard. */
+/** Creates the state of a peer's links, which are initially down. */
 export function createLinks(count: number): PeerLink[] {
   return Array.from({ length: count }, () => ({ lastSeq: 0, lastHeard: null, up: false }));
 }

@@ -12,7 +12,9 @@ import type {
 } from "../../protocol/messages.ts";
 import type { DeepReadonly } from "./deep_readonly.ts";
 
-/** A value with the generations that must be durable here before its ACCEPT may leave. */
+/**
+ * A value to propose, and the generations that must be durable locally before its ACCEPT is sent.
+ */
 export interface Draft {
   readonly proposal: Proposal;
   readonly mints: readonly Mint[];
@@ -20,52 +22,57 @@ export interface Draft {
 
 /** A compare-and-set on the known-chosen version. */
 export interface Change {
-  /** For notes and outcomes: `take`, `release`, `shrink`, … */
+  /** The name of the change in logs and outcomes, such as `take`, `release` or `shrink`. */
   readonly purpose: string;
-  /** 0: the register is empty. */
+  /** The version on which the change builds. An empty register has `emptyVersion`. */
   readonly baseVersion: number;
-  /** Announced in PREPARE. */
+  /** The owner from which the change takes the group. PREPARE already announces it. */
   readonly takes?: Takes;
-  /** Its ACCEPT may leave; until then promises are only gathered. Default: always. */
+  /** If this is set, the attempt only collects promises until it returns true. */
   readonly mayAccept?: () => boolean;
-  /** Called once per attempt, when the majority of promises showed the base. */
+  /**
+   * Builds the new value. It is called once per attempt, after a quorum of promises has shown the
+   * base version.
+   */
   readonly draft: () => Draft;
 }
 
-/** The voters an operation is made under. */
+/** The voters that an operation asks, and how many of them must agree. */
 export interface Electorate {
   readonly voters: readonly Voter[];
   readonly votersVersion: number;
-  /** Votes that make a quorum: a majority; everybody for the first record. */
+  /** The size of a quorum. It is usually a majority, and all voters for the first record. */
   readonly needed: number;
-  /** Of the record that lists the voters, if it is not 0. */
+  /** The era of the record that lists the voters. It is omitted if it is 0. */
   readonly era?: number;
-  /** The own vote is a quorum, for as long as this node decides alone. */
+  /** The local vote is the whole quorum, which is valid only while this node decides alone. */
   readonly ownVoteOnly?: true;
 }
 
-/** Where an attempt is. */
+/** The phase of an attempt. In `mint`, it waits for new generations to become durable. */
 export type Phase = "prepare" | "mint" | "accept";
-/** What a promise showed; null: nothing was accepted there. */
+/** The accepted value that a promise reported, or null if the voter has none. */
 export type Found = { readonly ballot: Ballot; readonly proposal: Proposal } | null;
 
-/** One ballot of one operation. */
+/** One attempt to read or change a register, under a single ballot. */
 export interface Attempt {
-  /** null: a read. */
+  /** The change to make, or null for a read. */
   readonly change: Change | null;
   readonly ballot: Ballot;
   readonly electorate: Electorate;
   readonly startedAt: number;
   phase: Phase;
-  /** Newest sending of the present phase's message, for retransmission. */
+  /** When the message of the current phase was last sent, for retransmission. */
   sentAt: number;
-  /** First sending of the ACCEPT: a lease that rests on it is dated here. */
+  /** When the ACCEPT was first sent. The first lease of a take counts from this time. */
   acceptSentAt: number;
   readonly promises: Map<string, Found>;
-  /** Promised, but hold nothing and cannot tell whether they should. */
+  /**
+   * The voters that answered `noState`: they promised, but hold no value and may have missed one.
+   */
   readonly blank: Set<string>;
   readonly refused: Map<string, Refused["why"]>;
-  /** Longest wait that a refusing voter named, milliseconds; null: none did. */
+  /** The longest wait that a refusal specified, in milliseconds, or null if none did. */
   refusedFor: number | null;
   /** The node whose higher ballot a refusal has named last. */
   rival: string | null;
@@ -73,12 +80,12 @@ export interface Attempt {
   /** Every voter that accepted, including those that only the proposed value lists. */
   readonly acceptors: Voter[];
   proposal: Proposal | null;
-  /** The proposal is the change itself, not the completion of another's value. */
+  /** The proposal is this attempt's own change, and not a value that it found and is completing. */
   own: boolean;
   readonly minting: Set<string>;
 }
 
-/** An operation that begins; `change`: null for a read. */
+/** Creates an attempt in the PREPARE phase. `change` is null for a read. */
 export function createAttempt(
   ballot: Ballot,
   electorate: Electorate,
@@ -119,36 +126,41 @@ export function chosenPurpose({ attempt, failure }: Outcome): string | null {
   return failure === null && attempt.own ? attempt.change!.purpose : null;
 }
 
-/** What this node knows and does about one register. */
+/** This node's state as a proposer and learner of one register. */
 export interface Register {
   readonly name: RegisterName;
   known: Known | null;
-  /** When the newest operation began that showed what is chosen; -Infinity: none has. */
+  /** When the last successful operation began, or -Infinity if there was none. */
   confirmedAt: number;
-  /** When the newest one under two votes or more began. */
+  /** When the last successful operation that needed at least two votes began. */
   jointAt: number;
-  /** Newest version that a peer says is chosen. */
+  /** The highest version that a peer has reported as chosen. */
   heardVersion: number;
   doubt: boolean;
   wantRead: boolean;
-  /** The next read writes back in any case, so that every voter holds the record. */
+  /**
+   * The next read writes the record back even if all promises agree, so that every voter holds it.
+   */
   forceWriteBack: boolean;
   attempt: Attempt | null;
-  /** No operation starts before. */
+  /** The earliest time at which the next operation may start. */
   notBefore: number;
   failures: number;
-  /** Highest n seen in any ballot. */
+  /** The highest ballot number seen in this register. */
   maxN: number;
-  /** Who accepted at the newest ballots, for `register/learner.ts`. */
+  /** The acceptances of the most recent ballots, for `register/learner.ts`. */
   readonly tallies: Tally[];
-  /** Voters whose promise led to a value that was refused: left out where others suffice. */
+  /**
+   * The voters that reported a value whose write-back was refused. Their promises are ignored if
+   * the others form a quorum.
+   */
   readonly leaveOut: Set<string>;
 }
 
 /** A register as queries see it. */
 export type ReadonlyRegister = DeepReadonly<Register>;
 
-/** A register of which nothing is known yet: it wants a read. */
+/** Creates the state of a register that still has to be read. */
 export function createRegister(name: RegisterName): Register {
   return {
     name,
@@ -168,20 +180,23 @@ export function createRegister(name: RegisterName): Register {
   };
 }
 
-/** Who accepted at one ballot. */
+/** The voters that have accepted one ballot. */
 export interface Tally {
   readonly ballot: Ballot;
-  /** When it was heard of. */
+  /** When the first acceptance arrived. */
   readonly at: number;
-  /** Under which voters it was proposed; null: this node's voter has not accepted it. */
+  /** The version of the voter list in the ACCEPT, or null until the local voter has accepted it. */
   votersVersion: number | null;
   /** By node: the id of the voter that accepted. */
   readonly by: Map<string, string>;
 }
 
-/** What is known chosen in a register: by a majority's answers to one ballot, or by a quorum read. */
+/**
+ * The value that is known to be chosen, from a majority of acceptances of one ballot or from a
+ * quorum read.
+ */
 export interface Known {
-  /** null: nothing was ever chosen. */
+  /** The record, or null if the register is empty. */
   readonly record: GroupRecord | ClusterRecord | null;
   readonly ballot: Ballot | null;
   /** When this version was learned. */

@@ -22,10 +22,12 @@ import {
 } from "../../state/cluster_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 
-/** So many files a node remembers having run. */
+/** The number of previous configuration hashes that a node remembers. */
 const FILES_KEPT = 16;
 
-/** What was pushed last, where it runs here or waits in the file. */
+/**
+ * Returns the last pushed configuration if this node runs it or has it on disk, and otherwise null.
+ */
 export function pushedConfig(state: ReadonlyState): Config | null {
   const hash = knownCluster(state)?.config;
   if (state.pushed.hash === hash) return state.pushed;
@@ -43,7 +45,10 @@ export function missedPush(state: ReadonlyState): PushedGroups | null {
   return null;
 }
 
-/** Remembers the file that runs, and finds the groups that a missed push has changed. */
+/**
+ * Records the hash of the running configuration, and determines which groups a missed push has
+ * changed.
+ */
 export function driveMissedPush(state: ClusterState): void {
   const { pushed: { hash, groups }, self: { node } } = state;
   if (state.ran.at(-1) !== hash) {
@@ -75,7 +80,10 @@ function isRolledBack({ membership, pushed }: ReadonlyState, { candidates }: Gro
     );
 }
 
-/** What a heartbeat says of it. Those that are not heard are told, too: they may take as soon as they are. */
+/**
+ * Returns the heartbeat fields about the last push. They are also sent while a peer is unreachable,
+ * because that peer may take a group as soon as it returns.
+ */
 export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "oldFile"> {
   const { oldFile, ran } = state;
   if (oldFile.length > 0) return { oldFile };
@@ -90,7 +98,10 @@ export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "
   return { pushed: { hash, groups: groups.map(digestOf), supersedes } };
 }
 
-/** Part of the protocol: other releases compare it with their own. */
+/**
+ * Hashes a group's name, addresses and volumes. The result must not change, because other releases
+ * compare it with their own.
+ */
 function digestOf({ name, resources }: GroupConfig): string {
   const parts = resources.flatMap((each) =>
     each.kind === "ip" ? [`ip:${each.address}`] : providesVolume(each.kind) ? [each.id] : []

@@ -8,7 +8,7 @@ import { type ClusterState, knownCluster, type ReadonlyState } from "../../state
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
 
-/** How many of the group's ping targets a node reaches; null: it has not measured all of them yet. */
+/** Counts the ping targets that a node reaches. Returns null until all of them have a result. */
 export function reachOf(
   targets: readonly string[],
   reach: Readonly<Record<string, boolean>>,
@@ -30,7 +30,10 @@ export function peerRating(
   return ratingOf(group.config, heartbeat?.reach, heartbeat?.configHash === config.hash);
 }
 
-/** Keeps the group's memory of all peers up to date. */
+/**
+ * Updates the times since which each peer has been healthy, and has had a higher score than this
+ * node.
+ */
 export function watchNodes(state: ClusterState, group: Group): void {
   const { ping } = group.config;
   const own = reachOf(ping, state.reach);
@@ -59,7 +62,7 @@ function keep(since: Map<string, number>, node: string, now: number, holds: bool
   else if (!since.has(node)) since.set(node, now);
 }
 
-/** Milliseconds for which it has held; 0: it does not. */
+/** Returns for how many milliseconds a condition has held for a node, or 0 if it does not hold. */
 export function heldFor(since: ReadonlyMap<string, number>, node: string, now: number): number {
   const at = since.get(node);
   return at === undefined ? 0 : now - at;

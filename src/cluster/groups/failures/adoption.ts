@@ -16,7 +16,10 @@ import { type Group, isAdoptable, type ReadonlyGroup } from "../../state/group_s
 import { highestEpoch } from "../record/record_changes.ts";
 import { banAtStart } from "./failures.ts";
 
-/** Sweeps what cannot be adopted. Each record that a take is built on is seen here first. */
+/**
+ * Stops leftover resources that cannot be adopted. This check sees every record before a take is
+ * built on it.
+ */
 export function reviewLeft(state: ClusterState, group: Group): void {
   const reason = isAdoptable(group) ? againstAdoption(state, group) : null;
   if (reason !== null) sweepLeft(state, group, reason);
@@ -35,27 +38,30 @@ function againstAdoption(state: ReadonlyState, group: ReadonlyGroup): string | n
     `${epoch} and has ${activeNodeText(record.owner)}`;
 }
 
-/** Whether this run has just begun, and what is left has no time to lose. */
+/** Whether the agent is starting and has leftover resources to adopt before their lease expires. */
 export function awaitsAdoption({ phase, groups }: ReadonlyState): boolean {
   return phase === "starting" && [...groups.values()].some(isAdoptable);
 }
 
-/** Gives up what is left, if something is. */
+/** Orders the group's leftover resources to be stopped instead of adopted, if there are any. */
 export function sweepLeft(state: ClusterState, group: Group, reason: string): void {
   if (!isAdoptable(group)) return;
   group.leftoverEpoch = "sweeping";
   emit(state, { type: "sweep", group: group.config.name, reason });
 }
 
-/** Whoever ordered the sweep, it is over. */
+/**
+ * Records that the leftover resources have been stopped, whether the core or the agent began that.
+ */
 export function handleSwept(state: ClusterState, name: string): void {
   const group = state.groups.get(name);
   if (group !== undefined) group.leftoverEpoch = null;
 }
 
 /**
- * Each take opens the window anew, so an agent that keeps dying would hold the others off for ever. It stands back
- * just long enough for them to take the group: they may be unable to.
+ * Bans a group from a node whose agent keeps crashing. Each of its takes reopens the voters'
+ * windows, so it would otherwise block a failover forever. The ban is only long enough for another
+ * node to take over, because none may be able to.
  */
 export function handleCrashLoop(state: ClusterState, name: string, deaths: number): void {
   const group = state.groups.get(name);

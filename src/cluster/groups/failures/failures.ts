@@ -13,10 +13,13 @@ import {
 } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 
-/** The longest bar, in multiples of `failure_timeout`. */
+/** The maximum length of a ban, as a multiple of `failure_timeout`. */
 const MOST = 16;
 
-/** Bars the group from this node. `length`, milliseconds: Infinity where something of it may still run here. */
+/**
+ * Bans the group from this node. `length` overrides the duration in milliseconds, and is Infinity
+ * if resources may still be running.
+ */
 export function markFailed(
   state: ClusterState,
   group: Group,
@@ -43,19 +46,22 @@ export function markFailed(
   note(state, "error", "failed", text, known, { group: name });
 }
 
-/** An earlier run failed the group, and what made it fail outlasts a boot. */
+/**
+ * Restores the ban for a failure that a previous agent process recorded, and whose cause survives a
+ * reboot.
+ */
 export function failedBefore(state: ClusterState, past: PastFailure): void {
   const group = state.groups.get(past.group);
   if (group === undefined) return;
   group.failures.count = past.failures - 1;
   markFailed(state, group, past.reason);
-  // The record may not be known yet.
+  // Use the stored cleanup count, because the record may not have been read yet.
   group.failures.ban = { ...group.failures.ban!, cleanups: past.cleanups };
 }
 
 /**
- * What the group lacked here is there: the bar ends at once, or, where that comes and goes, later each time. What
- * only a human may end stays.
+ * Shortens a ban because the missing prerequisite is available again. The ban ends immediately
+ * after a first failure, and later after each further one. A ban that requires a cleanup remains.
  */
 export function failureMended(state: ClusterState, name: string): void {
   const group = state.groups.get(name);
@@ -69,7 +75,10 @@ export function failureMended(state: ClusterState, name: string): void {
   };
 }
 
-/** Ends a bar whose time is over or that an operator cleaned up, and lets the count age out. */
+/**
+ * Lifts a ban that has expired or was cleaned up, and resets the failure count after
+ * `failure_timeout` without a failure.
+ */
 export function clearFailure(state: ClusterState, group: Group): void {
   const { name, failureTimeout } = group.config;
   const record = knownGroup(state, group);
@@ -108,7 +117,7 @@ export function banAtStart(
   length: number,
 ): void {
   markFailed(state, group, reason, length);
-  // The record is not known yet, and the cleanups that it counts are from before.
+  // The cleanups in the record, which has not been read yet, precede this ban and must not lift it.
   group.failures.ban = { ...group.failures.ban!, cleanups: Infinity };
 }
 

@@ -13,7 +13,9 @@ import {
 import type { Group } from "../../state/group_state.ts";
 import { deferStarts } from "./search.ts";
 
-/** Follows the cluster's record, and gives the word on to those who run resources. */
+/**
+ * Enters or leaves maintenance mode as the cluster record specifies, and informs the group runners.
+ */
 export function followMaintenance(state: ClusterState): void {
   const record = knownCluster(state);
   if (record === null || record.maintenance === state.maintenance) return;
@@ -32,7 +34,7 @@ export function followMaintenance(state: ClusterState): void {
   for (const { config } of searched) emit(state, { type: "search", group: config.name });
 }
 
-/** Keeps a failure of the group for the end of maintenance. */
+/** Stores a failure of the group, to be handled when maintenance mode ends. */
 export function deferFailure(state: ClusterState, group: Group, reason: string): void {
   group.tenure!.deferredFailure ??= reason;
   const { name } = group.config;

@@ -17,7 +17,10 @@ const CRASHES = 6;
 /** A run counts only if the next one starts within this many milliseconds of its own start. */
 const SHORT_RUN = 10_000;
 
-/** What a run leaves for the next one, unless it ends in order or the machine reboots. */
+/**
+ * The crash history that an agent process stores for the next one. A clean exit or a reboot clears
+ * it.
+ */
 export interface RunHistory {
   readonly startedAt: number;
   /** The number of short runs that directly preceded it. */

@@ -9,7 +9,10 @@ import type { ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
 
-/** The conflict that keeps a node from running a group, as the end of a sentence; null: none. */
+/**
+ * Describes the conflict that prevents a node from running a group, or returns null. The text
+ * follows the node's name.
+ */
 export function conflictAt(state: ReadonlyState, node: string, group: string): string | null {
   const file = fileOf(state, node);
   const reservation = conflictingReservation(state, file, group);
@@ -23,8 +26,9 @@ export function conflictAt(state: ReadonlyState, node: string, group: string): s
 }
 
 /**
- * Whether a conflict keeps this node from a lease. A lease that holds is left alone, because the
- * other node then gains none. Only survivors can both hold one, and the later name gives way.
+ * Whether a conflict denies this node a lease. A valid lease is kept, because the other node then
+ * gains none. Both nodes can hold one only in `survivor` mode, where the node whose name sorts
+ * later yields.
  */
 export function isHeldBack(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const isLeased = group.lease.until > state.now;

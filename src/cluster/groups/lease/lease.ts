@@ -33,7 +33,7 @@ import { decidesApart, fencesForQuorum, needsMajority } from "../../state/quorum
 import { isHeldBack } from "./conflicts.ts";
 import { isSuperseded } from "./superseded.ts";
 
-/** Groups and epochs to ask the lease for in the next heartbeat. */
+/** Returns the epoch of each group for which the next heartbeat requests a lease. */
 export function leaseAsks(state: ReadonlyState): Record<string, number> {
   const asks: Record<string, number> = {};
   for (const group of state.groups.values()) {
@@ -53,12 +53,17 @@ function isHopeless(state: ReadonlyState, { lease: { frozenSince } }: ReadonlyGr
     frozenSince !== null && state.now - frozenSince >= state.timing.deadtime;
 }
 
-/** What the next heartbeat asks for beyond the lease. */
+/**
+ * Returns the heartbeat's `hold` field, which requests a longer window before a restart in place.
+ */
 export function askedHold({ restart }: ReadonlyState): Pick<Heartbeat, "hold"> {
   return restart === null ? {} : { hold: HOLD };
 }
 
-/** The own vote for what the own heartbeat asks; it passes the own voter as any other's does. */
+/**
+ * Submits this node's lease requests to the local voter, which applies the same checks as for a
+ * peer.
+ */
 export function voteForOwn(state: ClusterState, asks: Heartbeat["asks"], seq: number): void {
   const version = ownVotersVersion(state);
   for (const [name, epoch] of Object.entries(asks)) {
@@ -68,7 +73,7 @@ export function voteForOwn(state: ClusterState, asks: Heartbeat["asks"], seq: nu
   }
 }
 
-/** Takes the grants that a peer states, to this node and to others. */
+/** Records the grants in a peer's heartbeat, and counts those for this node towards its leases. */
 export function handleGrants(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void {
   const voters = knownCluster(state)?.voters;
   if (!voters || !voteOf(voters, peer.node, heartbeat.voterId)) return;
@@ -88,8 +93,8 @@ export function handleGrants(state: ClusterState, peer: Peer, heartbeat: Heartbe
 }
 
 /**
- * Counts a grant dated `sent` for the present epoch of a group; later, if the voter holds newer voters
- * than are known here.
+ * Counts a grant for the request sent at time `sent`. If the voter has a newer voter list than this
+ * node knows, the grant is deferred.
  */
 export function addVote(
   state: ClusterState,
@@ -107,7 +112,7 @@ export function addVote(
   } else group.lease.earlyVotes.set(voter, { sent, votersVersion });
 }
 
-/** The voters of some early votes may be known by now. */
+/** Counts the deferred grants whose voter list has since become known. */
 function countEarlyVotes(state: ClusterState, group: Group): void {
   for (const [voter, { sent, votersVersion }] of group.lease.earlyVotes) {
     if (!countsForLease(state, votersVersion)) continue;
@@ -116,19 +121,23 @@ function countEarlyVotes(state: ClusterState, group: Group): void {
   }
 }
 
-/** No grant so far counts any more. */
+/** Discards all grants that the group has received. */
 export function clearVotes(group: Group): void {
   group.lease.votes.clear();
   group.lease.keeps.clear();
   group.lease.earlyVotes.clear();
 }
 
-/** The newest time that a majority of voters has reached; null: no majority has. */
+/**
+ * Returns the latest time that a majority of the voters has reached, or null if no majority has a
+ * time.
+ */
 export function majorityTime(
   voters: readonly Voter[],
   times: (node: string) => number | undefined,
 ): number | null {
-  // Newest first, by insertion: there are few, and this is asked at every event.
+  // Sort in descending order by insertion, which is fast for a few voters. This runs on every
+  // event.
   const known: number[] = [];
   for (const { node } of voters) {
     const time = times(node);
@@ -143,31 +152,35 @@ export function majorityTime(
   return known[majorityOf(voters.length) - 1] ?? null;
 }
 
-/** Whether every volume of the group bears the mark of this epoch, and nothing is about to end it. */
+/** Whether every volume of the group has the `sole` mark of this epoch, and no GROW is pending. */
 export function isSole(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return group.volumes.length > 0 && group.epoch > 0 &&
     !group.memberRequests.some(({ kind }) => kind === "grow") &&
     group.volumes.every(({ name }) => state.replicas.get(name)?.sole === group.epoch);
 }
 
-/** In `survivor` mode a sole member may have a rival that is one, too. */
+/**
+ * Whether the peer may also be serving the group as a sole owner, which is possible only in
+ * `survivor` mode.
+ */
 function isDoubled(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (!decidesApart(state.config)) return false;
-  // Under the mark no read can end while the peer is away: it gets the time to be heard, as after a start.
+  // A node that started without a quorum cannot complete a read while its peer is down. It waits
+  // for the peer only as long as after a restart.
   const mayEnd = !group.servesAsSoleReplica || state.now < state.acceptor.restartedUntil;
   return group.lease.awaitingRead && mayEnd || peerServes(state, group);
 }
 
-/** Whether another node may serve, so that not even a volume under its `sole` mark goes on. */
+/** Whether another node may be serving, so that even a volume with the `sole` mark must freeze. */
 function isWithdrawn(state: ReadonlyState, group: ReadonlyGroup, until: number): boolean {
-  // What is being stopped by force stays as it was.
+  // Keep the previous value while the group is being stopped by force.
   if (!isServing(group)) return group.lease.withdrawn;
   if (until > state.now) return false;
   return isSuperseded(state, group) || isHeldBack(state, group) ||
     peerServes(state, group);
 }
 
-/** Until when the group may be served now. 0: not at all. */
+/** Returns the time until which this node may serve the group, or 0 if it may not. */
 function heldUntil(state: ReadonlyState, group: ReadonlyGroup): number {
   if (!isServing(group) || isSuperseded(state, group) || isHeldBack(state, group)) return 0;
   if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
@@ -180,25 +193,34 @@ function heldUntil(state: ReadonlyState, group: ReadonlyGroup): number {
   return base === null ? 0 : Math.max(base + state.timing.lease, keptByVotes(state, group));
 }
 
-/** Until when a majority has stated that nobody takes the group from this node; 0: none has. */
+/**
+ * Returns the end of the lease according to a majority of grants that report their window, or 0
+ * without such a majority.
+ */
 function keptByVotes(state: ReadonlyState, group: ReadonlyGroup): number {
   return majorityTime(knownCluster(state)?.voters ?? [], (node) => group.lease.keeps.get(node)) ??
     0;
 }
 
-/** How much of a lease outlives this run. A survivor's own word does not: its peer may have said the same. */
+/**
+ * Returns how far the lease remains valid if this agent exits. In `survivor` mode the local vote is
+ * not enough, because the peer may also have granted itself a lease.
+ */
 function keptOf(state: ReadonlyState, group: ReadonlyGroup, until: number): number {
   if (until === 0) return 0;
   const needsNobody = until === Infinity || leasesAlone(state, group);
   return needsNobody && !decidesApart(state.config) ? until : keptByVotes(state, group);
 }
 
-/** Whether the lease holds now. */
+/** Whether this node currently has a valid lease for the group. */
 export function holdsLease(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return heldUntil(state, group) > state.now;
 }
 
-/** Computes the lease and says what changed: its end, its loss, its return. */
+/**
+ * Recomputes the lease. Emits its new end, and suspends or resumes the group if the lease was lost
+ * or has returned.
+ */
 export function updateLease(state: ClusterState, group: Group): void {
   if (group.lease.earlyVotes.size > 0) countEarlyVotes(state, group);
   const until = heldUntil(state, group);
@@ -250,7 +272,10 @@ function sayLease(state: ClusterState, group: Group, until: number, kept: number
   emit(state, { type: "lease", group: name, epoch, until, kept, forVolumes });
 }
 
-/** Milliseconds since the newest granted heartbeat, by voter; -1: none. */
+/**
+ * Returns the age in milliseconds of each voter's newest grant, or -1 if it gave none, for the
+ * event log.
+ */
 function voteAges(state: ReadonlyState, group: ReadonlyGroup): Record<string, number> {
   const ages: Record<string, number> = {};
   for (const { node } of knownCluster(state)?.voters ?? []) {
@@ -260,14 +285,17 @@ function voteAges(state: ReadonlyState, group: ReadonlyGroup): Record<string, nu
   return ages;
 }
 
-/** Another node has the group: while it is being stopped here, no `sole` mark lets a write through. */
+/**
+ * Freezes all I/O, even under the `sole` mark, while a group that another node has taken is being
+ * stopped.
+ */
 export function withdrawLease(state: ClusterState, group: Group): void {
   if (group.lease.withdrawn || !isServing(group)) return;
   group.lease.withdrawn = true;
   sayLease(state, group, 0, 0);
 }
 
-/** The lease ends with this life of the group. */
+/** Ends the lease, because this node no longer serves the group. */
 export function dropLease(state: ClusterState, group: Group): void {
   clearVotes(group);
   group.lease.frozenSince = null;

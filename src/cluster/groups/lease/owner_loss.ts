@@ -31,8 +31,8 @@ function endedAt(
 }
 
 /**
- * Since when the recorded owner can hold no lease, as far as this node sees; null: it still may. The
- * voters judge for themselves; this only says when it is worth asking them.
+ * Estimates since when the recorded owner has had no lease, or returns null if it may still have
+ * one. This only determines when to propose a take, because each voter makes its own check.
  */
 export function ownerLostSince(
   state: ReadonlyState,
@@ -47,7 +47,9 @@ export function ownerLostSince(
   return lost <= now ? lost : null;
 }
 
-/** When another node that owns the group will have lost its lease, if nothing new is heard. */
+/**
+ * Estimates when the lease of a remote owner expires, assuming that no further heartbeat arrives.
+ */
 export function ownerLostAt(
   state: ReadonlyState,
   group: ReadonlyGroup,
@@ -63,7 +65,7 @@ export function ownerLostAt(
     return endedAt(state, group, owner, peer) + deadtime;
   }
   if (peer.liveness === "dead") return peer.lastHeard + deadtime;
-  // It is heard. It may still be unable to hear: then no majority grants.
+  // The owner is alive, but it gets no grants from a majority if it cannot receive frames.
   const voters = knownCluster(state)?.voters ?? [];
   const own = state.acceptor.granted.get(group.config.name);
   const asks = peer.heartbeat?.asks[group.config.name] === record.epoch;
@@ -71,7 +73,7 @@ export function ownerLostAt(
   const granted = majorityTime(voters, (node) => {
     if (node === state.self.node) return grantedHere;
     if (node === owner.node) {
-      // Its vote for itself travels in no frame; whoever asks gives it.
+      // No frame reports the owner's grant to itself, but each of its requests implies one.
       return asks && peer.lastHeard !== null ? peer.lastHeard : undefined;
     }
     const seen = group.lease.seenGrants.get(node);
@@ -82,7 +84,8 @@ export function ownerLostAt(
   const lost = Math.max(known, granted ?? 0) + 1.25 * deadtime;
   // An owner that is releasing the group no longer asks, but its last grants have not expired yet.
   const grantEnds = asks || grantedHere === undefined ? 0 : grantedHere + deadtime;
-  // A newer record was accepted here, so grants ended: what it says will be known in a moment.
+  // If grants ended because the local voter accepted a newer record, allow time to learn that
+  // record.
   const register = state.registers.get(group.register)!;
   return Math.max(lost, grantEnds, newerSince(state, register) + state.timing.keepalive);
 }

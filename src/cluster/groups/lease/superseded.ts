@@ -6,10 +6,10 @@ import { type Group, isServing, type ReadonlyGroup } from "../../state/group_sta
 import { decidesApart } from "../../state/quorum_policy.ts";
 
 /**
- * Takes what a peer of the own era serves or grants. A later epoch by a newer record ends the own
- * one, also under the `sole` mark, after a forced promotion: the read that would tell may have to
- * wait for slow voters. Epochs alone say nothing, as a node that was just admitted still asks for
- * that of its former era.
+ * Ends the local epoch if a peer in the same era requests or grants a later epoch under a newer
+ * record. This stops even a sole owner after a forced promotion, without waiting for a possibly
+ * slow read. A later epoch alone proves nothing, because a newly admitted node may still request
+ * the epoch of its former era.
  */
 export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: Heartbeat): void {
   if (decidesApart(state.config)) return;
@@ -22,7 +22,10 @@ export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: He
   }
 }
 
-/** Whether a forced promotion has ended this life of the group, whatever marks and votes say. */
+/**
+ * Whether a later epoch or era has ended this node's ownership, regardless of its grants and `sole`
+ * marks.
+ */
 export function isSuperseded(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return group.lease.supersededIn === group.epoch || isPast(state);
 }

@@ -26,7 +26,10 @@ import {
 } from "./places.ts";
 import { awaitEarlier, endWaitForEarlier } from "./start_order.ts";
 
-/** Decides for this node. What runs already, left by an earlier run or under a mark, is taken whatever the ties. */
+/**
+ * Decides what this node should do about a group, including its constraints. They do not apply to
+ * the take of a group that is already running, either awaiting adoption or under a `sole` mark.
+ */
 export function decideWithTies(state: ClusterState, group: Group): Decision {
   const standing = gatherStanding(state, group);
   const settled = decideByStanding(standing);
@@ -44,7 +47,7 @@ function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): 
   const tied = withTies(state, group, input);
   const decision = decide(tied);
   if (decision.to === undefined) endWaitForEarlier(group);
-  // Who takes it in spite of an objection does so for a resync only.
+  // An ineligible node takes the group only for a resync, which need not wait for other groups.
   if (decision.to === undefined || objection(tied, factsOf(tied, decision.to)!) !== null) {
     return decision;
   }
@@ -52,10 +55,14 @@ function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): 
     decision;
 }
 
-/** Who has to make room does so first. */
+/**
+ * Returns a decision to wait while another group must move before this one can start on `node`, and
+ * otherwise null.
+ */
 function awaitRoom(state: ReadonlyState, group: ReadonlyGroup, node: string): Decision | null {
   const unread = groupsNamed(state, group.ties.placed).find((each) => isUnread(state, each));
-  // A new group's register may stay unread for as long as a voter is away.
+  // Limit this wait, because a new group's register may be unreadable for as long as a voter is
+  // down.
   if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
     return wait("unread", `The state of group ${unread.config.name} has not been read yet`);
   }
@@ -88,7 +95,8 @@ function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInp
     return release("standby", `${node} is in standby mode, so the group ${goes}`, to);
   }
   const against = tieAgainst(group, node, (name) => places.get(name));
-  // During a push each of two partners would take the other for the one that cannot move.
+  // Do not move during a push. With different configurations, each of two colocated groups would
+  // consider the other immovable and follow it.
   const isEarly = groupsNamed(state, group.ties.partners).some((each) => {
     const facts = factsOf(input, occupiedBy(state, each) ?? node);
     return facts !== undefined && facts.alive && !facts.sameConfig;

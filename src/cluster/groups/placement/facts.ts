@@ -27,7 +27,7 @@ import { isSole } from "../lease/lease.ts";
 import { ownerLostSince } from "../lease/owner_loss.ts";
 import { usesElsewhere } from "../record/volume_uses.ts";
 
-/** Whether the owner on record, another node, says that the group is still on its way up there. */
+/** Whether the recorded owner is a peer that reports the group as still starting. */
 export function isComingUp(
   { membership }: ReadonlyState,
   { config: { name } }: ReadonlyGroup,
@@ -37,30 +37,31 @@ export function isComingUp(
   return heartbeat?.starting?.includes(name) ?? false;
 }
 
-/** Where the group runs, as far as its owner has said; null: nowhere, or not yet. */
+/** Returns the node on which the group has finished starting, according to its owner, or null. */
 export function runsAt(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const record = knownGroup(state, group);
   const node = record?.owner?.node;
   if (record === null || node === undefined) return null;
   if (node === state.self.node) return group.phase === "running" ? node : null;
   const heartbeat = state.membership.peers.get(node)?.heartbeat;
-  // Of a start that its agent's end has cut short nothing is heard.
+  // An agent that is shutting down may have interrupted the start without reporting that.
   if (heartbeat?.phase === "stopping") return null;
   const asked = heartbeat?.asks[group.config.name];
   return asked === record.epoch && !isComingUp(state, group, record) ? node : null;
 }
 
 /**
- * Lineage of a group's data: of its last forced promotion, before one the cluster's; null: not known.
- * Replicas of another one are not written to.
+ * Returns the lineage of a group's data, which comes from its last forced promotion or else from
+ * the cluster record, or null if it is unknown. A replica of a different lineage is never
+ * overwritten automatically.
  */
 export function lineageOf(state: ReadonlyState, record: GroupRecord): string | null {
   return record.lineage ?? knownCluster(state)?.lineage ?? null;
 }
 
 /**
- * What others should see of an own replica. A pending generation that the known-chosen record names
- * is the replica's generation: only the superblock has not caught up.
+ * Returns the state of a local replica as it is reported to other nodes. A pending generation
+ * counts as current once the known-chosen record names it, even before the superblock is updated.
  */
 export function replicaHealth(
   state: ReadonlyState,
@@ -102,11 +103,16 @@ export function ownReplicas(
   return replicas;
 }
 
-/** Characters for the reason of one failure, and of all, in a heartbeat; the journal has them whole. */
+/**
+ * The maximum characters of one failure reason, and of all reasons together, in a heartbeat. The
+ * event log has the full text.
+ */
 export const REASON_MOST = 300;
 const REASONS_MOST = 4096;
 
-/** The failures of all groups here, as the others are told: a heartbeat has to fit a datagram. */
+/**
+ * Returns this node's bans for the heartbeat, with their reasons truncated to fit into a datagram.
+ */
 export function statedFailures(state: ReadonlyState): Record<string, GroupFailure> {
   const stated: Record<string, GroupFailure> = {};
   for (const [name, group] of state.groups) {
@@ -118,7 +124,10 @@ export function statedFailures(state: ReadonlyState): Record<string, GroupFailur
   return stated;
 }
 
-/** What this machine lacks for groups that neither run nor have failed here: it takes a failure's room. */
+/**
+ * Returns the missing prerequisites of idle groups for the heartbeat. Banned groups are omitted, so
+ * that each group has at most one reason.
+ */
 export function statedUnready(state: ReadonlyState): Pick<Heartbeat, "unready"> {
   const stated = Object.entries(state.unready).flatMap(([name, reason]) => {
     const group = state.groups.get(name);
@@ -134,7 +143,7 @@ function shortened({ groups }: ReadonlyState, reason: string): string {
   return reason.length <= room ? reason : `${reason.slice(0, room - 1)}…`;
 }
 
-/** What keeps the group off this node; null: nothing. */
+/** Returns the group's ban from this node in the form that peers see, or null. */
 export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): GroupFailure | null {
   const { ban: failed, count: failures } = group.failures;
   if (failed === null) return null;
@@ -146,13 +155,18 @@ export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): Group
   return { ...stated, againIn: Math.max(0, Math.ceil(failed.until - state.now)) };
 }
 
-/** Whether nothing of the group, not even what withstood its stop, can write to its volumes here. */
+/**
+ * Whether the group is idle and its volumes are Secondary, so that even a resource that failed to
+ * stop cannot write to them.
+ */
 function isReleased(state: ReadonlyState, { phase, volumes }: ReadonlyGroup): boolean {
   return phase === "idle" &&
     volumes.every(({ name }) => state.replicas.get(name)?.role === "Secondary");
 }
 
-/** Whether unplanned first takes still wait for nodes that were not heard since the start. */
+/**
+ * Whether the agent is still within `initdead` of its start and has not yet heard from every node.
+ */
 export function isBooting(state: ReadonlyState): boolean {
   return state.allHeardAt === null && state.now - state.startedAt < state.timing.initdead;
 }
@@ -162,7 +176,10 @@ export function gatherFacts(state: ReadonlyState, group: ReadonlyGroup): Ownersh
   return withNodes(state, group, gatherStanding(state, group));
 }
 
-/** Adds the facts about every node to `standing`. They cost more, and are not always needed. */
+/**
+ * Adds the facts about every node to `standing`. They are expensive to compute, and are not always
+ * needed.
+ */
 export function withNodes(
   state: ReadonlyState,
   group: ReadonlyGroup,
@@ -180,7 +197,7 @@ export function withNodes(
   return Object.assign(standing, { nodes, usesElsewhere: elsewhere });
 }
 
-/** How the group stands, whatever the nodes are like. */
+/** Gathers the part of the decision's input that does not depend on individual nodes. */
 export function gatherStanding(state: ReadonlyState, group: ReadonlyGroup): Standing {
   const cluster = knownCluster(state);
   const record = knownGroup(state, group);
@@ -205,7 +222,7 @@ export function gatherStanding(state: ReadonlyState, group: ReadonlyGroup): Stan
     waitedFor: group.placement.waiting === null ? 0 : now - group.placement.waiting.since,
     booting: isBooting(state),
     initdeadPassed: now - state.startedAt >= timing.initdead,
-    // A take is two votes of a majority, one after the other.
+    // Allow for the two consecutive rounds of votes that a take needs.
     delayPerRank: 2 * timing.keepalive + 2 * Math.min(slowestVote(state), timing.deadtime),
     rests: now - group.epochBeganAt < restAfterTake(state),
     settleTime: timing.deadtime,
@@ -214,8 +231,9 @@ export function gatherStanding(state: ReadonlyState, group: ReadonlyGroup): Stan
 }
 
 /**
- * Where votes are slow a handover is a long outage, and the better node may lose its turn to this
- * one, again and again. So the group runs for longer than a handover takes. Milliseconds.
+ * Returns the minimum milliseconds that a group stays after a take. With slow votes, a switchover
+ * is a long outage and the better node may repeatedly lose its turn to this one, so the group must
+ * run for longer than a switchover takes.
  */
 function restAfterTake(state: ReadonlyState): number {
   const { keepalive, deadtime } = state.timing;
@@ -223,13 +241,19 @@ function restAfterTake(state: ReadonlyState): number {
   return slowest < keepalive ? 0 : Math.min(8 * slowest, 6 * deadtime);
 }
 
-/** Who decides alone waits for nobody to be heard in a moment. */
+/**
+ * Returns how long this node has had a quorum. It is Infinity for a node that decides alone, which
+ * need not wait for others to reappear.
+ */
 function quorumFor(state: ReadonlyState): number {
   if (state.quorumSince === null) return 0;
   return decidesAlone(state) ? Infinity : state.now - state.quorumSince;
 }
 
-/** What a peer said before it knew of a cleanup is over: else whoever hears of that first takes the group. */
+/**
+ * Returns a peer's ban, unless the peer has not yet seen the last cleanup. Otherwise the first node
+ * to learn of a cleanup would take the group.
+ */
 function failureOf({ heartbeat }: ReadonlyPeer, group: ReadonlyGroup): GroupFailure | null {
   const knows = heartbeat?.known[group.register]?.version ?? 0;
   return knows < group.failures.cleanedIn ? null : heartbeat?.failed[group.config.name] ?? null;
@@ -295,7 +319,7 @@ function isCutOff({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
     peer.heartbeat?.cutOff === true && now - peer.aliveSince >= timing.deadtime;
 }
 
-/** Whether the list of voters lacks a node of the configuration. */
+/** Whether a configured node is not yet in the list of voters. */
 export function isJoining(state: ReadonlyState, name: string): boolean {
   return knownCluster(state)?.voters.every(({ node }) => node !== name) ?? false;
 }

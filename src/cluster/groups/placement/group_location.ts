@@ -15,7 +15,7 @@ const HINTS = {
   volumesOnly: (group: ReadonlyGroup) => group.volumeSubset !== null,
 };
 
-/** What the next heartbeat says of the own groups. */
+/** Returns the heartbeat fields that describe the state of this node's groups. */
 export function statedGroups(state: ReadonlyState): GroupHints {
   const groups = [...state.groups.values()];
   const lists = Object.entries(HINTS).flatMap(([key, holds]) => {
@@ -26,7 +26,10 @@ export function statedGroups(state: ReadonlyState): GroupHints {
   return { ...Object.fromEntries(lists), ...(cutOff && { cutOff }) };
 }
 
-/** Whether a node, this one too, said so of a group last. */
+/**
+ * Whether a node last reported this state for the group. For the local node, the current state is
+ * used.
+ */
 export function says(
   state: ReadonlyState,
   node: string,
@@ -37,7 +40,10 @@ export function says(
   return state.membership.peers.get(node)?.heartbeat?.[hint]?.includes(group.config.name) ?? false;
 }
 
-/** The node on which something of a group may run, also while its agent restarts or is not heard here. */
+/**
+ * Returns the node on which resources of the group may be running, even if its agent is restarting
+ * or unreachable from this node.
+ */
 export function holderOf(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const { node } = state.self;
   const record = knownGroup(state, group);
@@ -51,7 +57,9 @@ export function holderOf(state: ReadonlyState, group: ReadonlyGroup): string | n
   return isHeld ? owner.node : null;
 }
 
-/** Whether voters still grant the group to heartbeats of this node that have not come here. */
+/**
+ * Whether other voters are granting heartbeats from `node` that the local node has not received.
+ */
 export function isHeardByOthers(state: ReadonlyState, group: ReadonlyGroup, node: string): boolean {
   const peer = state.membership.peers.get(node);
   if (peer === undefined) return false;
@@ -63,7 +71,7 @@ export function isHeardByOthers(state: ReadonlyState, group: ReadonlyGroup, node
   );
 }
 
-/** Nodes that could take a group if there were no other groups, the most wanted first. */
+/** Returns the nodes that could take the group if constraints are ignored, best first. */
 export function ableNodes(input: OwnershipInput): string[] {
   const able = rankReceivers(input).filter(({ against }) => against === null)
     .map(({ node }) => node);
@@ -74,7 +82,7 @@ export function ableNodes(input: OwnershipInput): string[] {
   );
 }
 
-/** The groups of these names. */
+/** Looks up groups by name, skipping unknown names. */
 export function groupsNamed<State extends ReadonlyState>(
   { groups }: State,
   names: readonly string[],

@@ -19,18 +19,26 @@ import { overruledAmong, unplaced } from "./overruled_partner.ts";
 /** The latest results of `place` for each group, with their inputs. They only save time. */
 const PLANS = new WeakMap<object, Record<string, { key: string; places: Places }>>();
 
-/** Whether the place of a group depends on others now. Volumes alone are in nobody's way. */
+/**
+ * Whether colocation constraints currently apply to the group. A stopped group runs only its
+ * volumes, and is exempt.
+ */
 export function isPlaced(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return group.ties.placed.length > 1 && !knownGroup(state, group)?.stopped;
 }
 
-/** The node on which more than the volumes of a group may run. */
+/**
+ * Returns the node on which the group may be running, unless only its volumes are started there.
+ */
 export function occupiedBy(state: ReadonlyState, group: ReadonlyGroup): string | undefined {
   const node = holderOf(state, group);
   return node === null || says(state, node, "volumesOnly", group) ? undefined : node;
 }
 
-/** Where the group and those tied to it belong; `supposed`: if this were so of the group. */
+/**
+ * Computes the nodes of a group and of all groups that share colocation constraints with it.
+ * `supposed` overrides the group's request, to evaluate a possible move.
+ */
 export function placesAround(
   state: ReadonlyState,
   group: ReadonlyGroup,
@@ -86,12 +94,13 @@ function claimOf(state: ReadonlyState, group: ReadonlyGroup): GroupClaim {
     return { ...claim, nodes: able, wanted: isBest ? claim.wanted : undefined };
   }
   const facts = factsOf(input, at);
-  // Its node would not come to the same result, or has yet to adopt it.
+  // Treat the group as immovable if its node could compute a different placement, or has not
+  // adopted it yet.
   if (!facts?.alive || !facts.sameConfig || !sameIncarnation(record?.owner, facts)) {
     return { ...claim, nodes: [at], at, isFixed: true };
   }
   const leaves = says(state, at, "leaving", group);
-  // An owner needs no replica that could take, and no other file.
+  // To stay, an owner needs neither an eligible replica nor the newest configuration.
   const { conflict: _conflict, ...asOwner } = facts;
   const rating = { ...facts.rating, pending: undefined };
   const mayStay = !leaves && nodeObjection({ ...asOwner, oldFile: false, rating }) === null;
@@ -113,12 +122,15 @@ export function failingLeader(
   return penaltyOn(ableNodes(input)[0]) < penaltyOn(node) ? leader : null;
 }
 
-/** Whether nothing is known of its record yet. */
+/** Whether the group's register has not been read yet. */
 export function isUnread(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return state.registers.get(group.register)!.known === null;
 }
 
-/** Which other group keeps this one off a node, as the end of a sentence about the node; null: none. */
+/**
+ * Describes the colocation constraint that rules out a node, or returns null. The text is meant to
+ * follow the node's name.
+ */
 export function tieAgainst(
   { config, ties }: ReadonlyGroup,
   node: string,
@@ -132,13 +144,13 @@ export function tieAgainst(
   return partner === undefined ? null : `is not the node of group ${partner} (together_with)`;
 }
 
-/** The facts, with what other groups have against each node. */
+/** Adds to each node's facts the colocation constraint that rules it out, if any. */
 export function withTies(
   state: ReadonlyState,
   group: ReadonlyGroup,
   input: OwnershipInput,
 ): OwnershipInput {
-  // One that no node can take has no place yet, and may need a resync to any of them.
+  // A group that no node can take has no placement yet, and may need a resync to any node.
   if (!isPlaced(state, group) || ableNodes(input).length === 0) return input;
   const places = placesAround(state, group);
   const nodes = input.nodes.map((facts) => {
@@ -148,7 +160,10 @@ export function withTies(
   return { ...input, nodes };
 }
 
-/** Whether anything of a group that this one is never with is on this node. It rests on nothing that others say. */
+/**
+ * Whether a `never_with` group has resources on this node. This check uses only local state, so
+ * outdated reports cannot affect it.
+ */
 export function hasRivalHere(state: ReadonlyState, { ties }: ReadonlyGroup): boolean {
   return groupsNamed(state, ties.rivals).some((
     { phase, volumeSubset, leftoverEpoch },

@@ -25,7 +25,10 @@ import { gatherFacts, runsAt } from "./facts.ts";
 import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./group_location.ts";
 import { isUnread, occupiedBy, withTies } from "./places.ts";
 
-/** Whether all of a group runs, and is to stay. Of an owner that only others hear no more can be known. */
+/**
+ * Whether a group is fully running and not about to stop. An owner that only other nodes can reach
+ * is assumed to be running it.
+ */
 export function isUp(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const node = occupiedBy(state, group);
   if (node === undefined) return isPrimaryGroup(group.config.name) && isReportedUp(state, group);
@@ -44,7 +47,10 @@ function isReportedUp(state: ReadonlyState, primary: ReadonlyGroup): boolean {
     !says(state, peer.node, "leaving", primary) && !says(state, peer.node, "volumesOnly", primary);
 }
 
-/** Whether a group is somewhere, or some node can take it, or has yet to say whether it can. */
+/**
+ * Whether a group is running or may still start, because a node can take it or has not yet reported
+ * its state.
+ */
 export function canCome(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (isUnread(state, group) || holderOf(state, group) !== null) return true;
   const input = withTies(state, group, gatherFacts(state, group));
@@ -58,7 +64,10 @@ export function canCome(state: ReadonlyState, group: ReadonlyGroup): boolean {
     );
 }
 
-/** The longest that these groups may take to stop and to start, each on every candidate; milliseconds. */
+/**
+ * Returns the maximum milliseconds needed to stop and start each of these groups on each of its
+ * candidates.
+ */
 export function timeFor(groups: readonly ReadonlyGroup[]): number {
   return groups.flatMap(({ config: { resources, candidates }, usedVolumes }) =>
     resources.map((each) => (startTimeOf(each) + stopTimeOf(each, usedVolumes)) * candidates.length)
@@ -74,7 +83,10 @@ function earlierOn(
   return groupsNamed(state, ties.earlier.filter((name) => !isForeignInstance(name, node)));
 }
 
-/** The wait of a group that `node` could take now; null: it is its turn. */
+/**
+ * Returns a decision to wait if groups that must start earlier are not running yet, and otherwise
+ * null.
+ */
 export function awaitEarlier(state: ClusterState, group: Group, node: string): Decision | null {
   const { now, timing: { deadtime } } = state;
   const unserved = attachedVolumes(group.config).find((volume) =>
@@ -95,7 +107,8 @@ export function awaitEarlier(state: ClusterState, group: Group, node: string): D
   if (missing.length === 0) return null;
   const turn = group.placement.turn ??= { since: now, hopeAt: now };
   if (missing.some((each) => canCome(state, each))) turn.hopeAt = now;
-  // Between two owners it may look for a moment as if no node could.
+  // Give up only after `deadtime`, because a group can briefly appear to have no eligible node
+  // while it changes owners.
   if (now - turn.hopeAt >= deadtime) return null;
   if (now - turn.since >= 10 * deadtime + timeFor(earlier)) return null;
   const names = missing.map(({ config }) => config.name).join(", ");
@@ -104,14 +117,17 @@ export function awaitEarlier(state: ClusterState, group: Group, node: string): D
   });
 }
 
-/** Whether the node of `earlier` spoke last when it still had `later`: what has ended the one may end the other. */
+/**
+ * Whether the last heartbeat from the node of `earlier` predates the stop of `later` on that node.
+ * The cause of that stop may be stopping `earlier` too.
+ */
 function isOldNews(state: ReadonlyState, earlier: ReadonlyGroup, later: ReadonlyGroup): boolean {
   const peer = state.membership.peers.get(holderOf(state, earlier) ?? "");
   return peer !== undefined && isAlive(peer) &&
     peer.heartbeat?.asks[later.config.name] !== undefined;
 }
 
-/** Says so if a group starts out of order. */
+/** Logs a warning if a group starts while a group that is ordered before it is not running. */
 export function noteStartWithout(state: ClusterState, group: Group): void {
   const names = earlierOn(state, group).filter((each) => !isUp(state, each))
     .map(({ config }) => config.name).join(", ");
@@ -123,7 +139,10 @@ export function noteStartWithout(state: ClusterState, group: Group): void {
   note(state, "warning", "out-of-order", text, { after: names }, { group: name });
 }
 
-/** A group may have failed for the lack of an earlier one: it gets another try when that is back. */
+/**
+ * Shortens a group's ban when the groups ordered before it are running again, because their absence
+ * may have caused the failure.
+ */
 export function retryWithEarlier(state: ClusterState, group: Group): void {
   const lacked = group.placement.lacksEarlierGroup;
   group.placement.lacksEarlierGroup = group.failures.ban !== null &&

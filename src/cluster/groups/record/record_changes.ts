@@ -17,10 +17,12 @@ import type { Change, Draft } from "../../state/register_state.ts";
 import { usesElsewhere } from "./volume_uses.ts";
 
 /**
- * A generation: 16 hex digits, the same for every attempt of this replica's node, whatever its run, to
- * follow the same version. At most one of them is chosen, perhaps much later and by another node's reading,
- * and the superblock has room for one pending generation: a second id would make it forget the
- * first, and the replica could not be recognised by the record that names it.
+ * Derives a generation ID of 16 hexadecimal digits. All attempts by this node to build on the same
+ * version get the same ID, even across restarts.
+ *
+ * Any one of those attempts may be chosen much later, through another node's read. The superblock
+ * stores only one pending generation, so a second ID would overwrite the first, and the replica
+ * would not match the chosen record.
  */
 function mintGeneration(
   state: ReadonlyState,
@@ -30,8 +32,9 @@ function mintGeneration(
 ): string {
   const lineage = knownCluster(state)?.lineage ?? "";
   const replicaId = state.replicas.get(volume)?.replicaId ?? "";
-  // Survivors that decide apart give the same version to different records.
-  // The first version of a later era is not the first of all: that generation is in use.
+  // An empty register has a different version in each era, so a new era does not reuse a
+  // generation. In `survivor` mode, different records can share a version, so more of the record is
+  // hashed.
   const version = base?.version ?? emptyVersion(state);
   const parts = [lineage, group.register, version, replicaId, volume];
   const apart = decidesApart(state.config)
@@ -42,8 +45,9 @@ function mintGeneration(
 }
 
 /**
- * The epoch of a take. Survivors may take at the same time without hearing each other: the remainder
- * names the node, so that no epoch ever has two owners.
+ * Returns the epoch for a take. In `survivor` mode, both nodes may take the group during a
+ * partition. The epoch modulo the number of nodes then identifies the node, so no epoch has two
+ * owners.
  */
 function nextEpoch(state: ReadonlyState, after: number): number {
   const { config: { nodes }, self } = state;
@@ -53,7 +57,7 @@ function nextEpoch(state: ReadonlyState, after: number): number {
   return after + 1 + (place - rest + nodes.length) % nodes.length;
 }
 
-/** The highest epoch that the record or any replica has seen, as far as it is known here. */
+/** Returns the highest epoch that this node knows from any record or replica of the group. */
 export function highestEpoch(
   state: ReadonlyState,
   group: ReadonlyGroup,
@@ -74,8 +78,9 @@ export function highestEpoch(
 }
 
 /**
- * The lineage that the own replicas bear, where it is not the cluster's. A first record keeps it: the record of a
- * forced promotion is gone with its era, or with its group's name, and the data are still the same.
+ * Returns the lineage of the local replicas if it differs from the cluster's. A first record must
+ * preserve it, because a new era or a rename of the group discards the record of a forced promotion
+ * while the data stays the same.
  */
 function borneLineage(state: ReadonlyState, group: ReadonlyGroup): string | undefined {
   const borne = group.volumes.flatMap(({ name }) => state.replicas.get(name)?.lineage ?? []);
@@ -95,19 +100,24 @@ function describedVolumes(
   return new Set(group.volumes.map(({ name }) => name).filter(isDescribed));
 }
 
-/** What is not as in every take. */
+/** The options for a forced or partial take. */
 export interface Unusual {
-  /** Lineage of the data from now on, where a person forces it. */
+  /** The new lineage of the data, for a forced promotion. */
   readonly forced?: string;
-  /** Volumes that it is not for, with the replica that keeps each, see `ownership/resync_first.ts`. */
+  /**
+   * The volumes that the take excludes, each with the replica that stays in sync. See
+   * `ownership/resync_first.ts`.
+   */
   readonly leaves?: Readonly<Record<string, string>> | undefined;
 }
 
 /**
- * TAKE. From `released` it keeps generation and in-sync set. From anybody else, an earlier run of this
- * node included, and at the first record, the set becomes only this node's replica, under a
- * new generation: the others may hold writes that were never acknowledged. The set of a volume that it
- * is not for keeps its generation, as when an owner's own disk fails, and names the replica that keeps it.
+ * Builds the change that makes this node the owner.
+ *
+ * A take of a released group keeps the generation and the in-sync set. Any other take, including
+ * the first one and one from this node's previous agent, leaves only the local replica in the set,
+ * under a new generation, because other replicas may have writes that were never acknowledged. A
+ * volume in `leaves` keeps its generation, and only the given replica stays in its set.
  */
 export function takeChange(
   state: ReadonlyState,
@@ -121,13 +131,15 @@ export function takeChange(
   const isAllGained = described.size === 0 && group.volumes.length > 0;
   const lineage = forced ?? (isAllGained ? borneLineage(state, group) : base?.lineage);
   const baseVersion = base?.version ?? emptyVersion(state);
-  // What is adopted can be stopped in order, and then goes where it was moved meanwhile.
+  // An adopted group keeps the target of a move that was requested during the restart, so that it
+  // can then move cleanly.
   const keepsWish = base?.wanted !== undefined &&
     (base.wanted === state.self.node || isAdoptable(group));
   const draft = (): Draft => {
     const volumes: Record<string, VolumeRecord> = {};
     const mints: Mint[] = [];
-    // Replicas may have seen more than the record says: those of a past era, or of records that were lost.
+    // Replicas may have a higher epoch than the record, from an earlier era or from records that
+    // were lost.
     const epoch = nextEpoch(state, highestEpoch(state, group, base));
     for (const { name } of group.volumes) {
       const kept = base?.volumes[name];
@@ -142,7 +154,8 @@ export function takeChange(
       }
       if (keeps && kept !== undefined && described.has(name)) {
         volumes[name] = kept;
-        // The peer may serve it at this moment, and begin to write to the replica here.
+        // Tell the replica of the new epoch, because the peer may be serving the volume and could
+        // begin to overwrite it.
         if (decidesApart(state.config)) {
           mints.push({ volume: name, generation: kept.generation, epoch });
         }
@@ -171,7 +184,7 @@ export function takeChange(
   return takes ? { ...change, takes } : change;
 }
 
-/** A change of the owner's own record, or an operator's, that takes nothing from anybody. */
+/** Builds a change of a group's record that needs no `takes` and no new generation. */
 export function plainChange(
   purpose: string,
   base: GroupRecord,
@@ -181,7 +194,10 @@ export function plainChange(
   return { purpose, baseVersion: base.version, draft: () => ({ proposal: { value }, mints: [] }) };
 }
 
-/** RELEASE, after the group was stopped, drained and flushed, and its volumes are Secondary. */
+/**
+ * Builds the change that releases the group. Its resources must be stopped, and its volumes
+ * drained, flushed and Secondary.
+ */
 export function releaseChange(
   { placement: { decision: { why } } }: ReadonlyGroup,
   record: GroupRecord,
@@ -189,7 +205,8 @@ export function releaseChange(
   const { bare: _ofItsEpoch, ...base } = record;
   const { wanted, ...rest } = base;
   const last = base.owner?.node;
-  // An earlier move would bring it back, against the one for which it makes room.
+  // Clear the target of an earlier move, which would bring the group back and displace the group
+  // for which it makes room.
   const kept = why.rule === "makes-room" && wanted === last ? rest : base;
   const stays = last !== undefined &&
     (why.rule === "operator-stop" || why.rule === "operator-start");
@@ -197,8 +214,9 @@ export function releaseChange(
 }
 
 /**
- * SHRINK. Mints a generation if this node's replica stays a member; a node that lost its own disk
- * leaves the remaining members the generation that they bear.
+ * Builds the change that removes a replica from the in-sync set. It creates a new generation if the
+ * local replica remains a member. If the local disk has failed, the remaining members keep their
+ * generation.
  */
 export function shrinkChange(
   state: ReadonlyState,
@@ -242,7 +260,10 @@ function partedWith(state: ReadonlyState, base: GroupRecord, volume: string): st
   }).map(([name]) => name);
 }
 
-/** GROW: the replica has joined, bears the generation, and counts for every write already. */
+/**
+ * Builds the change that adds a replica to the in-sync set. The replica already has the generation,
+ * and every write already waits for it.
+ */
 export function growChange(base: GroupRecord, volume: string, replicaId: string): Change {
   const before = base.volumes[volume]!;
   const upToDate = [...before.upToDate, replicaId];

@@ -44,7 +44,8 @@ function recallTake(
   return Object.entries(value.volumes).flatMap(([volume, { generation, upToDate }]) => {
     const replica = replicas.get(volume);
     if (replica === undefined || !upToDate.includes(replica.replicaId)) return [];
-    // A generation that the replica does not know was never proposed for it.
+    // Skip a generation that the replica does not have, because it was never proposed for this
+    // replica.
     if (generation !== replica.generation && generation !== replica.pending) return [];
     return [{ type: "mint", volume, generation, epoch: value.epoch }];
   });

@@ -10,12 +10,13 @@ import { markFailed } from "../failures/failures.ts";
 import { conflictAt } from "../lease/conflicts.ts";
 import { dropLease, withdrawLease } from "../lease/lease.ts";
 
-/** Stops the group in order; the release follows when it stopped clean. */
+/** Begins a clean stop of the group. The release follows if the stop succeeds. */
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
   const { name } = group.config;
 
   sweepLeft(state, group, reason);
-  // What an earlier run left has to be gone before the release: a stop waits for that.
+  // A group that never started can be released immediately, unless leftover resources must be
+  // stopped first.
   if (group.phase === "taken" && group.leftoverEpoch === null) {
     transition(group, { type: "release" });
     return dropLease(state, group);
@@ -30,7 +31,7 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
   emit(state, { type: "stop", group: name, epoch: group.epoch, forced: false });
 }
 
-/** A newer epoch is known chosen, or the own one ended: nothing of it may go on. */
+/** Stops the group by force, because the chosen record shows that this node's epoch has ended. */
 export function depose(state: ClusterState, group: Group, record: GroupRecord): void {
   if (group.isStoppingByForce) return;
   const { name } = group.config;
@@ -43,7 +44,10 @@ export function depose(state: ClusterState, group: Group, record: GroupRecord): 
   endByForce(state, group);
 }
 
-/** Ends a life that is held back by a conflict, so that a node with another file can run the group. */
+/**
+ * Gives up a group that a resource conflict blocks, so that a node with a different configuration
+ * can run it.
+ */
 export function yieldToConflict(state: ClusterState, group: Group): void {
   const { name } = group.config;
   const { node } = state.self;
@@ -53,13 +57,13 @@ export function yieldToConflict(state: ClusterState, group: Group): void {
   else endByForce(state, group);
 }
 
-/** Nothing of this life of the group may go on: what it started is stopped without asking anybody. */
+/** Ends this node's ownership without a release, and stops any started resources by force. */
 export function endByForce(state: ClusterState, group: Group): void {
   if (group.isStoppingByForce || group.phase === "idle") return;
   const { name } = group.config;
   const { node } = state.self;
   const started = group.phase !== "taken" && group.phase !== "releasing";
-  // Stopping takes its time; the addresses are another node's already.
+  // Remove the addresses first, because the stop takes time and another node may already have them.
   if (started && group.lease.frozenSince === null) emit(state, { type: "suspend", group: name });
   dropLease(state, group);
   if (!started) {
@@ -69,7 +73,7 @@ export function endByForce(state: ClusterState, group: Group): void {
   emit(state, { type: "stop", group: name, epoch: group.epoch, forced: true });
 }
 
-/** Nothing of the group runs here any more. */
+/** Marks the group as idle on this node, drops its lease and logs the reason. */
 export function endTenure(state: ClusterState, group: Group, rule: Rule, text: string): void {
   transition(group, { type: "end" });
   requestHeartbeat(state);
@@ -77,7 +81,9 @@ export function endTenure(state: ClusterState, group: Group, rule: Rule, text: s
   note(state, "info", rule, text, { epoch: group.epoch }, { group: group.config.name });
 }
 
-/** The runner has stopped the group. */
+/**
+ * Handles the runner's report that the group has stopped, and releases it if the stop was clean.
+ */
 export function handleStopped(state: ClusterState, group: Group, clean: boolean): void {
   if (group.phase !== "stopping") return;
   const { name } = group.config;
@@ -86,8 +92,8 @@ export function handleStopped(state: ClusterState, group: Group, clean: boolean)
     return endTenure(state, group, "ended", `Group ${name} was stopped by force on ${node}`);
   }
   if (!clean) {
-    // Not released: the others take it when the lease has run out, as from a dead owner. Without a
-    // lease a volume cannot be drained; that says nothing against this node.
+    // Do not release the group; other nodes take it when the lease expires. Ban this node only if
+    // it had a lease, because a volume cannot be drained without one.
     if (group.lease.frozenSince === null) markFailed(state, group, UNCLEAN_STOP, Infinity);
     return endTenure(
       state,

@@ -10,8 +10,9 @@ import { deferFailure } from "../failures/maintenance.ts";
 import { endByForce } from "./ending.ts";
 
 /**
- * Ends it by force, as a stop in order would wait for the volume. Whoever has an up-to-date replica takes it then;
- * this node does, once its disk is open again.
+ * Stops the group by force if it has lost a volume, because a clean stop would wait for that
+ * volume. A node with an up-to-date replica then takes the group, which may be this node once its
+ * disk is open again.
  */
 export function endWithoutDisk(state: ClusterState, group: Group): void {
   if (group.isStoppingByForce || state.restart === "parked") return;
@@ -51,7 +52,8 @@ function waitsFor(state: ReadonlyState, { phase }: ReadonlyGroup, volume: Volume
 function isLost(state: ReadonlyState, volume: VolumeConfig): boolean {
   const report = state.replicas.get(volume.name);
   if (report?.disk !== "Diskless" || report.throughPeer) return false;
-  // While the peer is away nobody could serve, and what waits may go on through it when it is back.
+  // While the peer is down, no node could take over, and waiting requests can use the peer's disk
+  // when it returns.
   return report.role === "Secondary" || volume.replicas.length === 1 ||
     volume.replicas.some(({ node }) => isHeardByAny(state, node));
 }
