@@ -82,7 +82,7 @@ export function diffConfigs(running: Config, next: Config, node: string): Differ
   }
   nodesDiffer(running, next, node, add);
   for (const change of diffEntries("volumes", running.volumes, next.volumes)) {
-    add(wayOfVolume(running, next, change, node), change);
+    add(volumeApplyMode(running, next, change, node), change);
   }
   groupsDiffer(running, next, node, add);
   for (const text of renumberings(running.groups, next.groups)) {
@@ -112,7 +112,7 @@ function other(section: string, text: string): Change {
   return { kind: "other", section, text };
 }
 
-function wayOfVolume(
+function volumeApplyMode(
   running: Config,
   next: Config,
   { name, key }: EntryChange,
