@@ -159,7 +159,7 @@ export class Admission<Link> {
   }
 
   /** See `VolumeIo.renew`. `replace` returns the buffer that takes the place of the given one. */
-  renew(id: number, replace: (buffer: BufferHandle) => BufferHandle): BufferHandle {
+  replaceBuffer(id: number, replace: (buffer: BufferHandle) => BufferHandle): BufferHandle {
     const request = this.#submitted.get(id)!;
     const buffer = replace(request.buffer);
     if (buffer < 0) return buffer;

@@ -10,7 +10,7 @@ import { ATTACHED_SESSION } from "../wire/attachment_frames.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
 import type { DataHeader } from "../wire/replication.ts";
 import { Backlog, type RelayRequest } from "./backlog.ts";
-import type { RelayIo, RelayOrder, RelayStatus } from "./relay_types.ts";
+import type { RelayCommand, RelayIo, RelayStatus } from "./relay_types.ts";
 import { type AttachmentSettings, changesData, EPERM, noteAbout } from "./types.ts";
 
 /** The first pause before a new connection, in milliseconds. It doubles up to the ping interval. */
@@ -90,20 +90,20 @@ export class Relay {
   }
 
   /** Executes a command from the main thread. */
-  order(order: RelayOrder): void {
-    if (order.type === "assign") return this.#assign(order.assignment);
-    if (order.type === "open") {
-      const { id, epoch, continuity } = order;
+  handleCommand(command: RelayCommand): void {
+    if (command.type === "assign") return this.#assign(command.assignment);
+    if (command.type === "open") {
+      const { id, epoch, continuity } = command;
       const { fault = null, continuity: seen } = this.#clients ?? {};
       this.#clients = { epoch, continuity: seen ?? continuity, fault, opening: id, closing: null };
       if (fault !== null) this.#fail(fault);
       return;
     }
-    if (this.#clients === null) return this.#io.tell({ type: "closed", id: order.id });
+    if (this.#clients === null) return this.#io.tell({ type: "closed", id: command.id });
     this.#clients.opening = null;
-    this.#clients.closing = order.id;
+    this.#clients.closing = command.id;
     this.#offer(null);
-    if (order.forced && this.#backlog.size > 0) this.#abandon();
+    if (command.forced && this.#backlog.size > 0) this.#abandon();
     this.#serve(this.#clients);
   }
 

@@ -6,7 +6,7 @@ import type { BacklogIo } from "./backlog.ts";
 import type { AttachmentStatus } from "./types.ts";
 
 /** Commands from the main thread. `open` and `close` are answered with their `id`. */
-export type RelayOrder =
+export type RelayCommand =
   | { readonly type: "assign"; readonly assignment: Assignment }
   /**
    * Serve clients in this epoch of their group, or read-only if it is 0. `continuity` is the one that

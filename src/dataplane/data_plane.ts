@@ -6,9 +6,9 @@ import type { EngineChoice } from "../os/io/create_engine.ts";
 import type { Engine } from "../os/io/engine.ts";
 import {
   RequestKind,
-  type VolumeAsk,
   type VolumeInit,
   type VolumeIo,
+  type VolumeMessage,
   type VolumeReport,
 } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
@@ -22,8 +22,8 @@ import { payloadPool } from "./clients/client_memory.ts";
 import { type ExportHost, ExportServer } from "./clients/export_server.ts";
 import { requestOf } from "./clients/requests.ts";
 import { LeaseCell } from "./control/lease_cell.ts";
-import type { PassedClient, WorkerInit, WorkerMessage, WorkerOrder } from "./control/messages.ts";
-import { OrderInlet } from "./control/order_inlet.ts";
+import type { PassedClient, WorkerCommand, WorkerInit, WorkerMessage } from "./control/messages.ts";
+import { CommandReceiver } from "./control/order_inlet.ts";
 import { DiskIo } from "./disk_io.ts";
 import { DiskWatch } from "./disk_watch.ts";
 import type { BufferPool } from "./memory/buffers.ts";
@@ -33,10 +33,16 @@ import type { ReplicationEvents } from "./peers/link_events.ts";
 import { Replication } from "./peers/replication.ts";
 import { SnapshotService } from "./snapshots/service.ts";
 import { TurnTimer } from "./turn_timer.ts";
-import { diskPlaces, exportSettings, linkSettings, opened, volumeInit } from "./volume_init.ts";
+import {
+  diskFiles,
+  exportSettings,
+  linkSettings,
+  openOrExplain,
+  volumeInit,
+} from "./volume_init.ts";
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST } from "../attachment/admission_types.ts";
-import { ReplicaNotes } from "./replica_notes.ts";
+import { ReplicaRecorder } from "./replica_notes.ts";
 
 /** Opens a volume. Tests can substitute their own implementation. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;
@@ -46,7 +52,7 @@ export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) 
  */
 const HOUSEKEEPING = 1000;
 /** The time limit for closing the volume cleanly, in milliseconds. */
-const END_PATIENCE = 8000;
+const CLOSE_TIMEOUT_MS = 8000;
 
 /** The data plane of one volume. */
 export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
@@ -58,12 +64,12 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   readonly #post: (message: WorkerMessage) => void;
   readonly #lease: LeaseCell;
   readonly #replica: ReplicaDisk;
-  readonly #notes: ReplicaNotes;
+  readonly #notes: ReplicaRecorder;
   readonly #disk: DiskIo;
   readonly #watch: DiskWatch;
   readonly #exports: ExportServer;
   readonly #links: Replication;
-  readonly #orders: OrderInlet;
+  readonly #commands: CommandReceiver;
   readonly #timer: TurnTimer;
   readonly #snapshots: SnapshotService | null;
   readonly #attachments: AttachmentServer | undefined;
@@ -81,7 +87,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   #buffersFreed = false;
   #volumeStarved = false;
   #peerMakesHoles = true;
-  #keptAt = 0;
+  #housekeepingAt = 0;
   /** The deadline for closing the volume, once `end` has been received. */
   #endBy: number | null = null;
   isOver = false;
@@ -100,7 +106,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.stats = new IoStats(init.stats);
     this.stats.now = this.stats.running = this.#now;
     this.#replica = replica;
-    this.#notes = new ReplicaNotes(replica, init.state, (it) => this.note("error", "state", it));
+    this.#notes = new ReplicaRecorder(replica, init.state, (it) => this.note("error", "state", it));
     this.#timer = new TurnTimer(init.timeout);
     this.engine = engine;
     this.#engineReason = reason;
@@ -109,15 +115,15 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.pool.onFree = () => void (this.#buffersFreed = true);
     this.#attachments = init.sharing && new AttachmentServer(this, init.sharing, post);
     this.#links = new Replication(this, linkSettings(init, sockets, this.#attachments), this.#now);
-    const places = diskPlaces(replica, init.io);
+    const places = diskFiles(replica, init.io);
     const done = (tag: number, errno: number) => this.#volume.done(tag, errno);
     this.#disk = new DiskIo(engine, this.operations, this.pool, places, this.stats, done);
     this.#watch = new DiskWatch(this.#disk, init.disk, (...said) => this.note(...said));
     this.#snapshots = SnapshotService.of(init, this, this.#links, replica.disk.fd);
     this.#exports = new ExportServer(this, exportSettings(init, this.#replica));
-    this.#orders = new OrderInlet(engine, this.operations, init.orders, {
-      order: (order) => this.#ordered(order),
-      closed: () => this.#ordered({ type: "end" }),
+    this.#commands = new CommandReceiver(engine, this.operations, init.orders, {
+      handleCommand: (command) => this.#handleCommand(command),
+      closed: () => this.#handleCommand({ type: "end" }),
     });
   }
 
@@ -125,9 +131,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   start(open: OpenVolume): void {
     const init = volumeInit(this.#init, this.#replica, this.#now);
     open = this.#snapshots?.around(open) ?? open;
-    this.#volume = opened(init.name, () => open(this, init, this.#replica.metadata));
+    this.#volume = openOrExplain(init.name, () => open(this, init, this.#replica.metadata));
     this.#links.listen();
-    this.#orders.receive();
+    this.#commands.receive();
     const [{ port }, { alignment: sector }] = [this.#links, this.#replica.disk];
     const ready = { engine: this.engine.name, reason: this.#engineReason, port, sector };
     this.#post({ type: "ready", ready });
@@ -152,11 +158,11 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#attachments?.turn();
     // Flush last, so that the requests of this iteration are replicated without further delay.
     this.#links.flush();
-    this.stats.giveSign();
-    if (this.#now >= this.#keptAt + HOUSEKEEPING) {
-      this.#keptAt = this.#now;
+    this.stats.countIteration();
+    if (this.#now >= this.#housekeepingAt + HOUSEKEEPING) {
+      this.#housekeepingAt = this.#now;
       this.#links.tick();
-      this.#volume.silent(this.#watch.look(this.#now));
+      this.#volume.reportDiskStall(this.#watch.check(this.#now));
       this.#exports.tick(this.#watch.slow);
     }
     if (this.#endBy !== null && this.stats.running >= this.#endBy) {
@@ -193,10 +199,10 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       this.#volumeStarved = false;
       this.#volume.bufferFree();
     }
-    this.#exports.memory.free();
+    this.#exports.memory.wakeWaiters();
   }
 
-  #ordered(message: WorkerOrder): void {
+  #handleCommand(message: WorkerCommand): void {
     this.#timer.activeAt = this.#now;
     switch (message.type) {
       case "wake":
@@ -221,13 +227,13 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
         return this.#attachments?.admission.roster(message.roster);
       case "order":
         if (message.order.type === "promote") this.#isShared = message.order.shared === true;
-        if (message.order.type === "demote") this.#exports.leave();
-        return this.#volume.order(message.order);
+        if (message.order.type === "demote") this.#exports.stopServing();
+        return this.#volume.handleCommand(message.order);
       case "end":
         if (this.#endBy !== null) return;
-        this.#endBy = this.stats.running + END_PATIENCE;
-        this.#exports.leave();
-        this.#volume.order({ type: "close" });
+        this.#endBy = this.stats.running + CLOSE_TIMEOUT_MS;
+        this.#exports.stopServing();
+        this.#volume.handleCommand({ type: "close" });
     }
   }
 
@@ -236,12 +242,12 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#snapshots?.close();
     this.#exports.close();
     this.#links.close();
-    this.#orders.close();
+    this.#commands.close();
   }
 
   /** Waits for pending operations for at most `patience` milliseconds, and releases everything. */
-  end(patience: number): void {
-    const stuck = this.engine.destroy(patience, this.operations.discard);
+  end(timeout: number): void {
+    const stuck = this.engine.destroy(timeout, this.operations.discard);
     this.#replica.close(stuck > 0);
     // If operations are still outstanding, leak the memory, because the kernel may write to it.
     if (stuck > 0) return;
@@ -284,8 +290,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#disk.writeMeta(tag, offset, bytes);
   }
 
-  room(size: number, metadata: number): string | null {
-    const missing = this.#replica.room(size, metadata);
+  ensureSpace(size: number, metadata: number): string | null {
+    const missing = this.#replica.ensureSpace(size, metadata);
     if (missing === null) this.#notes.save("growing", size);
     return missing;
   }
@@ -342,8 +348,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#exports.began(request);
   }
 
-  renew(request: number): number {
-    return this.#serverOf(request).renew(request);
+  replaceBuffer(request: number): number {
+    return this.#serverOf(request).replaceBuffer(request);
   }
 
   answer(request: number, errno: number): void {
@@ -359,17 +365,17 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#notes.reported(this.#report, report);
     this.#report = report;
     this.#timer.reported(report, this.#now);
-    if (report.disk === "Diskless") this.#disk.lose();
+    if (report.disk === "Diskless") this.#disk.writeOffBuffers();
     this.#attachments?.admission.follow(report);
     this.#exports.resize(report.size);
-    if (report.role !== "Primary") this.#exports.leave();
+    if (report.role !== "Primary") this.#exports.stopServing();
     this.#exports.state(report.frozen && !this.#isShared, report.full === true);
-    this.#post({ type: "report", report: this.#links.described(report) });
+    this.#post({ type: "report", report: this.#links.withPathProblems(report) });
   }
 
-  ask(ask: VolumeAsk): void {
+  sendToCluster(ask: VolumeMessage): void {
     if (ask.type === "promoted" && this.#endBy === null && !this.#isShared) this.#exports.serve();
-    if (ask.type === "demoted") this.#exports.leave();
+    if (ask.type === "demoted") this.#exports.stopServing();
     if (ask.type === "closed") {
       this.isOver = true;
       this.#notes.closed(this.#report);
@@ -426,8 +432,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     return this.#disk.zeroesFast(offset, length, keepAllocated);
   }
 
-  lend(offset: number, length: number): number {
-    return this.#disk.lend(offset, length);
+  sendfileSource(offset: number, length: number): number {
+    return this.#disk.sendfileSource(offset, length);
   }
 
   serving(entry: NbdExport | null): void {
@@ -455,7 +461,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
   connected(peer: number, version: number): void {
     this.#peerMakesHoles = true;
     this.#volume.connected(peer, version);
-    this.#exports.network.tellAnew();
+    this.#exports.network.resendToPeer();
   }
 
   accepted(peer: number): void {

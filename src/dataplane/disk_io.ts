@@ -9,7 +9,7 @@ import type { SectorWatch } from "../disk/sector_watch.ts";
 import { BufferPool } from "./memory/buffers.ts";
 import type { IoStats } from "./memory/io_stats.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
-import { SectorParts } from "./sector_parts.ts";
+import { UnalignedIo } from "./sector_parts.ts";
 
 /** The size of each write when a range must be zeroed by writing zeroes. */
 const ZERO_BYTES = 1 << 20;
@@ -20,10 +20,10 @@ const META_PIECE = 1 << 20;
  * The minimum length for sendfile(2). Shorter replies are copied, so that several can be sent
  * together.
  */
-const LEAST_LENT = 64 * 1024;
+const MIN_SENDFILE_BYTES = 64 * 1024;
 
 /** The descriptors and the capabilities of a replica's disks. */
-export interface DiskPlaces {
+export interface DiskFiles {
   readonly dataFd: number;
   /** Whether I/O on `dataFd` goes through the page cache. */
   readonly buffered: boolean;
@@ -88,7 +88,7 @@ export class DiskIo {
   readonly #engine: Engine;
   readonly #operations: Operations;
   readonly #pool: BufferPool;
-  readonly #places: DiskPlaces;
+  readonly #files: DiskFiles;
   readonly #done: Done;
   readonly #stats: IoStats;
   readonly #made: DiskOperation[] = [];
@@ -97,7 +97,7 @@ export class DiskIo {
   readonly #waitingMeta: PendingMeta[] = [];
   readonly #zeroes = Slab.allocate(ZERO_BYTES);
   /** Handles unaligned ranges. Null if the disk requires no alignment. */
-  readonly #parts: SectorParts | null;
+  readonly #parts: UnalignedIo | null;
   /**
    * The start times of outstanding discards and zeroings, which have no {@linkcode DiskOperation}.
    */
@@ -106,9 +106,9 @@ export class DiskIo {
    * Counts the completions that prove that the disk works. Unflushed buffered I/O does not count,
    * because the page cache can serve it indefinitely while the disk hangs.
    */
-  answers = 0;
+  completions = 0;
   /** How many of the `answers` were reads. */
-  readAnswers = 0;
+  readCompletions = 0;
   #canDiscard = true;
   #canZero = true;
 
@@ -116,18 +116,18 @@ export class DiskIo {
     engine: Engine,
     operations: Operations,
     pool: BufferPool,
-    places: DiskPlaces,
+    files: DiskFiles,
     stats: IoStats,
     done: Done,
   ) {
     this.#engine = engine;
     this.#operations = operations;
     this.#pool = pool;
-    this.#places = places;
+    this.#files = files;
     this.#stats = stats;
     this.#done = done;
-    const { dataFd, alignment } = places;
-    this.#parts = alignment > 1 ? new SectorParts(engine, operations, dataFd, alignment) : null;
+    const { dataFd, alignment } = files;
+    this.#parts = alignment > 1 ? new UnalignedIo(engine, operations, dataFd, alignment) : null;
   }
 
   /** See `VolumeIo.read`. */
@@ -135,11 +135,11 @@ export class DiskIo {
     const operation = this.#begin(tag, RequestKind.Read, length, this.#pool, buffer);
     const at = this.#pool.offset(buffer) + bufferOffset;
     const { slab } = this.#pool;
-    if (this.#parts !== null && !this.#parts.isWhole(offset, length, at)) {
+    if (this.#parts !== null && !this.#parts.isAligned(offset, length, at)) {
       return this.#parts.read(offset, slab.bytes.subarray(at, at + length), operation);
     }
     const engineTag = this.#operations.begin(operation, 0);
-    this.#engine.read(this.#places.dataFd, slab, at, length, offset, engineTag);
+    this.#engine.read(this.#files.dataFd, slab, at, length, offset, engineTag);
   }
 
   /** See `VolumeIo.write`. */
@@ -153,14 +153,14 @@ export class DiskIo {
   ): void {
     const operation = this.#begin(tag, RequestKind.Write, length, this.#pool, buffer, durable);
     const at = this.#pool.offset(buffer) + bufferOffset;
-    this.#places.sectors?.writing(offset, length, this.#pool.slab.bytes, at);
+    this.#files.sectors?.writing(offset, length, this.#pool.slab.bytes, at);
     this.#writeData(this.#pool.slab, at, length, offset, durable, operation);
   }
 
   /** See `VolumeIo.flush`. */
   flush(tag: number): void {
     const operation = this.#begin(tag, RequestKind.Flush, 0, null, -1, true);
-    this.#engine.flush(this.#places.dataFd, this.#operations.begin(operation, 0));
+    this.#engine.flush(this.#files.dataFd, this.#operations.begin(operation, 0));
   }
 
   /** See `VolumeIo.discard`. */
@@ -178,29 +178,31 @@ export class DiskIo {
    * the disk has rejected zeroing before.
    */
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean {
-    const { fastZero, fastZeroAllocated, zeroUnit } = this.#places;
+    const { fastZero, fastZeroAllocated, zeroUnit } = this.#files;
     return this.#canZero && (keepAllocated ? fastZeroAllocated : fastZero) &&
       offset % zeroUnit === 0 && length % zeroUnit === 0;
   }
 
   /** Whether a discard frees space. Otherwise it would be emulated by writing zeroes. */
   get makesHoles(): boolean {
-    return this.#canDiscard && this.#places.fastZero;
+    return this.#canDiscard && this.#files.fastZero;
   }
 
   /**
    * Returns the descriptor if the range is in the page cache and long enough for sendfile(2), and
    * otherwise -1.
    */
-  lend(offset: number, length: number): number {
+  sendfileSource(offset: number, length: number): number {
     // Pages count as cached while they are still being read, and sendfile(2) would wait for them.
     if (this.#engine.sharesThread) return -1;
-    const { dataFd, buffered } = this.#places;
-    return buffered && length >= LEAST_LENT && isCachedRange(dataFd, offset, length) ? dataFd : -1;
+    const { dataFd, buffered } = this.#files;
+    return buffered && length >= MIN_SENDFILE_BYTES && isCachedRange(dataFd, offset, length)
+      ? dataFd
+      : -1;
   }
 
   /** When the oldest outstanding operation began, in milliseconds, or Infinity if there is none. */
-  get owesSince(): number {
+  get pendingSince(): number {
     let since = Infinity;
     for (const one of this.#made) since = Math.min(since, one.since);
     for (const one of this.#others) since = Math.min(since, one.since);
@@ -208,7 +210,7 @@ export class DiskIo {
   }
 
   /** Whether an operation other than a read is pending. */
-  get owesWrite(): boolean {
+  get hasPendingWrite(): boolean {
     return this.#others.size > 0 ||
       this.#made.some(({ since, kind }) => since < Infinity && kind !== RequestKind.Read);
   }
@@ -216,9 +218,9 @@ export class DiskIo {
   /**
    * Writes off the buffers of outstanding operations, because a failed disk may never return them.
    */
-  lose(): void {
+  writeOffBuffers(): void {
     for (const { since, pool, buffer } of this.#made) {
-      if (since < Infinity && pool === this.#pool && buffer >= 0) pool.lose(buffer);
+      if (since < Infinity && pool === this.#pool && buffer >= 0) pool.writeOff(buffer);
     }
   }
 
@@ -239,9 +241,9 @@ export class DiskIo {
   /** Records a completed operation and reports it to the volume. */
   finish(operation: DiskOperation, errno: number): void {
     const { tag, pool } = operation;
-    if (operation.proves) this.answers++;
-    if (operation.proves && operation.kind === RequestKind.Read) this.readAnswers++;
-    if (errno !== 0 && operation.kind !== RequestKind.Read) this.#places.sectors?.abandon();
+    if (operation.proves) this.completions++;
+    if (operation.proves && operation.kind === RequestKind.Read) this.readCompletions++;
+    if (errno !== 0 && operation.kind !== RequestKind.Read) this.#files.sectors?.abandon();
     this.#free.push(operation);
     if (pool === this.#meta) this.#startWaitingMeta();
     else this.#stats.disk(operation.kind, operation.since);
@@ -262,7 +264,7 @@ export class DiskIo {
     operation.kind = kind;
     operation.since = this.#stats.now;
     operation.expected = expected;
-    operation.proves = durable || !this.#places.buffered;
+    operation.proves = durable || !this.#files.buffered;
     operation.pool = pool;
     operation.buffer = buffer;
     if (pool === this.#pool) pool.retain(buffer);
@@ -277,11 +279,11 @@ export class DiskIo {
     durable: boolean,
     owner: Completion,
   ): void {
-    if (this.#parts !== null && !this.#parts.isWhole(offset, length, at)) {
+    if (this.#parts !== null && !this.#parts.isAligned(offset, length, at)) {
       return this.#parts.write(offset, slab.bytes.subarray(at, at + length), durable, owner);
     }
     const engineTag = this.#operations.begin(owner, 0);
-    this.#engine.write(this.#places.dataFd, slab, at, length, offset, durable, engineTag);
+    this.#engine.write(this.#files.dataFd, slab, at, length, offset, durable, engineTag);
   }
 
   #beginOther(ended: (result: number) => void): Completion {
@@ -290,7 +292,7 @@ export class DiskIo {
     return {
       completed: (_what, result) => {
         this.#others.delete(begun);
-        if (!this.#places.buffered) this.answers++;
+        if (!this.#files.buffered) this.completions++;
         ended(result);
       },
     };
@@ -307,7 +309,7 @@ export class DiskIo {
     if (buffer < 0) return false;
     const at = this.#meta.offset(buffer);
     this.#meta.slab.bytes.set(bytes, at);
-    const { metaFd, metaStart, superblocks } = this.#places;
+    const { metaFd, metaStart, superblocks } = this.#files;
     const operation = this.#begin(tag, RequestKind.Write, bytes.length, this.#meta, buffer, true);
     const place = metaStart + offset;
     const copy = this.#meta.slab.bytes.subarray(at, at + bytes.length);
@@ -334,7 +336,7 @@ export class DiskIo {
    * its ends.
    */
   #clear(tag: number, offset: number, length: number, kind: RequestKind): void {
-    const { dataFd, zeroUnit, sectors } = this.#places;
+    const { dataFd, zeroUnit, sectors } = this.#files;
     sectors?.writing(offset, length, null, 0);
     const end = offset + length;
     const from = Math.ceil(offset / zeroUnit) * zeroUnit;

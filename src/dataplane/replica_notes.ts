@@ -3,7 +3,7 @@ import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import type { VolumeReport } from "../volume/types.ts";
 
 /** A failure is only reported, because the volume can serve without these notes. */
-export class ReplicaNotes {
+export class ReplicaRecorder {
   readonly #replica: ReplicaDisk;
   readonly #directory: string;
   readonly #complain: (text: string) => void;

@@ -40,7 +40,7 @@ interface Part {
 }
 
 /** Reads and writes that begin or end within a sector. */
-export class SectorParts {
+export class UnalignedIo {
   readonly #engine: Engine;
   readonly #operations: Operations;
   readonly #fd: number;
@@ -61,7 +61,7 @@ export class SectorParts {
    * Whether the range and the memory address are aligned, so that the disk can transfer them
    * directly.
    */
-  isWhole(position: number, length: number, address: number): boolean {
+  isAligned(position: number, length: number, address: number): boolean {
     const sector = this.#sector;
     return position % sector === 0 && length % sector === 0 && address % sector === 0;
   }
@@ -94,7 +94,7 @@ export class SectorParts {
       const part = this.#parts[i]!;
       if (part.buffer >= 0 || part.writes && this.#mustWait(part, i)) continue;
       part.buffer = this.#pool.acquire(Math.min(PIECE, part.to - part.from));
-      if (part.buffer >= 0) this.#go(part);
+      if (part.buffer >= 0) this.#transferNextPiece(part);
     }
   }
 
@@ -108,7 +108,7 @@ export class SectorParts {
   }
 
   /** Transfers the next piece of a request. */
-  #go(part: Part): void {
+  #transferNextPiece(part: Part): void {
     const begin = part.position + part.done;
     const from = begin - begin % this.#sector;
     const to = Math.min(part.to, from + PIECE);
@@ -159,7 +159,7 @@ export class SectorParts {
   #pieceDone(part: Part, length: number): void {
     part.done += length;
     if (part.done === part.bytes.length) this.#end(part, part.done);
-    else this.#go(part);
+    else this.#transferNextPiece(part);
   }
 
   #end(part: Part, result: number): void {

@@ -16,7 +16,7 @@ import type { SharedMessage, SharedStart, WorkerMessage } from "./control/messag
 import { createPlane } from "./create_plane.ts";
 import type { DataPlane, OpenVolume } from "./data_plane.ts";
 import { reasonOf, recordsOf } from "./volume_init.ts";
-import { DRAIN_PATIENCE } from "./memory/operations.ts";
+import { DRAIN_TIMEOUT_MS } from "./memory/operations.ts";
 
 /** Starting a volume takes a while, so the others are served for this many milliseconds in between. */
 const SERVICE_BETWEEN_STARTS = 20;
@@ -137,7 +137,7 @@ function turn(member: Member): void {
 }
 
 function stop(member: Member, message: WorkerMessage): void {
-  member.ending = { by: boottimeMs() + DRAIN_PATIENCE, message };
+  member.ending = { by: boottimeMs() + DRAIN_TIMEOUT_MS, message };
   member.dueAt = 0;
   cleanUp(member, () => member.plane.stop());
 }

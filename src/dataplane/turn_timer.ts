@@ -2,11 +2,11 @@
  * Decides how long a data plane may sleep. A working volume has many short timeouts and is told the
  * time often. An idle one only has to ping its peer and to notice the end of its lease.
  */
-import { PING_PART } from "../volume/source/source_link.ts";
+import { PINGS_PER_TIMEOUT } from "../volume/source/source_link.ts";
 import type { VolumeReport } from "../volume/types.ts";
 
 /** The longest sleep of a working and of an idle volume, in milliseconds. */
-const LONGEST = { working: 40, idle: 1000 } as const;
+const MAX_SLEEP_MS = { working: 40, idle: 1000 } as const;
 /** A volume counts as working for this long after its last activity, which it may yet have to report. */
 const LINGER = 300;
 /** Added to the interval of pings, so that the jitter of a timer does not skip one. */
@@ -23,8 +23,8 @@ export class TurnTimer {
 
   /** `timeout` is the volume's setting of that name. */
   constructor(timeout: number) {
-    const ping = timeout / PING_PART + SLACK;
-    this.#idlePeriod = Math.ceil(ping / Math.ceil(ping / LONGEST.idle));
+    const ping = timeout / PINGS_PER_TIMEOUT + SLACK;
+    this.#idlePeriod = Math.ceil(ping / Math.ceil(ping / MAX_SLEEP_MS.idle));
   }
 
   /** A client request has been answered. */
@@ -45,7 +45,7 @@ export class TurnTimer {
   dueAt(now: number, leaseUntil: number, isWaiting: boolean): number {
     const isIdle = this.#isSettled && !isWaiting && this.requests === 0 &&
       now - this.activeAt >= LINGER;
-    const period = isIdle ? this.#idlePeriod : LONGEST.working;
+    const period = isIdle ? this.#idlePeriod : MAX_SLEEP_MS.working;
     // Multiples of the period let the volumes of a thread wake together.
     const next = (Math.floor(now / period) + 1) * period;
     return leaseUntil > now ? Math.min(next, leaseUntil) : next;

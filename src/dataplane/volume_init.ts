@@ -5,7 +5,7 @@ import { aboutVolume } from "../base/phrases.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
-import { ReplicaMemory } from "../disk/replica_memory.ts";
+import { ReplicaStateFile } from "../disk/replica_memory.ts";
 import type { ReplicationAddress } from "../config/types.ts";
 import { closeQuietly } from "../os/libc.ts";
 import { listenTcp } from "../os/net/sockets.ts";
@@ -13,13 +13,13 @@ import type { VolumeInit } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
 import type { ExportSettings } from "./clients/export_server.ts";
 import type { WorkerInit } from "./control/messages.ts";
-import type { DiskPlaces } from "./disk_io.ts";
+import type { DiskFiles } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/settings.ts";
 import type { AttachmentServer } from "./attachments/server.ts";
 
 /** What this node stores about a replica outside its disk. */
-export function recordsOf(init: WorkerInit): [ReplicaMemory, ChangeDetector] {
-  return [new ReplicaMemory(init.state, init, init.peers.length > 0), new ChangeDetector(init)];
+export function recordsOf(init: WorkerInit): [ReplicaStateFile, ChangeDetector] {
+  return [new ReplicaStateFile(init.state, init, init.peers.length > 0), new ChangeDetector(init)];
 }
 
 /** Describes a problem that an administrator can fix in one line, and a bug with its location. */
@@ -61,7 +61,7 @@ export function exportSettings(init: WorkerInit, { size, disk }: ReplicaDisk): E
   return { ...init.export, name: init.volume, size, replicated, rotational: disk.rotational };
 }
 
-export function diskPlaces(replica: ReplicaDisk, io: "direct" | "buffered"): DiskPlaces {
+export function diskFiles(replica: ReplicaDisk, io: "direct" | "buffered"): DiskFiles {
   const { disk, metaFd, metaStart, sectors, superblocks } = replica;
   const { fd: dataFd, alignment, fastZero, fastZeroAllocated, zeroUnit } = disk;
   const buffered = io === "buffered";
@@ -73,7 +73,7 @@ export function diskPlaces(replica: ReplicaDisk, io: "direct" | "buffered"): Dis
  * Calls `open`, and converts its errors to a `DiskError` without the volume's name, so that they
  * are shown to the operator without a stack trace.
  */
-export function opened(volume: string, open: () => Volume): Volume {
+export function openOrExplain(volume: string, open: () => Volume): Volume {
   try {
     return open();
   } catch (error) {

@@ -21,7 +21,7 @@ import { SharedLoop } from "./shared_loop.ts";
 import { reasonOf, recordsOf } from "./volume_init.ts";
 import type { RelayInit } from "./attachments/messages.ts";
 import { serveRelay } from "./attachments/relay_plane.ts";
-import { DRAIN_PATIENCE } from "./memory/operations.ts";
+import { DRAIN_TIMEOUT_MS } from "./memory/operations.ts";
 
 /** The part of a Worker's global scope that is used here. */
 interface WorkerScope {
@@ -61,7 +61,7 @@ function serveAlone(
     while (!plane.isOver) plane.turn(true);
   } finally {
     plane.stop();
-    plane.end(DRAIN_PATIENCE);
+    plane.end(DRAIN_TIMEOUT_MS);
   }
   return { type: "ended" };
 }

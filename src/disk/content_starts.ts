@@ -6,13 +6,13 @@ const SECTOR = 512;
 /** The volume itself, its first partition, and the payloads of LUKS1 and LUKS2. */
 const USUAL_STARTS = [0, MIB, 2 * MIB, 16 * MIB];
 /** Each start costs a read whenever the disk is opened or closed. */
-const MOST_STARTS = 64;
+const MAX_STARTS = 64;
 
 /** Byte offsets below `size`, ascending: the usual ones, and those of LVM's logical volumes. */
 export function contentStarts(path: string, size: number): number[] {
   const starts = new Set([...USUAL_STARTS, ...logicalVolumeStarts(path)]);
   return [...starts].filter((start) => start < size && start % SECTOR === 0)
-    .sort((one, other) => one - other).slice(0, MOST_STARTS);
+    .sort((one, other) => one - other).slice(0, MAX_STARTS);
 }
 
 /**

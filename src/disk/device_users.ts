@@ -10,53 +10,53 @@ import { runningMs } from "../os/process/running_time.ts";
  * How long to wait, in milliseconds, for an unmounted file system that is still writing back its
  * data.
  */
-export const BUSY_PATIENCE = 25_000;
+export const BUSY_TIMEOUT_MS = 25_000;
 /** How long to wait, in milliseconds, for a program such as LVM that briefly scans all devices. */
-const PASSING_PATIENCE = 2_000;
+const SCAN_TIMEOUT_MS = 2_000;
 /** udev probes a device after every change and always closes it again, but late on a busy machine. */
 const UDEV = /\((udev-worker|systemd-udevd)\)/;
 const RETRY = 100;
 
 /** Writes a warning to the log. */
-type Complain = (text: string) => void;
+type Warn = (text: string) => void;
 
 /**
  * Waits until the device `/dev/NAME` is unused. After a timeout, throws an error that names its
  * users.
  */
-export async function whenUnused(path: string, complain: Complain): Promise<void> {
+export async function whenUnused(path: string, warn: Warn): Promise<void> {
   const began = runningMs();
   const since = () => runningMs() - began;
   for (;;) {
-    const users = await usersInWords(path, complain);
+    const users = await describeUsers(path, warn);
     if (users === "") break;
-    const patience = UDEV.test(users) ? BUSY_PATIENCE : PASSING_PATIENCE;
-    if (since() > patience) throw new Error(`${path} is still open: ${users}`);
+    const timeout = UDEV.test(users) ? BUSY_TIMEOUT_MS : SCAN_TIMEOUT_MS;
+    if (since() > timeout) throw new Error(`${path} is still open: ${users}`);
     await pause(RETRY);
   }
   while (await isClaimed(path)) {
-    if (since() > BUSY_PATIENCE) {
-      throw new Error(`${path} is still open: ${await openedBy(path, complain)}`);
+    if (since() > BUSY_TIMEOUT_MS) {
+      throw new Error(`${path} is still open: ${await openedBy(path, warn)}`);
     }
     await pause(RETRY);
   }
 }
 
 /** Describes what holds the device `/dev/NAME` open, for an error message. */
-export async function openedBy(path: string, complain: Complain): Promise<string> {
-  return await usersInWords(path, complain) ||
+export async function openedBy(path: string, warn: Warn): Promise<string> {
+  return await describeUsers(path, warn) ||
     "no process was found that uses it, so a lazily unmounted file system may still hold it";
 }
 
 /** Lists the mounts, stacked devices and processes that use a device. Empty if none was found. */
-async function usersInWords(path: string, complain: Complain): Promise<string> {
+async function describeUsers(path: string, warn: Warn): Promise<string> {
   const sysfs = `/sys/block/${path.slice("/dev/".length)}`;
   const number = readAttribute(sysfs, "dev");
   const isOurs = ({ device, source }: Mount) => device === number || source === path;
   const mounts = (await mountTable()).filter(isOurs);
   const foreign = (await foreignMounts(isOurs)).filter(isOurs);
   const holders = [...Deno.readDirSync(`${sysfs}/holders`)].map(({ name }) => `/dev/${name}`);
-  const users = await usersOf([{ path }], complain);
+  const users = await usersOf([{ path }], warn);
   return [
     ...mounts.map((mount) => `it is mounted on ${mount.path}`),
     ...foreign.map((mount) =>

@@ -11,8 +11,8 @@ const LOCK_EXCLUSIVE_NOW = 2 | 4;
 const FALLOC_KEEP_SIZE = 1;
 const FALLOC_PUNCH_HOLE = 2;
 const FALLOC_ZERO_RANGE = 16;
-const ROUND_EXTENT = 65536;
-const LONGEST_EXTENT = 2 ** 32 - ROUND_EXTENT;
+const EXTENT_ALIGNMENT = 65536;
+const MAX_EXTENT_BYTES = 2 ** 32 - EXTENT_ALIGNMENT;
 /**
  * The number of attempts to lock a disk, 50 ms apart. udev briefly locks a device after a writer
  * has closed it.
@@ -45,7 +45,7 @@ export interface Disk {
 }
 
 /** Where a replica's data and metadata are. */
-export interface ReplicaPlaces {
+export interface ReplicaLocation {
   readonly volume: string;
   /** The configured size in bytes. */
   readonly size: number;
@@ -151,8 +151,8 @@ export function statDisk(path: string): { block: boolean; device: number } {
 }
 
 /** Throws a {@linkcode DiskError} if the disk is too small for the volume. */
-export function checkSize(disk: { path: string; size: number }, places: ReplicaPlaces): void {
-  const { volume, size, alExtents, metaDisk } = places;
+export function checkSize(disk: { path: string; size: number }, location: ReplicaLocation): void {
+  const { volume, size, alExtents, metaDisk } = location;
   const needed = size + (metaDisk === "internal" ? metadataSize(size, alExtents) : 0);
   if (disk.size >= needed) return;
   const what = metaDisk === "internal"
@@ -174,15 +174,15 @@ export function allocationOf(
   offset: number,
   length: number,
   extents: Uint32Array,
-  most: number,
+  maxExtents: number,
   hole: number,
 ): number {
   const end = offset + length;
   let count = 0;
-  for (let at = offset; at < end && count < most; count++) {
+  for (let at = offset; at < end && count < maxExtents; count++) {
     const extent = fd === null ? { hole: false, end } : extentAt(fd, at, end);
     // A length must fit in 32 bits. Split a longer extent at a block boundary.
-    const stop = Math.min(extent.end, at - at % ROUND_EXTENT + LONGEST_EXTENT);
+    const stop = Math.min(extent.end, at - at % EXTENT_ALIGNMENT + MAX_EXTENT_BYTES);
     extents[2 * count] = stop - at;
     extents[2 * count + 1] = extent.hole ? hole : 0;
     at = stop;

@@ -13,14 +13,14 @@ import {
   lockDisk,
   openBuffered,
   releaseDisk,
-  type ReplicaPlaces,
+  type ReplicaLocation,
   setFileSize,
   statDisk,
 } from "./disk.ts";
 import { readAt, signaturesOf } from "./disk_content.ts";
 import { DurableSuperblocks } from "./durable_superblocks.ts";
 import { holdersOf, inUseText } from "./holders.ts";
-import type { ReplicaMemory } from "./replica_memory.ts";
+import type { ReplicaStateFile } from "./replica_memory.ts";
 import type { SectorWatch } from "./sector_watch.ts";
 
 /** A locked replica, as plain data that can be passed to another thread. */
@@ -62,19 +62,19 @@ export interface ReplicaDisk extends LockedReplica {
   opened(): void;
   /** Records that the disk may have lost writes that it had completed. */
   cacheLost(): void;
-  /** See `ReplicaMemory.growing`. */
+  /** See `ReplicaStateFile.growing`. */
   growing(size: number): void;
   /** Records that the replica has grown to `size` bytes. */
   grown(size: number): void;
   /** Records that the volume, of `size` bytes, was closed cleanly. */
   closed(size: number): void;
   /** See `VolumeIo.room`. */
-  room(size: number, metadata: number): string | null;
+  ensureSpace(size: number, metadata: number): string | null;
   /**
    * Closes the descriptors, which releases the locks. `left` means that I/O is still outstanding,
    * in which case the kernel keeps the locks until it has completed.
    */
-  close(left?: boolean): void;
+  close(hasPendingIo?: boolean): void;
 }
 
 /**
@@ -83,27 +83,27 @@ export interface ReplicaDisk extends LockedReplica {
  * @throws {DiskError} if the disk is missing, too small or in use, or holds other content
  */
 export function lockReplica(
-  places: ReplicaPlaces,
+  location: ReplicaLocation,
   io: "direct" | "buffered",
-  memory: ReplicaMemory,
+  stateFile: ReplicaStateFile,
   detector: ChangeDetector,
 ): LockedReplica {
-  refuseHeld(places, memory, detector);
+  refuseHeld(location, stateFile, detector);
   const fds: number[] = [];
   try {
-    const { disk, metaFd, metaPath, internal } = lockBoth(places, io, fds);
+    const { disk, metaFd, metaPath, internal } = lockBoth(location, io, fds);
     // Drop cached pages that may never have reached the disk. Otherwise a resync could skip a block
     // that matches only in the cache, and the metadata could appear newer than it is.
-    if (memory.lostCache) dropPageCache(disk.fd);
+    if (stateFile.lostCache) dropPageCache(disk.fd);
     if (!internal) dropPageCache(metaFd);
-    const metaStart = startOfRegion(places, memory);
-    const metadata = readRegion(metaPath, metaStart, places);
+    const metaStart = startOfRegion(location, stateFile);
+    const metadata = readRegion(metaPath, metaStart, location);
     const newest = newestSuperblock(metadata);
-    const { superblock: found = places } = newest;
-    const size = Math.min(found.size, places.size);
-    checkSize(disk, { ...places, size, alExtents: found.alExtents });
-    const identity = internal ? {} : diskIdentity(places.disk);
-    const lostCache = memory.check(metadata, identity);
+    const { superblock: found = location } = newest;
+    const size = Math.min(found.size, location.size);
+    checkSize(disk, { ...location, size, alExtents: found.alExtents });
+    const identity = internal ? {} : diskIdentity(location.disk);
+    const lostCache = stateFile.check(metadata, identity);
     const verdict = newest.error === undefined ? detector.open(newest, lostCache) : {};
     return { disk, identity, metaFd, metaStart, metadata, size, lostCache, verdict };
   } catch (error) {
@@ -117,14 +117,14 @@ export function lockReplica(
 /** Takes over a locked replica in the thread that will serve it. This does not access the disk. */
 export function useReplica(
   locked: LockedReplica,
-  places: ReplicaPlaces,
-  memory: ReplicaMemory,
+  location: ReplicaLocation,
+  stateFile: ReplicaStateFile,
   detector: ChangeDetector,
   release = (rest: DiskRelease) => releaseReplica(rest, detector),
 ): ReplicaDisk {
   const { disk, identity, metaFd, metadata, verdict: { watch, ...unwatched } } = locked;
-  const internal = places.metaDisk === "internal";
-  const metaPath = internal ? places.disk : places.metaDisk;
+  const internal = location.metaDisk === "internal";
+  const metaPath = internal ? location.disk : location.metaDisk;
   const superblocks = new DurableSuperblocks(locked.metaStart, metadata);
   const headAt = (size: number) => superblocks.headAt(internal ? internalMetadataOffset(size) : 0);
   const fds = descriptorsOf(locked);
@@ -136,34 +136,34 @@ export function useReplica(
     superblocks,
     opened: () => {
       detector.opened();
-      memory.remember(metadata, identity);
+      stateFile.save(metadata, identity);
     },
-    cacheLost: () => memory.cacheLost(),
-    growing: (size) => memory.growing(size),
-    grown: (size) => memory.remember(headAt(size), identity),
-    closed: (size) => memory.remember(closedHead = headAt(size), identity),
-    room: (size, metadata) =>
+    cacheLost: () => stateFile.cacheLost(),
+    growing: (size) => stateFile.growing(size),
+    grown: (size) => stateFile.save(headAt(size), identity),
+    closed: (size) => stateFile.save(closedHead = headAt(size), identity),
+    ensureSpace: (size, metadata) =>
       internal
-        ? lengthen(places.disk, disk.fd, size + metadata)
-        : lengthen(places.disk, disk.fd, size) ?? lengthen(metaPath, metaFd, metadata),
-    close: (left = false) => {
+        ? extendTo(location.disk, disk.fd, size + metadata)
+        : extendTo(location.disk, disk.fd, size) ?? extendTo(metaPath, metaFd, metadata),
+    close: (hasPendingIo = false) => {
       detector.sectors.close();
       // The lock must outlast outstanding metadata writes, whose separate descriptor does not hold
       // it.
-      const staysOpen = left && internal && metaFd !== disk.fd;
-      release({ fds: staysOpen ? [] : fds.splice(0), head: left ? null : closedHead });
+      const staysOpen = hasPendingIo && internal && metaFd !== disk.fd;
+      release({ fds: staysOpen ? [] : fds.splice(0), head: hasPendingIo ? null : closedHead });
     },
   };
 }
 
 /** Locks a replica and takes it over in the same thread. Throws like {@linkcode lockReplica}. */
 export function openReplicaDisk(
-  places: ReplicaPlaces,
+  location: ReplicaLocation,
   io: "direct" | "buffered",
-  memory: ReplicaMemory,
+  stateFile: ReplicaStateFile,
   detector: ChangeDetector,
 ): ReplicaDisk {
-  return useReplica(lockReplica(places, io, memory, detector), places, memory, detector);
+  return useReplica(lockReplica(location, io, stateFile, detector), location, stateFile, detector);
 }
 
 /** The descriptors that a locked replica holds. */
@@ -178,11 +178,11 @@ export function releaseReplica({ fds, head }: DiskRelease, detector: ChangeDetec
 }
 
 /** Opens the data and the metadata, and adds their descriptors to `fds`. */
-function lockBoth(places: ReplicaPlaces, io: "direct" | "buffered", fds: number[]) {
-  const disk = lockDisk(places.disk, { direct: io === "direct" });
+function lockBoth(location: ReplicaLocation, io: "direct" | "buffered", fds: number[]) {
+  const disk = lockDisk(location.disk, { direct: io === "direct" });
   fds.push(disk.fd);
-  const internal = places.metaDisk === "internal";
-  const metaPath = internal ? places.disk : places.metaDisk;
+  const internal = location.metaDisk === "internal";
+  const metaPath = internal ? location.disk : location.metaDisk;
   const metaFd = internal
     ? (io === "direct" ? openBuffered(metaPath) : disk.fd)
     : lockDisk(metaPath, { direct: false }).fd;
@@ -191,14 +191,18 @@ function lockBoth(places: ReplicaPlaces, io: "direct" | "buffered", fds: number[
 }
 
 /** Throws if the disk is mounted or has a device on top, and records that for its replica. */
-function refuseHeld(places: ReplicaPlaces, memory: ReplicaMemory, detector: ChangeDetector): void {
-  const { volume, disk, metaDisk } = places;
+function refuseHeld(
+  location: ReplicaLocation,
+  stateFile: ReplicaStateFile,
+  detector: ChangeDetector,
+): void {
+  const { volume, disk, metaDisk } = location;
   statDisk(disk);
   const holders = holdersOf(disk);
   if (holders.length === 0) return;
   try {
     const metaPath = metaDisk === "internal" ? disk : metaDisk;
-    const head = readAt(metaPath, startOfRegion(places, memory), LOG_OFFSET);
+    const head = readAt(metaPath, startOfRegion(location, stateFile), LOG_OFFSET);
     const { superblock } = newestSuperblock(head);
     const reason = `the agent found ${disk} in use (${holders[0]!.what})`;
     if (superblock?.volume === volume) detector.suspect(superblock, reason);
@@ -220,10 +224,10 @@ function seal(detector: ChangeDetector, head: Uint8Array): void {
   }
 }
 
-function startOfRegion(places: ReplicaPlaces, memory: ReplicaMemory): number {
-  const { volume, disk, metaDisk, size } = places;
+function startOfRegion(location: ReplicaLocation, stateFile: ReplicaStateFile): number {
+  const { volume, disk, metaDisk, size } = location;
   if (metaDisk !== "internal") return 0;
-  const sizes = [size, ...memory.sizes];
+  const sizes = [size, ...stateFile.sizes];
   const start = locateRegion(volume, sizes, (offset) => readAt(disk, offset, LOG_OFFSET));
   return start ?? internalMetadataOffset(size);
 }
@@ -231,7 +235,7 @@ function startOfRegion(places: ReplicaPlaces, memory: ReplicaMemory): number {
 /**
  * Extends a file to `needed` bytes. Returns the problem if that fails or if a device is too small.
  */
-function lengthen(path: string, fd: number, needed: number): string | null {
+function extendTo(path: string, fd: number, needed: number): string | null {
   const size = diskSize(fd, path);
   if (size >= needed) return null;
   try {
@@ -248,7 +252,11 @@ function lengthen(path: string, fd: number, needed: number): string | null {
     "bytes";
 }
 
-function readRegion(path: string, start: number, places: ReplicaPlaces): Uint8Array<ArrayBuffer> {
+function readRegion(
+  path: string,
+  start: number,
+  location: ReplicaLocation,
+): Uint8Array<ArrayBuffer> {
   const beginning = readAt(path, start, LOG_OFFSET);
   const newest = newestSuperblock(beginning);
   if (newest.superblock !== undefined) {
@@ -257,12 +265,12 @@ function readRegion(path: string, start: number, places: ReplicaPlaces): Uint8Ar
   }
   // If the superblocks exist but are damaged, any signatures belong to the volume's own content.
   const never = newest.error === NO_MAGIC;
-  const foreign = never ? signaturesOf(places.disk, places.size) : [];
+  const foreign = never ? signaturesOf(location.disk, location.size) : [];
   if (foreign.length > 0) {
     throw new DiskError(
-      `${places.disk} holds ${foreign.join(" and ")}, not a replica of volume ` +
-        `${places.volume}. Correct the disk in the configuration file, or create the replica ` +
-        `with "bascule volume create ${places.volume}"`,
+      `${location.disk} holds ${foreign.join(" and ")}, not a replica of volume ` +
+        `${location.volume}. Correct the disk in the configuration file, or create the replica ` +
+        `with "bascule volume create ${location.volume}"`,
     );
   }
   // `readMetadata` reports the problem when the volume is opened.

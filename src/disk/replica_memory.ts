@@ -8,9 +8,9 @@ import { replaceFile } from "../os/disk/durable_file.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { count, flag, map, object, optional, ShapeError, text } from "../wire/shape.ts";
 import type { DiskIdentity } from "./block_device.ts";
-import { DiskError, type ReplicaPlaces } from "./disk.ts";
+import { DiskError, type ReplicaLocation } from "./disk.ts";
 
-interface Remembered {
+interface StoredState {
   readonly replicaId: string;
   /** The last known size of the replica in bytes. */
   readonly size?: number;
@@ -25,7 +25,7 @@ interface Remembered {
 }
 
 /** The format of the state file `replica-VOLUME.json`. */
-export const memoryShape = object({
+export const replicaStateShape = object({
   replicaId: text(1, 128),
   size: optional(count),
   next: optional(count),
@@ -38,8 +38,8 @@ export const memoryShape = object({
  * The state file of one replica. If the file is removed, the disk is accepted unchecked at the next
  * start.
  */
-export class ReplicaMemory {
-  readonly #places: ReplicaPlaces;
+export class ReplicaStateFile {
+  readonly #location: ReplicaLocation;
   readonly #directory: string;
   readonly #name: string;
   readonly #replicated: boolean;
@@ -48,11 +48,11 @@ export class ReplicaMemory {
    * `directory` is the agent's state directory. If the volume is not `replicated`, an old copy of
    * the disk is accepted, because it may be a restored backup.
    */
-  constructor(directory: string, places: ReplicaPlaces, replicated: boolean) {
+  constructor(directory: string, location: ReplicaLocation, replicated: boolean) {
     this.#directory = directory;
-    this.#places = places;
+    this.#location = location;
     this.#replicated = replicated;
-    this.#name = `replica-${places.volume}.json`;
+    this.#name = `replica-${location.volume}.json`;
   }
 
   /**
@@ -78,7 +78,7 @@ export class ReplicaMemory {
     const found = this.#present(metadata, data);
     const before = this.#read();
     if (found === null || before === null || found.replicaId !== before.replicaId) return false;
-    const { volume, disk, metaDisk } = this.#places;
+    const { volume, disk, metaDisk } = this.#location;
     const recreate = `To DISCARD the data on ${disk} and resynchronize it from the other node, ` +
       `run "bascule volume create ${volume} --force". If the other node is permanently lost, ` +
       `keep the data on ${disk} with "bascule volume create ${volume} --keep-data --force", ` +
@@ -106,7 +106,7 @@ export class ReplicaMemory {
    * Saves the state of this metadata. It must be durable, because the next start rejects anything
    * older.
    */
-  remember(metadata: Uint8Array, data: DiskIdentity): void {
+  save(metadata: Uint8Array, data: DiskIdentity): void {
     const found = this.#present(metadata, data);
     if (found !== null) this.#write(found);
   }
@@ -126,12 +126,12 @@ export class ReplicaMemory {
     if (before !== null) this.#write({ ...before, cacheLost: true });
   }
 
-  #write(remembered: Remembered): void {
+  #write(remembered: StoredState): void {
     const bytes = new TextEncoder().encode(JSON.stringify(remembered));
     replaceFile(this.#directory, this.#name, bytes).close();
   }
 
-  #present(metadata: Uint8Array, data: DiskIdentity): Remembered | null {
+  #present(metadata: Uint8Array, data: DiskIdentity): StoredState | null {
     const newest = newestSuperblock(metadata);
     if (newest.superblock === undefined) return null;
     return {
@@ -143,10 +143,10 @@ export class ReplicaMemory {
     };
   }
 
-  #read(): Remembered | null {
+  #read(): StoredState | null {
     try {
       const text = Deno.readTextFileSync(`${this.#directory}/${this.#name}`);
-      return memoryShape(JSON.parse(text), this.#name);
+      return replicaStateShape(JSON.parse(text), this.#name);
     } catch (error) {
       const damaged = error instanceof SyntaxError || error instanceof ShapeError;
       // A damaged file is treated like a missing one. It is rewritten once the volume has opened.

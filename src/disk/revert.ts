@@ -23,7 +23,7 @@ import { ChangeDetector } from "./change_detector.ts";
 import { DiskError } from "./disk.ts";
 import { readAt } from "./disk_content.ts";
 import { openReplicaDisk, type ReplicaDisk } from "./replica_disk.ts";
-import { ReplicaMemory } from "./replica_memory.ts";
+import { ReplicaStateFile } from "./replica_memory.ts";
 
 /** A snapshot, and the chunks in which the disk may differ from it. */
 interface Source {
@@ -45,7 +45,7 @@ export function revertReplica(
 ): void {
   const own = volume.replicas.find((replica) => replica.node === node)!;
   const places = { ...volume, ...own, ...paths, volume: volume.name, bootId: bootId() };
-  const memory = new ReplicaMemory(paths.state, places, true);
+  const memory = new ReplicaStateFile(paths.state, places, true);
   Deno.mkdirSync(paths.runtime, { recursive: true, mode: 0o755 });
   const replica = openReplicaDisk(places, "buffered", memory, new ChangeDetector(places));
   try {

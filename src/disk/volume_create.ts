@@ -21,7 +21,7 @@ import {
   SUPERBLOCK_OFFSETS,
 } from "../volume/disk/layout.ts";
 import { newestSuperblock, type Superblock } from "../volume/disk/superblock.ts";
-import { foreignReplica } from "../volume/history/belonging.ts";
+import { foreignReplicaError } from "../volume/history/belonging.ts";
 import { checkAdoption, type OffsiteImage } from "./adoption.ts";
 import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt, readsAsZeroes } from "./disk_content.ts";
@@ -202,7 +202,7 @@ function isCopy(plan: Plan, node: string): boolean {
   const peers = replicas.map((replica) => replica.node).filter((each) => each !== node);
   try {
     const found = replicaAt(plan);
-    return found?.volume === name && foreignReplica(found, { name, node, peers }) !== null;
+    return found?.volume === name && foreignReplicaError(found, { name, node, peers }) !== null;
   } catch (error) {
     // A missing disk is reported later, when it is locked.
     if (error instanceof Deno.errors.NotFound) return false;

@@ -16,7 +16,7 @@ import { locateRegion } from "../volume/disk/locate.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { DiskError, statDisk } from "./disk.ts";
 import { readAt } from "./disk_content.ts";
-import { ReplicaMemory } from "./replica_memory.ts";
+import { ReplicaStateFile } from "./replica_memory.ts";
 
 /** The state of a replica according to its superblock. */
 export interface ReplicaOnDisk {
@@ -52,7 +52,7 @@ export function readReplica(
   const path = internal ? replica.disk : replica.metaDisk;
   statDisk(path);
   const places = { ...volume, ...replica, volume: volume.name };
-  const last = state === undefined ? [] : new ReplicaMemory(state, places, false).sizes;
+  const last = state === undefined ? [] : new ReplicaStateFile(state, places, false).sizes;
   const sizes = [volume.size, ...last];
   const start = internal
     ? locateRegion(volume.name, sizes, (offset) => readRegion(path, offset)) ??

@@ -4,7 +4,7 @@
  */
 import { CHUNK_BYTES } from "../snapshot/format.ts";
 import { BEFORE_RESYNC } from "../snapshot/names.ts";
-import type { SnapshotOrder } from "../volume/layer_types.ts";
+import type { LayerCommand } from "../volume/layer_types.ts";
 import type { SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { planesOf } from "./checks/health.ts";
 import { SeededRandom } from "./ground/seeded_random.ts";
@@ -96,7 +96,7 @@ export class SnapshotUser {
     }
   }
 
-  #order({ machine: { name }, volume }: DataPlane, snapshot: string, order: SnapshotOrder): void {
+  #order({ machine: { name }, volume }: DataPlane, snapshot: string, order: LayerCommand): void {
     const machine = this.#world.machine(name);
     const shell = machine.agent!.volumes.get(volume)!;
     const id = ++this.#orders;

@@ -1,5 +1,5 @@
 /** Executes snapshot commands on both replicas. No write waits for these messages. */
-import type { SnapshotOrder } from "../volume/layer_types.ts";
+import type { LayerCommand } from "../volume/layer_types.ts";
 import type { VolumeIo } from "../volume/types.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";
 import { TEXT_MAX } from "../wire/shape.ts";
@@ -12,39 +12,39 @@ export class Coordinator {
   /** The peer's store. Null if the peer is not connected or has no store. */
   peer: StoreReport | null = null;
   readonly #keeper: Keeper;
-  readonly #io: Pick<VolumeIo, "ask">;
+  readonly #io: Pick<VolumeIo, "sendToCluster">;
   readonly #onPeerChange: () => void;
   readonly #questions = new Map<string, Outcome>();
 
-  constructor(keeper: Keeper, io: Pick<VolumeIo, "ask">, onPeerChange: () => void) {
+  constructor(keeper: Keeper, io: Pick<VolumeIo, "sendToCluster">, onPeerChange: () => void) {
     this.#keeper = keeper;
     this.#io = io;
     this.#onPeerChange = onPeerChange;
   }
 
   /** Executes a command from the agent. */
-  order(
-    order: Exclude<SnapshotOrder, { what: "rollback" | "restore" | "abandon" | "hold" }>,
+  handleCommand(
+    command: Exclude<LayerCommand, { what: "rollback" | "restore" | "abandon" | "hold" }>,
     done: Outcome,
   ): void {
-    switch (order.what) {
+    switch (command.what) {
       case "cut":
-        return this.#cut({ ...order.label, size: this.#keeper.port.size() }, done);
+        return this.#cut({ ...command.label, size: this.#keeper.port.size() }, done);
       case "delete":
-        return this.#delete(order.name, done);
+        return this.#delete(command.name, done);
       case "forward":
         return this.#ask(
           {
             type: "SNAPSHOT",
             id: this.#id(),
-            what: order.action,
-            name: order.name,
-            ...(order.together && { together: order.together }),
+            what: command.action,
+            name: command.name,
+            ...(command.together && { together: command.together }),
           },
           done,
         );
       case "reply":
-        this.#reply(order.to)(order.problem);
+        this.#reply(command.to)(command.problem);
         return done(null);
       case "ping":
         return done(null);
@@ -66,7 +66,7 @@ export class Coordinator {
         return true;
       case "SNAPSHOT":
         if (message.what === "delete") keeper.delete(message.name, this.#reply(message.id));
-        else this.#io.ask({ ...message, type: "snapshotWanted" });
+        else this.#io.sendToCluster({ ...message, type: "snapshotWanted" });
         return true;
       case "ROLLBACK":
         this.review();

@@ -13,11 +13,11 @@ import { Store, type StoreHost } from "./store.ts";
 import type { Outcome, StoreIo } from "./types.ts";
 
 /** The longest delay of a write, whatever the volume's timeout is. All times are milliseconds. */
-const LONGEST_DELAY = 10_000;
+const MAX_DELAY_MS = 10_000;
 /** The delay that the copy of one chunk may cause in the long run. A hard disk needs less. */
 const CHUNK_ALLOWANCE = 100;
 /** A store has failed if it completes nothing for so long, even if no write is waiting. */
-const LONGEST_SILENCE = 30_000;
+const MAX_STALL_MS = 30_000;
 /** After this much silence a restart is refused, because the kernel would wait for the store. */
 const HUNG_AFTER = 1000;
 /** A failed store is tried again after this time. */
@@ -57,7 +57,7 @@ export class Keeper implements StoreHost {
     this.volume = init.name;
     this.node = init.node;
     this.#now = init.now;
-    this.#patience = Math.min(init.timeout / 2, LONGEST_DELAY);
+    this.#patience = Math.min(init.timeout / 2, MAX_DELAY_MS);
     this.#onChange = onChange;
     this.store = new Store(this);
     this.reader = new SnapshotReader(this.store);
@@ -133,8 +133,8 @@ export class Keeper implements StoreHost {
     if (pending === 0 || finished !== this.#progress.finished) {
       this.#progress.at = clock;
       this.#progress.finished = finished;
-    } else if (clock - this.#progress.at >= LONGEST_SILENCE) {
-      store.fail(`the store has not responded for ${LONGEST_SILENCE / 1000} s`);
+    } else if (clock - this.#progress.at >= MAX_STALL_MS) {
+      store.fail(`the store has not responded for ${MAX_STALL_MS / 1000} s`);
     }
     const { at, used, hung } = this.#reported;
     if (hung !== this.#isHung) this.changed();
@@ -203,7 +203,7 @@ export class Keeper implements StoreHost {
     const delay = gate.heldSince < Infinity ? elapsed : -elapsed;
     this.#copied = store.copied;
     this.#arrears = Math.max(0, this.#arrears + delay - allowance);
-    if (this.#arrears > LONGEST_DELAY) store.fail("the store is too slow and kept delaying writes");
+    if (this.#arrears > MAX_DELAY_MS) store.fail("the store is too slow and kept delaying writes");
   }
 
   get #isHung(): boolean {

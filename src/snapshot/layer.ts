@@ -16,10 +16,10 @@ import { EIO } from "../volume/context.ts";
 import { TAG_LIMIT } from "../volume/tags.ts";
 import {
   type BufferHandle,
+  type ReplicaCommand,
   RequestKind,
   type VolumeInit,
   type VolumeIo,
-  type VolumeOrder,
   type VolumeReport,
 } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
@@ -33,7 +33,7 @@ import type { ChunkReceiver } from "./reader.ts";
 import type { RestoreGrant, RestoreRequest } from "./restore_access.ts";
 import { FIRST_REQUEST, Rollback } from "./rollback.ts";
 import { HOLD_ENDED, RequestHold } from "./request_hold.ts";
-import type { SnapshotOrder } from "../volume/layer_types.ts";
+import type { LayerCommand } from "../volume/layer_types.ts";
 import { Safeguard } from "./safeguard.ts";
 import type { Outcome, StoreIo } from "./types.ts";
 
@@ -54,7 +54,7 @@ export class SnapshotLayer implements Volume {
     port: () => this.#keeper.port,
     snapshots: () => this.snapshots,
     peer: () => this.#coordinator.peer,
-    delete: (name) => this.#coordinator.order({ what: "delete", name }, () => {}),
+    delete: (name) => this.#coordinator.handleCommand({ what: "delete", name }, () => {}),
     changed: () => this.#keeper.changed(),
   });
   #lastReport: VolumeReport | null = null;
@@ -137,8 +137,8 @@ export class SnapshotLayer implements Volume {
     this.#rollback.review();
   }
 
-  silent(milliseconds: number): void {
-    this.#volume.silent(milliseconds);
+  reportDiskStall(milliseconds: number): void {
+    this.#volume.reportDiskStall(milliseconds);
     this.#keeper.review();
   }
 
@@ -173,16 +173,16 @@ export class SnapshotLayer implements Volume {
     if (!this.#coordinator.receive(message)) this.#volume.control(peer, message);
   }
 
-  order(order: VolumeOrder): void {
-    if (order.type === "demote" || order.type === "promote") this.#rollback.interrupt();
-    if (order.type === "demote") this.#rollback.restore.revoke();
+  handleCommand(command: ReplicaCommand): void {
+    if (command.type === "demote" || command.type === "promote") this.#rollback.interrupt();
+    if (command.type === "demote") this.#rollback.restore.revoke();
     // A request belongs to the role in which it was accepted.
-    if (order.type === "demote" || order.type === "promote") this.#requests.release();
-    if (order.type !== "snapshot") return this.#volume.order(order);
+    if (command.type === "demote" || command.type === "promote") this.#requests.release();
+    if (command.type !== "snapshot") return this.#volume.handleCommand(command);
     this.#provenance.review();
-    const { id } = order;
-    this.#carryOut(order, (error) => this.#io.ask({ type: "operated", id, error }));
-    if (order.what === "cut") this.#requests.release();
+    const { id } = command;
+    this.#carryOut(command, (error) => this.#io.sendToCluster({ type: "operated", id, error }));
+    if (command.what === "cut") this.#requests.release();
   }
 
   lease(epoch: number, until: number): void {
@@ -207,20 +207,23 @@ export class SnapshotLayer implements Volume {
     return this.#extended(this.#volume.report());
   }
 
-  #carryOut(order: SnapshotOrder, done: Outcome): void {
-    if (order.what === "rollback") this.#rollback.begin(order.name, order.undo, done, order.stage);
-    else if (order.what === "restore") this.#rollback.beginRestore(order, done);
-    else if (order.what === "abandon") this.#rollback.abandon(done);
-    else if (this.#rollback.isRunning && order.what !== "reply") done("a rollback is running");
-    else if (order.what === "hold") {
-      this.#requests.begin(order.snapshot);
+  #carryOut(command: LayerCommand, done: Outcome): void {
+    if (command.what === "rollback") {
+      this.#rollback.begin(command.name, command.undo, done, command.stage);
+    } else if (command.what === "restore") this.#rollback.beginRestore(command, done);
+    else if (command.what === "abandon") this.#rollback.abandon(done);
+    else if (this.#rollback.isRunning && command.what !== "reply") done("a rollback is running");
+    else if (command.what === "hold") {
+      this.#requests.begin(command.snapshot);
       done(null);
-    } else if (order.what === "cut" && order.held && this.#requests.snapshot !== order.label.id) {
+    } else if (
+      command.what === "cut" && command.held && this.#requests.snapshot !== command.label.id
+    ) {
       done(HOLD_ENDED);
-    } else if (order.what === "cut" && this.#keeper.port.rollback() !== undefined) {
+    } else if (command.what === "cut" && this.#keeper.port.rollback() !== undefined) {
       // A restore may have begun while the agent was running the hook for this snapshot.
       done("a rollback or restore has not finished");
-    } else this.#coordinator.order(order, done);
+    } else this.#coordinator.handleCommand(command, done);
   }
 
   /** A closure in `request` itself would allocate memory for every request. */
@@ -288,11 +291,11 @@ export class SnapshotLayer implements Volume {
         this.#lastReport = report;
         this.#publish();
       },
-      ask: (ask) => {
+      sendToCluster: (ask) => {
         if (ask.type === "closed") keeper.close();
-        if (ask.type !== "closed" || keeper.port.hasFailed()) return io.ask(ask);
+        if (ask.type !== "closed" || keeper.port.hasFailed()) return io.sendToCluster(ask);
         // This waits for any change of the token, which must not be in progress at the end.
-        keeper.port.setToken(keeper.port.token(), () => io.ask(ask));
+        keeper.port.setToken(keeper.port.token(), () => io.sendToCluster(ask));
       },
     };
   }
@@ -317,7 +320,7 @@ function passedThrough(io: VolumeIo) {
     read: io.read.bind(io),
     flush: io.flush.bind(io),
     writeMeta: io.writeMeta.bind(io),
-    room: io.room.bind(io),
+    ensureSpace: io.ensureSpace.bind(io),
     dial: io.dial.bind(io),
     sendData: io.sendData.bind(io),
     sendControl: io.sendControl.bind(io),
@@ -327,7 +330,7 @@ function passedThrough(io: VolumeIo) {
     acquire: io.acquire.bind(io),
     release: io.release.bind(io),
     copy: io.copy.bind(io),
-    renew: io.renew.bind(io),
+    replaceBuffer: io.replaceBuffer.bind(io),
     note: io.note.bind(io),
   };
 }

@@ -13,7 +13,7 @@ import type { Copied, SnapshotLabel } from "../wire/snapshot_frames.ts";
 import { type CopyKind, isCopyKind } from "./names.ts";
 
 /** The generations that are remembered for each kind of copy. Failed attempts count too. */
-const MOST_COPIED = 16;
+const MAX_COPIED = 16;
 
 /** Completes the label of a snapshot that is being taken. */
 export function stamped(label: SnapshotLabel, history: DataHistory): SnapshotLabel {
@@ -118,7 +118,7 @@ export class Provenance {
     const of = (kind: CopyKind) => {
       const inUse = labels.filter((label) => label.kind === kind)
         .map(({ generation = "" }) => generation).filter((each) => ancestry.includes(each));
-      return [...new Set([...inUse, ...history.copied?.[kind] ?? []])].slice(0, MOST_COPIED);
+      return [...new Set([...inUse, ...history.copied?.[kind] ?? []])].slice(0, MAX_COPIED);
     };
     const [backup, offsite] = [of("backup"), of("offsite")];
     return backup.length + offsite.length === 0 ? undefined : { backup, offsite };

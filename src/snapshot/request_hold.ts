@@ -4,7 +4,7 @@
  */
 
 /** The longest hold, in milliseconds. */
-const LONGEST_HOLD = 1000;
+const MAX_HOLD_MS = 1000;
 
 /** Why a cut is refused if its hold has ended. */
 export const HOLD_ENDED = "the volumes of the group could not be held at one moment";
@@ -29,7 +29,7 @@ export class RequestHold {
 
   /** Enforces the time limit. It counts from the next tick, because an idle volume has few ticks. */
   tick(now: number): void {
-    if (this.snapshot !== null && now - (this.#since ??= now) >= LONGEST_HOLD) this.release();
+    if (this.snapshot !== null && now - (this.#since ??= now) >= MAX_HOLD_MS) this.release();
   }
 
   /** Submits the waiting requests in the order of their arrival. */

@@ -5,7 +5,7 @@
  * From before the first write until the last one is durable, the superblocks of both replicas carry
  * a mark, which keeps the group from being started on a mixture of two states.
  */
-import type { RollbackProgress, RollbackStage, SnapshotOrder } from "../volume/layer_types.ts";
+import type { LayerCommand, RollbackProgress, RollbackStage } from "../volume/layer_types.ts";
 import { diskErrorText } from "../volume/disk/disk_error.ts";
 import { RequestKind, type VolumeIo } from "../volume/types.ts";
 import type { Volume } from "../volume/volume.ts";
@@ -93,7 +93,7 @@ export class Rollback {
   }
 
   /** Marks the volume for a client that restores a backup, even if no store works. */
-  beginRestore({ name, exclusive }: SnapshotOrder & { what: "restore" }, done: Outcome): void {
+  beginRestore({ name, exclusive }: LayerCommand & { what: "restore" }, done: Outcome): void {
     if (this.#refusal !== null) return done(this.#refusal);
     const isIntact = this.#keeper.port.rollback() === undefined;
     const admit = () => {
@@ -207,7 +207,7 @@ export class Rollback {
     const { io, port } = this.#keeper;
     const id = io.randomId();
     const label = { id, name: `${kind}-${id.slice(-6)}`, kind, at: port.wall(), frozen: false };
-    this.#coordinator.order({ what: "cut", label }, done);
+    this.#coordinator.handleCommand({ what: "cut", label }, done);
   }
 
   #copy(run: Run, chunk: number): Step {

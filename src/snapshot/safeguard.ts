@@ -7,7 +7,7 @@ import type { Keeper } from "./keeper.ts";
 import { BEFORE_DISCARD, BEFORE_REPAIR, BEFORE_RESYNC } from "./names.ts";
 
 /** The resync waits for the snapshot for at most so many milliseconds. */
-const PATIENCE = 10_000;
+const TIMEOUT_MS = 10_000;
 
 interface Waiting {
   readonly kind: string;
@@ -45,7 +45,7 @@ export class Safeguard {
     const { store, port, clock } = this.#keeper;
     const waiting = this.#waiting;
     // A cut that is still waiting keeps its place ahead of the resync's writes.
-    if (waiting !== null && clock - waiting.since >= PATIENCE) return this.#proceed(waiting);
+    if (waiting !== null && clock - waiting.since >= TIMEOUT_MS) return this.#proceed(waiting);
     if (store.isOpening || this.#isTaking) return;
     if (store.has(BEFORE_RESYNC) && !port.isInconsistent()) {
       this.#keeper.delete(BEFORE_RESYNC, () => {});

@@ -19,8 +19,8 @@ import type { ResourceStatus } from "../resource/runner/runner_types.ts";
 import type {
   ConnectionState,
   GrowthReport,
-  Split,
-  Verified,
+  SplitBrain,
+  VerifyResult,
   WalkProgress,
 } from "../volume/types.ts";
 import type { SnapshotsReport } from "../volume/layer_types.ts";
@@ -322,14 +322,14 @@ export interface VolumeStatus {
   /** Why the replicas are disconnected and are not trying to reconnect. */
   readonly standAlone?: string;
   /** Present if the replicas have diverged (split brain). See `bascule volume discard`. */
-  readonly split?: Split;
+  readonly split?: SplitBrain;
   /**
    * An administrator has discarded the local data, and the resync that replaces it has not
    * finished.
    */
   readonly discard?: boolean;
   /** The result of the last completed verification that this node led. */
-  readonly verified?: Verified;
+  readonly verified?: VerifyResult;
   /** A verification has found a difference that has not been repaired. */
   readonly differs?: boolean;
   /** The snapshots, if the replica has a store. */

@@ -11,13 +11,13 @@ import type { Metadata } from "./disk/format.ts";
 import type { Geometry } from "./disk/layout.ts";
 import { RegionLock } from "./disk/region_lock.ts";
 import { BitmapWriter, SuperblockWriter, type WriteMetadata } from "./disk/writer.ts";
-import { countedIn, type JoinEvent, type JoinState, OUT, stepJoin } from "./join_state.ts";
+import { type JoinEvent, joiningReplica, type JoinState, OUT, stepJoin } from "./join_state.ts";
 import { LastFlush } from "./last_flush.ts";
-import { Pace } from "./pace.ts";
-import { Parting } from "./parting.ts";
+import { ResyncThrottle } from "./pace.ts";
+import { Disconnection } from "./parting.ts";
 import { Callbacks } from "./tags.ts";
 import { TaskQueue } from "./task_queue.ts";
-import type { VolumeInit, VolumeIo, VolumeOrder } from "./types.ts";
+import type { ReplicaCommand, VolumeInit, VolumeIo } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
 /** The errno for a request to a replica that is not Primary. */
@@ -56,9 +56,9 @@ export class VolumeContext {
   readonly bitmap: DirtyBitmap;
   readonly bitmapWriter: BitmapWriter;
   /** Limits the rate of resyncs and verifications, to protect the latency of clients. */
-  readonly pace: Pace;
+  readonly pace: ResyncThrottle;
   /** Why the replicas are not connected. */
-  readonly parting: Parting;
+  readonly disconnection: Disconnection;
   /** When the latest write finished, or 0 if there has been none since the volume was opened. */
   wroteAt = 0;
   readonly lastFlush = new LastFlush();
@@ -90,11 +90,11 @@ export class VolumeContext {
   /**
    * For how many milliseconds the disk had completed none of its outstanding I/O at the last check.
    */
-  silentFor = 0;
+  diskStalledFor = 0;
   /**
-   * The value of `silentFor` when the peer's disk proved to be working, or Infinity if it has not.
+   * The value of `diskStalledFor` when the peer's disk proved to be working, or Infinity if it has not.
    */
-  hangsAlone = Infinity;
+  stallWhenPeerResponded = Infinity;
   /**
    * Whether the disk was abandoned because it stopped responding. Its outstanding I/O may never
    * complete, and late completions are ignored.
@@ -108,7 +108,7 @@ export class VolumeContext {
   /** The epoch in which this replica is or was last Primary since it was opened. */
   epoch = 0;
   /** The newest record that names this run as the owner. */
-  ownRecord: Extract<VolumeOrder, { type: "record" }> | null = null;
+  ownRecord: Extract<ReplicaCommand, { type: "record" }> | null = null;
   /**
    * Whether the epoch was begun by an earlier agent process and resumed under the `sole` mark. The
    * voters would accept no GROW from this process in that epoch.
@@ -138,7 +138,7 @@ export class VolumeContext {
    */
   opened = false;
   /** The callbacks of `whenDrained` that are waiting for local I/O to finish. */
-  #idle: (() => void)[] = [];
+  #drainCallbacks: (() => void)[] = [];
   #dataIo = 0;
   /** Called once when the disk fails. */
   onFailure: () => void = () => {};
@@ -149,8 +149,8 @@ export class VolumeContext {
     this.layout = metadata.layout;
     this.now = this.running = init.now;
     this.bound = metadata.superblock.node === init.node;
-    this.pace = new Pace(init.resync, init.now);
-    this.parting = new Parting(this);
+    this.pace = new ResyncThrottle(init.resync, init.now);
+    this.disconnection = new Disconnection(this);
     this.hasPeer = init.peers.length > 0;
     this.writeMetadata = (offset, bytes, done) => {
       const tag = this.callbacks.tag((errno) => {
@@ -187,7 +187,7 @@ export class VolumeContext {
   }
 
   /** Milliseconds since 1970. The wall clock may be wrong, so timeouts must not depend on it. */
-  get wall(): number {
+  get wallClock(): number {
     return Math.round(this.init.wallClock + this.now - this.init.now);
   }
 
@@ -195,12 +195,12 @@ export class VolumeContext {
    * Whether reports may be sent. Before the recovery, a replica that lost its cache would look
    * intact.
    */
-  get isTold(): boolean {
+  get mayReport(): boolean {
     return this.opened || this.failure !== null;
   }
 
   /** Changes the name of the other replica's node. */
-  namePeer(node: string): void {
+  renamePeer(node: string): void {
     this.init = { ...this.init, peers: [node] };
     this.changed = true;
   }
@@ -257,7 +257,7 @@ export class VolumeContext {
    * The id of the joining replica, or null. Writes and flushes wait for it as if it were a member.
    */
   get joining(): string | null {
-    return countedIn(this.#join);
+    return joiningReplica(this.#join);
   }
 
   /** Applies an event to the state machine in `join_state.ts`. */
@@ -266,12 +266,12 @@ export class VolumeContext {
   }
 
   /** Recomputes `others` from the in-sync set and the joining replica. */
-  countMembers(): void {
+  updateMembers(): void {
     const others = this.upToDate.filter((one) => one !== this.replicaId);
     const { joining } = this;
     if (joining !== null && !others.includes(joining)) others.push(joining);
     this.others = others;
-    this.lastFlush.outdate();
+    this.lastFlush.invalidate();
     this.changed = true;
   }
 
@@ -283,9 +283,9 @@ export class VolumeContext {
   dataIoEnded(): void {
     this.#dataIo--;
     if (this.#dataIo < 0) throw new Error("more local I/O ended than began");
-    if (this.#dataIo === 0 && this.#idle.length > 0) {
-      const idle = this.#idle;
-      this.#idle = [];
+    if (this.#dataIo === 0 && this.#drainCallbacks.length > 0) {
+      const idle = this.#drainCallbacks;
+      this.#drainCallbacks = [];
       for (const callback of idle) callback();
     }
   }
@@ -293,7 +293,7 @@ export class VolumeContext {
   /** Calls `callback` as soon as no I/O on the local data area is outstanding. */
   whenDrained(callback: () => void): void {
     if (this.#dataIo === 0) callback();
-    else this.#idle.push(callback);
+    else this.#drainCallbacks.push(callback);
   }
 
   /** Flushes the local disk; `done` is called if that succeeded. */
@@ -313,17 +313,17 @@ export class VolumeContext {
    * failed write or flush, because the kernel reports a writeback error only once and then drops
    * the data.
    */
-  fail(what: string, errno: number, kept = false): void {
-    if (!kept && !this.cacheLost) this.cacheLost = this.changed = true;
+  fail(what: string, errno: number, isDataIntact = false): void {
+    if (!isDataIntact && !this.cacheLost) this.cacheLost = this.changed = true;
     if (this.failure !== null) return;
     const reason = `${what}: ${diskErrorText(errno)}`;
     const text = `the disk of ${this.node} failed and is no longer used: ${reason}`;
-    this.note("error", "disk-failed", text, { errno });
-    this.giveUp(reason);
+    this.logEvent("error", "disk-failed", text, { errno });
+    this.abandonDisk(reason);
   }
 
   /** Stops using the local disk, even if it still works. */
-  giveUp(reason: string): void {
+  abandonDisk(reason: string): void {
     this.failure = reason;
     this.changed = true;
     this.tasks.end();
@@ -331,7 +331,7 @@ export class VolumeContext {
   }
 
   /** Logs an event of this volume. */
-  note(
+  logEvent(
     level: Note["level"],
     rule: Rule,
     text: string,

@@ -23,14 +23,14 @@ const ETIMEDOUT = 110;
  * to work. Both may be on shared storage that has just recovered, and the peer's may merely have
  * responded first.
  */
-const LAST_CHANCE = 0.1;
+const GRACE_FRACTION = 0.1;
 
 /** A disk that completes no request for this many milliseconds is reported. */
-export const LONG_SILENCE = 10_000;
+export const UNRESPONSIVE_MS = 10_000;
 
 /** Whether requests are waiting for a disk that does not respond. */
-export function isUnresponsive({ silentFor, hung }: VolumeContext): boolean {
-  return silentFor >= LONG_SILENCE && !hung;
+export function isUnresponsive({ diskStalledFor, hung }: VolumeContext): boolean {
+  return diskStalledFor >= UNRESPONSIVE_MS && !hung;
 }
 
 /**
@@ -43,7 +43,7 @@ export interface HungDiskParts {
   readonly flushes: FlushPath;
   readonly walks: Walks;
   /** See `DetachLink`. */
-  readonly source: { readonly holdsAll: boolean };
+  readonly source: { readonly isPeerInSync: boolean };
 }
 
 /**
@@ -51,41 +51,46 @@ export interface HungDiskParts {
  * After `diskTimeout`, abandons that I/O if the peer's disk can take over. This also applies to a
  * disk that has already failed and been detached.
  */
-export function judgeSilence(
+export function handleDiskTimeout(
   context: VolumeContext,
   parts: HungDiskParts,
   milliseconds: number,
 ): void {
   const { init: { diskTimeout }, role, failure, hung, detach } = context;
-  const lastChance = LAST_CHANCE * diskTimeout;
+  const grace = GRACE_FRACTION * diskTimeout;
   const wasUnresponsive = isUnresponsive(context);
-  context.silentFor = milliseconds;
+  context.diskStalledFor = milliseconds;
   if (isUnresponsive(context) !== wasUnresponsive) context.changed = true;
-  if (milliseconds < diskTimeout - lastChance) context.hangsAlone = Infinity;
+  if (milliseconds < diskTimeout - grace) context.stallWhenPeerResponded = Infinity;
   else if (role !== "Primary" || hung) return;
   else if (failure !== null) {
-    if (detach !== Detach.No && milliseconds >= diskTimeout) giveUp(context, parts);
-  } else if (!parts.source.holdsAll) {
+    if (detach !== Detach.No && milliseconds >= diskTimeout) abandonHungDisk(context, parts);
+  } else if (!parts.source.isPeerInSync) {
     // Keep waiting for the only up-to-date disk, because it may recover. The same applies if both
     // disks hang.
-    context.hangsAlone = Infinity;
-  } else if (context.hangsAlone === Infinity) {
-    parts.flushes.tryPeer(() => context.hangsAlone = context.silentFor);
-  } else if (milliseconds >= context.hangsAlone + lastChance) giveUp(context, parts);
-}
-
-function giveUp(context: VolumeContext, parts: HungDiskParts): void {
-  parts.walks.stop();
-  context.hung = context.changed = true;
-  context.fail(`no I/O has completed for ${Math.round(context.silentFor / 1000)} s`, ETIMEDOUT);
-  for (const op of parts.table.ops) {
-    if (op.state === OpState.Running && !op.localDone) waitNoLonger(parts, op);
+    context.stallWhenPeerResponded = Infinity;
+  } else if (context.stallWhenPeerResponded === Infinity) {
+    parts.flushes.probePeerDisk(() => context.stallWhenPeerResponded = context.diskStalledFor);
+  } else if (milliseconds >= context.stallWhenPeerResponded + grace) {
+    abandonHungDisk(context, parts);
   }
 }
 
-function waitNoLonger({ reads, writes, flushes, walks }: HungDiskParts, op: Op): void {
-  if (op.writes) writes.giveUp(op, ETIMEDOUT);
-  else if (op.kind === OpKind.Read) reads.giveUp(op);
+function abandonHungDisk(context: VolumeContext, parts: HungDiskParts): void {
+  parts.walks.stop();
+  context.hung = context.changed = true;
+  context.fail(
+    `no I/O has completed for ${Math.round(context.diskStalledFor / 1000)} s`,
+    ETIMEDOUT,
+  );
+  for (const op of parts.table.ops) {
+    if (op.state === OpState.Running && !op.localDone) abandonLocalIo(parts, op);
+  }
+}
+
+function abandonLocalIo({ reads, writes, flushes, walks }: HungDiskParts, op: Op): void {
+  if (op.writes) writes.abandonLocalIo(op, ETIMEDOUT);
+  else if (op.kind === OpKind.Read) reads.abandonLocalIo(op);
   else if (isWalk(op)) {
     for (let left = op.reads; left > 0; left--) walks.localDone(op, ETIMEDOUT);
   } else flushes.localDone(op, ETIMEDOUT);

@@ -68,21 +68,21 @@ const TABLE: { readonly [State in JoinState as State["at"]]: Steps<State> } = {
     joined: ({ replicaId, grow }) => ({ at: "stable", replicaId, grow }),
     record: (state, event) =>
       isSettled(state, event) ? { at: "renewing", generation: state.generation } : state,
-    lost: doubted,
+    lost: afterLostSession,
     ended: () => OUT,
   },
   stable: {
     sent: ({ grow }, event) => sent(event, grow),
     asked: ({ replicaId }, { version }) => ({ at: "growing", replicaId, grow: version }),
     record: settled,
-    lost: doubted,
+    lost: afterLostSession,
     ended: () => OUT,
   },
   growing: {
     sent: ({ grow }, event) => sent(event, grow),
     asked: ({ replicaId }, { version }) => ({ at: "growing", replicaId, grow: version }),
     record: settled,
-    lost: doubted,
+    lost: afterLostSession,
     ended: () => OUT,
   },
   doubt: {
@@ -102,7 +102,7 @@ export function stepJoin(state: JoinState, event: JoinEvent): JoinState {
 /**
  * The id of the joining replica, or null. Writes and flushes wait for it as if it were a member.
  */
-export function countedIn(state: JoinState): string | null {
+export function joiningReplica(state: JoinState): string | null {
   return "replicaId" in state ? state.replicaId : null;
 }
 
@@ -127,6 +127,6 @@ function settled(state: Counted, event: Of<"record">): JoinState {
   return isSettled(state, event) ? OUT : state;
 }
 
-function doubted({ replicaId, grow }: Counted): JoinState {
+function afterLostSession({ replicaId, grow }: Counted): JoinState {
   return grow === null ? OUT : { at: "doubt", replicaId, grow };
 }

@@ -15,17 +15,17 @@
  */
 
 /** A FLUSH within this many milliseconds after a write is assumed to belong to that write. */
-const SOON = 20;
+const PAIRING_WINDOW_MS = 20;
 /**
  * Each pair of one write and one FLUSH scores a point. From this score on, writes are given FUA.
  * The score is capped at twice this value.
  */
-const HABIT = 8;
+const FUA_THRESHOLD = 8;
 /**
  * The points deducted for any other FLUSH after writes, so the guess must be right four times out
  * of five.
  */
-const EXCEPTION = 4;
+const MISS_PENALTY = 4;
 
 /** Tracks whether anything has changed since the last successful FLUSH began. */
 export class LastFlush {
@@ -33,7 +33,7 @@ export class LastFlush {
   #covered = -1;
   /** The number of writes started since the last FLUSH request. */
   #writes = 0;
-  #habit = 0;
+  #score = 0;
 
   /** A change counter. A FLUSH reads it when it begins, and passes that value to `succeeded`. */
   get changes(): number {
@@ -45,7 +45,7 @@ export class LastFlush {
    * unnecessary.
    */
   beginWrite(): boolean {
-    return ++this.#writes === 1 && this.#habit >= HABIT && this.#covered === this.#changes;
+    return ++this.#writes === 1 && this.#score >= FUA_THRESHOLD && this.#covered === this.#changes;
   }
 
   /**
@@ -53,9 +53,9 @@ export class LastFlush {
    * has anything to flush.
    */
   beginFlush(sinceWrite: number): boolean {
-    if (this.#writes === 1 && sinceWrite <= SOON) {
-      this.#habit = Math.min(2 * HABIT, this.#habit + 1);
-    } else if (this.#writes > 0) this.#habit = Math.max(0, this.#habit - EXCEPTION);
+    if (this.#writes === 1 && sinceWrite <= PAIRING_WINDOW_MS) {
+      this.#score = Math.min(2 * FUA_THRESHOLD, this.#score + 1);
+    } else if (this.#writes > 0) this.#score = Math.max(0, this.#score - MISS_PENALTY);
     this.#writes = 0;
     return this.#covered !== this.#changes;
   }
@@ -64,7 +64,7 @@ export class LastFlush {
    * Makes the next FLUSH necessary. Called before a possibly volatile write is acknowledged, and
    * when the members change.
    */
-  outdate(): void {
+  invalidate(): void {
     this.#changes++;
   }
 

@@ -15,7 +15,7 @@ export function layerPort(
     hasFailed: () => context.failure !== null,
     isServing: () => context.serving && !context.draining,
     isInconsistent: () => superblock.value.inconsistent || superblock.durable.inconsistent,
-    wall: () => context.wall,
+    wall: () => context.wallClock,
     size: () => context.layout.size,
     obstacle() {
       if (writes.full) return "the disk is full";
@@ -23,7 +23,7 @@ export function layerPort(
       const grows = context.lock.isMoving || growing !== undefined || vacated !== undefined;
       return grows ? "the volume is being resized" : null;
     },
-    mirroredSession: () => source.holdsAll ? source.session : 0,
+    mirroredSession: () => source.isPeerInSync ? source.session : 0,
     followedSession: () => target.followedSession,
     token: () => superblock.value.store,
     setToken: (store, done) => superblock.update({ store }, done),
@@ -32,6 +32,6 @@ export function layerPort(
     history: () => superblock.value,
     setCopied: (copied) => superblock.update({ copied }),
     flush: (done) => context.flushDisk(done),
-    note: (level, rule, text) => context.note(level, rule, text),
+    note: (level, rule, text) => context.logEvent(level, rule, text),
   };
 }

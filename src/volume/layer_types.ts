@@ -97,7 +97,7 @@ export interface SnapshotsReport extends StoreReport, RollbackProgress, History 
 export type RollbackStage = "check" | "mark";
 
 /** A command from the agent to the snapshot layer. */
-export type SnapshotOrder =
+export type LayerCommand =
   /** Takes a snapshot on the Primary, and on the Secondary if it is in sync. */
   | {
     readonly what: "cut";

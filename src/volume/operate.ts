@@ -21,13 +21,13 @@ export interface OperateParts {
 /**
  * Executes or starts an operator command. `done` receives null, or the reason why it was refused.
  */
-export function operate(
+export function runOperatorCommand(
   context: VolumeContext,
   { source, target, walks, resizing }: OperateParts,
   what: VolumeOperation,
   done: (error: string | null) => void,
 ): void {
-  const { parting, superblock, init, role } = context;
+  const { disconnection, superblock, init, role } = context;
   if (what === "resize") {
     resizing.retry();
     return done(null);
@@ -39,13 +39,13 @@ export function operate(
   context.changed = true;
   switch (what) {
     case "connect":
-      parting.disconnected = false;
-      if (primary) source.reconsider();
+      disconnection.byOperator = false;
+      if (primary) source.applyOperatorChoice();
       return done(null);
     case "disconnect":
-      parting.disconnected = true;
-      context.note("warning", "disconnected", disconnectedText(init), { peer });
-      if (primary) source.reconsider();
+      disconnection.byOperator = true;
+      context.logEvent("warning", "disconnected", disconnectedText(init), { peer });
+      if (primary) source.applyOperatorChoice();
       else target.close();
       return done(null);
     case "discard":
@@ -56,7 +56,7 @@ export function operate(
             `volume. ${keepPrimary(nodes)}. ${keepSecondary(nodes)}`,
         );
       }
-      if (parting.split === null) {
+      if (disconnection.split === null) {
         return done(
           `nothing was discarded, because ${init.node} has not detected a split brain. Check ` +
             `"bascule volume status ${init.name}". If the replicas are disconnected, run ` +
@@ -66,7 +66,7 @@ export function operate(
       return superblock.update({ discard: true }, () => {
         const text = `an operator discarded the changes on ${init.node}. Its replica will ` +
           `be overwritten with the data of ${peer}`;
-        context.note("warning", "discard", text, { ownBlocks: context.bitmap.count });
+        context.logEvent("warning", "discard", text, { ownBlocks: context.bitmap.count });
         context.changed = true;
         done(null);
       });

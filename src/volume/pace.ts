@@ -17,11 +17,11 @@ const WINDOW = 200;
  */
 const PAUSE_EVERY = 20;
 /** The maximum length of a pause, in windows. */
-const PAUSE_MOST = 3;
+const MAX_PAUSE_WINDOWS = 3;
 /** Clients count as idle if no request has completed for this many milliseconds. */
 const BUSY_FOR = 1000;
 /** The limit never exceeds the best measured rate by more than this factor. */
-const MOST_AHEAD = 2;
+const MAX_OVER_BEST = 2;
 /** The minimum number of requests in a window for their mean latency to be used. */
 const SAMPLES = 5;
 /**
@@ -29,14 +29,14 @@ const SAMPLES = 5;
  */
 const LATENCY_NOISE = 0.1;
 /** The lowest value of the adaptive limit, in bytes per second. */
-const FLOOR_LEAST = 4 * 1024 * 1024;
+const MIN_RATE = 4 * 1024 * 1024;
 /** The size of the token bucket, in milliseconds of copying at the limit. */
 const BURST = 50;
 const SLOWER = 0.7;
 const FASTER = 1.15;
 
 /** The number of blocks in a batch, and the number of concurrent batches. */
-export interface PaceStep {
+export interface BatchLimits {
   readonly blocks: number;
   readonly window: number;
 }
@@ -44,11 +44,11 @@ export interface PaceStep {
  * Without clients, large batches hide the round-trip time. With clients, small batches keep their
  * waits short.
  */
-const IDLE: PaceStep = { blocks: 256, window: 8 };
-const BUSY: PaceStep = { blocks: 32, window: 4 };
+const IDLE: BatchLimits = { blocks: 256, window: 8 };
+const BUSY: BatchLimits = { blocks: 32, window: 4 };
 
 /** The rate limit of a resync or verification. All times are in milliseconds. */
-export class Pace {
+export class ResyncThrottle {
   readonly #settings: ResyncSettings;
   /** This volume's share of the node's total resync rate, in bytes per second. */
   #ceiling = Infinity;
@@ -64,7 +64,7 @@ export class Pace {
   #busyUntil = 0;
   #pausing = false;
   /** The mean latency of clients while nothing is copied, or 0 if it is not known yet. */
-  #undisturbed = 0;
+  #baseline = 0;
   #best = 0;
   #rate = 0;
   #limit = Infinity;
@@ -89,11 +89,11 @@ export class Pace {
 
   /** The rate below which client latency does not push the limit, in bytes per second. */
   get floor(): number {
-    return Math.max(FLOOR_LEAST, this.#best * this.#settings.floor);
+    return Math.max(MIN_RATE, this.#best * this.#settings.floor);
   }
 
-  get undisturbed(): number {
-    return this.#undisturbed;
+  get baselineLatency(): number {
+    return this.#baseline;
   }
 
   /** Set by the agent, which divides the node's total resync rate among its volumes. */
@@ -102,7 +102,7 @@ export class Pace {
   }
 
   /** The batch size and concurrency to use now. */
-  get step(): PaceStep {
+  get batchLimits(): BatchLimits {
     return this.#limit === Infinity ? IDLE : BUSY;
   }
 
@@ -117,7 +117,7 @@ export class Pace {
   }
 
   /** Records the latency of a completed client request. */
-  answered(latency: number): void {
+  recordLatency(latency: number): void {
     this.#requests++;
     this.#latency += latency;
   }
@@ -127,8 +127,8 @@ export class Pace {
     if (this.#pausing) return false;
     const { limit } = this;
     if (limit === Infinity) return true;
-    const most = limit * BURST / 1000;
-    this.#tokens = Math.min(most, this.#tokens + limit * (now - this.#filledAt) / 1000);
+    const maxTokens = limit * BURST / 1000;
+    this.#tokens = Math.min(maxTokens, this.#tokens + limit * (now - this.#filledAt) / 1000);
     this.#filledAt = now;
     return this.#tokens > 0;
   }
@@ -148,8 +148,8 @@ export class Pace {
   /**
    * Adjusts the limit at the end of each window. `underWay` is the number of batches in progress.
    */
-  tick(now: number, underWay: number): void {
-    if (underWay > 0) this.#copied = true;
+  tick(now: number, inFlight: number): void {
+    if (inFlight > 0) this.#copied = true;
     const elapsed = now - this.#windowFrom;
     if (elapsed < WINDOW) return;
     const rate = 1000 * this.#bytes / elapsed;
@@ -158,22 +158,22 @@ export class Pace {
     // Only completed requests count, because slowing down would not help a request that waits for
     // the resync to end.
     if (this.#requests > 0) this.#busyUntil = now + BUSY_FOR;
-    if (now < this.#busyUntil) this.#judge();
+    if (now < this.#busyUntil) this.#adjustLimit();
     else this.#limit = Infinity;
     if (this.#limit === Infinity) this.#pausing = false;
     this.#windowFrom = now;
     this.#bytes = 0;
     this.#requests = 0;
     this.#latency = 0;
-    this.#copied = underWay > 0;
+    this.#copied = inFlight > 0;
   }
 
   /** Adjusts the limit to the latency of active clients. */
-  #judge(): void {
+  #adjustLimit(): void {
     const mean = this.#requests >= SAMPLES ? this.#latency / this.#requests : null;
     if (mean !== null && !this.#copied) {
       // Use a moving average, because the workload may change.
-      this.#undisturbed = this.#undisturbed === 0 ? mean : 0.5 * (this.#undisturbed + mean);
+      this.#baseline = this.#baseline === 0 ? mean : 0.5 * (this.#baseline + mean);
     }
     if (this.#limit === Infinity) {
       // Clients have just become active, so start from the lowest limit.
@@ -183,19 +183,19 @@ export class Pace {
       // The baseline needs a window without copying, so batches from before the pause must finish
       // first.
       this.#windows++;
-      if (!this.#copied || this.#windows >= PAUSE_MOST) this.#pause(false);
+      if (!this.#copied || this.#windows >= MAX_PAUSE_WINDOWS) this.#pause(false);
     } else if (mean === null) {
       this.#limit *= FASTER;
-    } else if (this.#undisturbed === 0) {
+    } else if (this.#baseline === 0) {
       // Pause to measure the baseline only now, so that a short resync finishes without a pause.
       this.#pause(this.#copied);
     } else {
-      const bearable = this.#settings.latencyFactor * Math.max(LATENCY_NOISE, this.#undisturbed);
-      this.#limit = Math.max(this.floor, this.#limit * (mean > bearable ? SLOWER : FASTER));
+      const maxLatency = this.#settings.latencyFactor * Math.max(LATENCY_NOISE, this.#baseline);
+      this.#limit = Math.max(this.floor, this.#limit * (mean > maxLatency ? SLOWER : FASTER));
       this.#windows++;
       if (this.#windows >= PAUSE_EVERY) this.#pause(this.#copied);
     }
-    if (this.#best > FLOOR_LEAST) this.#limit = Math.min(this.#limit, MOST_AHEAD * this.#best);
+    if (this.#best > MIN_RATE) this.#limit = Math.min(this.#limit, MAX_OVER_BEST * this.#best);
   }
 
   #pause(on: boolean): void {

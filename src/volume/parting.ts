@@ -9,11 +9,11 @@ import type { DirtyBitmap } from "./disk/bitmap.ts";
 import type { Geometry } from "./disk/layout.ts";
 import type { SuperblockWriter } from "./disk/writer.ts";
 import { splitText } from "./split_text.ts";
-import type { Split, VolumeInit } from "./types.ts";
+import type { SplitBrain, VolumeInit } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 
 /** The part of `VolumeContext` that this module uses. */
-interface OwnReplica {
+interface LocalReplica {
   readonly init: VolumeInit;
   readonly layout: Geometry;
   readonly superblock: SuperblockWriter;
@@ -26,29 +26,29 @@ interface OwnReplica {
   /** Set to request a new report. */
   changed: boolean;
   /** Logs an event of the volume. */
-  note(level: Note["level"], rule: Rule, text: string, known: Note["known"]): void;
+  logEvent(level: Note["level"], rule: Rule, text: string, known: Note["known"]): void;
 }
 
 /** Tracks whether and why this replica must stay disconnected from its peer. */
-export class Parting {
-  readonly #context: OwnReplica;
+export class Disconnection {
+  readonly #context: LocalReplica;
   /** Whether an operator has run `bascule volume disconnect`. */
-  disconnected = false;
+  byOperator = false;
   /** The cluster allows this replica to be overwritten, until this node takes the group. */
   givesWay = false;
   /** Why replication is refused: the data has diverged, or the peer knows a newer epoch. */
   reason: string | null = null;
   /** The details of a detected split brain, or null. */
-  split: Split | null = null;
+  split: SplitBrain | null = null;
   /**
    * Why the last session ended or could not be opened. Null while connected and before the first
    * attempt.
    */
-  broken: string | null = null;
+  linkError: string | null = null;
   /** Identifies the last logged problem, so that retries do not log it again. */
-  #told = "";
+  #lastLogged = "";
 
-  constructor(context: OwnReplica) {
+  constructor(context: LocalReplica) {
     this.#context = context;
   }
 
@@ -56,13 +56,13 @@ export class Parting {
    * The reason that the status shows for the state `StandAlone`, or null if the replicas may
    * connect.
    */
-  get shown(): string | null {
-    return this.disconnected ? disconnectedText(this.#context.init) : this.reason;
+  get standAloneReason(): string | null {
+    return this.byOperator ? disconnectedText(this.#context.init) : this.reason;
   }
 
   /** Whether the Primary dials. It retries a diverged replica, which may have been discarded. */
-  get hopeful(): boolean {
-    return !this.disconnected && (this.reason === null || this.split !== null);
+  get shouldDial(): boolean {
+    return !this.byOperator && (this.reason === null || this.split !== null);
   }
 
   /** The facts about the local replica that are shown for a split brain. */
@@ -76,11 +76,11 @@ export class Parting {
   }
 
   /** Forgets the recorded problems, after a successful handshake or before a fresh attempt. */
-  settle(): void {
+  clear(): void {
     this.reason = null;
     this.split = null;
-    this.broken = null;
-    this.#told = "";
+    this.linkError = null;
+    this.#lastLogged = "";
   }
 
   /**
@@ -93,16 +93,22 @@ export class Parting {
   }
 
   /** Records why a session ended or could not be opened. The connection will be retried. */
-  breaks(why: string): void {
-    if (this.broken !== why) this.#context.changed = true;
-    this.broken = why;
+  recordLinkError(why: string): void {
+    if (this.linkError !== why) this.#context.changed = true;
+    this.linkError = why;
   }
 
   /**
    * Records that the replicas have diverged, and logs it once for each `key`. `tracked` means that
    * the two bitmaps list every difference.
    */
-  part(reason: string, peer: SplitView, tracked: boolean, rule: Rule, key: string): void {
+  recordSplitBrain(
+    reason: string,
+    peer: SplitView,
+    tracked: boolean,
+    rule: Rule,
+    key: string,
+  ): void {
     const { init, layout, superblock, role, node, peerNode } = this.#context;
     const { own } = this;
     const blocks = tracked ? Math.min(layout.blocks, own.dirtyBlocks + peer.dirtyBlocks) : null;
@@ -110,11 +116,11 @@ export class Parting {
     this.split = { reason, blocks, own, peer };
     this.#context.changed = true;
     // The advice depends on which node serves, so it is logged again after a change of role.
-    if (this.#told === `${role} ${key}`) return;
-    this.#told = `${role} ${key}`;
+    if (this.#lastLogged === `${role} ${key}`) return;
+    this.#lastLogged = `${role} ${key}`;
     const [primary, secondary] = role === "Primary" ? [node, peerNode] : [peerNode, node];
     const text = splitText({ volume: init.name, primary, secondary }, reason, rule === "unrelated");
-    this.#context.note("error", rule, text, {
+    this.#context.logEvent("error", rule, text, {
       peer: init.peers[0]!,
       ownBlocks: own.dirtyBlocks,
       peerBlocks: peer.dirtyBlocks,
@@ -123,18 +129,18 @@ export class Parting {
   }
 
   /** Handles DECLINE, by which the Secondary refuses a session. */
-  declined({ why, epoch, parted }: Extract<ControlMessage, { type: "DECLINE" }>): void {
+  handleDecline({ why, epoch, parted }: Extract<ControlMessage, { type: "DECLINE" }>): void {
     const context = this.#context;
     if (parted !== undefined) {
-      this.part(why, parted, false, "split-brain", why);
+      this.recordSplitBrain(why, parted, false, "split-brain", why);
       return;
     }
     if (epoch > context.epoch) this.reason = why;
-    if (this.#told === why) return;
-    this.#told = why;
+    if (this.#lastLogged === why) return;
+    this.#lastLogged = why;
     const known = { peer: context.init.peers[0]!, epoch, own: context.epoch };
     const text = `${context.peerNode} refused replication from ${context.node}: ${why}`;
-    context.note("warning", "declined", text, known);
+    context.logEvent("warning", "declined", text, known);
   }
 }
 
@@ -145,7 +151,7 @@ export function disconnectedText({ name, node }: VolumeInit): string {
 }
 
 /** Extracts a replica's split-brain facts from its handshake message. */
-export function viewOf(
+export function splitViewOf(
   { dirtyBlocks, lastWrite = 0, primarySince = 0 }: {
     readonly dirtyBlocks: number;
     readonly lastWrite?: number;

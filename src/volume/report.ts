@@ -1,5 +1,5 @@
 /** Builds the report of a volume from its durable state only, because other nodes act on it. */
-import { leftBehind } from "./history/generations.ts";
+import { possiblePeerGenerations } from "./history/generations.ts";
 import type { DiskState } from "../protocol/messages.ts";
 import { Detach, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
@@ -28,7 +28,7 @@ export function diskState(context: VolumeContext): DiskState {
  */
 function statedLead({ superblock, hasPeer }: VolumeContext): Pick<VolumeReport, "aheadOf"> {
   const { generations, upToDate, replicaId } = superblock.durable;
-  if (generations.bitmap !== "") return { aheadOf: leftBehind(generations) };
+  if (generations.bitmap !== "") return { aheadOf: possiblePeerGenerations(generations) };
   return hasPeer && upToDate.length === 1 && upToDate[0] === replicaId ? { aheadOf: [] } : {};
 }
 
@@ -66,7 +66,7 @@ export function volumeReport(
     ...(own.mark !== undefined && { mark: own.mark }),
     ...statedLead(context),
     ...(init.survivor && wroteAlone(context) && { wroteAlone: true }),
-    ...(context.parting.givesWay && { givesWay: true }),
+    ...(context.disconnection.givesWay && { givesWay: true }),
     ...(own.changed !== undefined && { changed: own.changed }),
     ...(own.continuity !== undefined && { continuity: own.continuity }),
     role: context.role,
@@ -76,22 +76,24 @@ export function volumeReport(
     ...(own.verified && { verified: own.verified }),
     ...(own.audit?.differs && context.hasPeer && { differs: true }),
     ...(own.discard === true && { discard: true }),
-    ...(context.parting.shown !== null && { standAlone: context.parting.shown }),
-    ...(context.parting.split !== null && { split: context.parting.split }),
+    ...(context.disconnection.standAloneReason !== null &&
+      { standAlone: context.disconnection.standAloneReason }),
+    ...(context.disconnection.split !== null && { split: context.disconnection.split }),
     ...(context.failure !== null && { failure: context.failure }),
     ...(context.cacheLost && { cacheLost: true }),
     ...(writes.full && { full: true }),
     ...(isUnresponsive(context) && { unresponsive: true }),
     frozen: primary && !context.serving,
     throughPeer: primary && context.detach !== Detach.No && !context.detachFailed &&
-      source.hopeful,
+      source.wasRecentlyUp,
     peers: init.peers.slice(0, 1).map((node): PeerReport => ({
       node,
       connection: primary ? source.connection : target.connection,
       disk: primary ? source.peerDisk : target.peerDisk,
       outOfSyncBytes: context.bitmap.count * BLOCK_BYTES,
-      ...(primary && source.connection === "Connecting" && context.parting.broken !== null &&
-        { why: context.parting.broken }),
+      ...(primary && source.connection === "Connecting" &&
+        context.disconnection.linkError !== null &&
+        { why: context.disconnection.linkError }),
       ...(primary
         ? {
           ...(resync.active && { resync: resync.progress }),

@@ -2,26 +2,26 @@
  * Measures how long a disk has had outstanding requests without completing any. Pauses of the
  * process or the machine do not count, because completions may be waiting to be collected.
  */
-export class Silence {
-  readonly #most: number;
-  #at = 0;
-  #signs = 0;
-  #silent = 0;
+export class StallTimer {
+  readonly #maxStep: number;
+  #sampledAt = 0;
+  #progress = 0;
+  #stalledFor = 0;
 
   /** `most` is the maximum number of milliseconds that the time between two samples can add. */
-  constructor(most: number) {
-    this.#most = most;
+  constructor(maxStep: number) {
+    this.#maxStep = maxStep;
   }
 
   /**
    * Takes a sample, and returns the milliseconds without progress. `owes` is true if I/O is
    * outstanding. `signs` is a counter that changes whenever the disk makes progress.
    */
-  look(now: number, owes: boolean, signs: number): number {
-    const passed = Math.min(now - this.#at, this.#most);
-    this.#silent = owes && signs === this.#signs ? this.#silent + passed : 0;
-    this.#at = now;
-    this.#signs = signs;
-    return this.#silent;
+  sample(now: number, hasPendingIo: boolean, progress: number): number {
+    const passed = Math.min(now - this.#sampledAt, this.#maxStep);
+    this.#stalledFor = hasPendingIo && progress === this.#progress ? this.#stalledFor + passed : 0;
+    this.#sampledAt = now;
+    this.#progress = progress;
+    return this.#stalledFor;
   }
 }

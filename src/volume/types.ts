@@ -19,7 +19,7 @@ import type {
 import type { BlockSums } from "../wire/block_frames.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DataHeader } from "../wire/replication.ts";
-import type { LayerHooks, SnapshotOrder, SnapshotsReport } from "./layer_types.ts";
+import type { LayerCommand, LayerHooks, SnapshotsReport } from "./layer_types.ts";
 
 /** Index of a buffer of the data plane; -1 for none. */
 export type BufferHandle = number;
@@ -87,7 +87,7 @@ export interface VolumeIo {
    * Ensures that the disks have space for `size` bytes of data and `metadata` bytes of metadata,
    * extending backing files if necessary. Returns null, or the problem and its fix.
    */
-  room(size: number, metadata: number): string | null;
+  ensureSpace(size: number, metadata: number): string | null;
 
   /**
    * Connects to the peer with this index in `VolumeInit.peers`. The result is reported by
@@ -147,7 +147,7 @@ export interface VolumeIo {
    * Replaces the buffer of a client's READ, because a hung disk may still write to the old one.
    * Returns the new buffer, or -1 if none is free.
    */
-  renew(request: number): BufferHandle;
+  replaceBuffer(request: number): BufferHandle;
 
   /**
    * Answers a client request with an errno, or 0 for success. The data of a READ is in the
@@ -158,7 +158,7 @@ export interface VolumeIo {
   /** Sends the replica's state to the agent, which passes it to the cluster core. */
   report(report: VolumeReport): void;
   /** Sends a request to the cluster, or the reply to one of its commands. */
-  ask(ask: VolumeAsk): void;
+  sendToCluster(ask: VolumeMessage): void;
   /** Logs an event. */
   note(note: Note): void;
 }
@@ -177,13 +177,13 @@ export interface VolumeReport extends ReplicaReport {
   /** Why the replica is disconnected and stays so until an operator intervenes. */
   readonly standAlone?: string;
   /** Present if a split brain has been detected. */
-  readonly split?: Split;
+  readonly split?: SplitBrain;
   /**
    * Whether an operator has allowed this replica to be overwritten with the other replica's data.
    */
   readonly discard?: boolean;
   /** The last verification that this replica completed as Primary. */
-  readonly verified?: Verified;
+  readonly verified?: VerifyResult;
   /** A verification has found a difference that has not been repaired. */
   readonly differs?: boolean;
   /** Why the local disk is no longer used. */
@@ -229,7 +229,7 @@ export interface PeerReport {
 }
 
 /** Describes a split brain, in which each replica has writes that the other lacks. */
-export interface Split {
+export interface SplitBrain {
   readonly reason: string;
   /** An upper bound on the number of differing blocks, or null if any block may differ. */
   readonly blocks: number | null;
@@ -238,7 +238,7 @@ export interface Split {
 }
 
 /** The result of a verification. */
-export interface Verified {
+export interface VerifyResult {
   /** When the verification finished, in milliseconds since 1970. */
   readonly at: number;
   /** The number of blocks that differed. */
@@ -263,7 +263,7 @@ export interface WalkProgress {
  * The messages from a volume to the cluster: requests to change the in-sync set, and replies to
  * commands.
  */
-export type VolumeAsk =
+export type VolumeMessage =
   | {
     readonly type: "shrink" | "grow";
     readonly epoch: number;
@@ -316,7 +316,7 @@ export const VOLUME_OPERATIONS = [
 export type VolumeOperation = typeof VOLUME_OPERATIONS[number];
 
 /** The commands that the cluster and the agent send to a volume. */
-export type VolumeOrder =
+export type ReplicaCommand =
   | {
     readonly type: "promote";
     readonly epoch: number;
@@ -356,7 +356,7 @@ export type VolumeOrder =
   /** An operator command, which is answered by `operated`. */
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation }
   /** Only for a volume with the snapshot layer, which answers by `operated`. */
-  | { readonly type: "snapshot"; readonly id: number } & SnapshotOrder
+  | { readonly type: "snapshot"; readonly id: number } & LayerCommand
   /** The configured size, in bytes, has changed. */
   | { readonly type: "resize"; readonly size: number }
   /**

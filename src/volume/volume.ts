@@ -27,10 +27,10 @@ import { PEER, VolumeContext } from "./context.ts";
 import { isWalk, Walks, type WalksHost } from "./copying/walks.ts";
 import { dirtyExtents } from "./disk/dirty_extents.ts";
 import { type Metadata, readMetadata } from "./disk/format.ts";
-import { foreignReplica } from "./history/belonging.ts";
-import { judgeSilence } from "./hung_disk.ts";
+import { foreignReplicaError } from "./history/belonging.ts";
+import { handleDiskTimeout } from "./hung_disk.ts";
 import { layerPort } from "./layer_port.ts";
-import { operate } from "./operate.ts";
+import { runOperatorCommand } from "./operate.ts";
 import { type ReportedParts, volumeReport } from "./report.ts";
 import { ActivityLog } from "./requests/activity_log.ts";
 import { Requests } from "./requests/client_queue.ts";
@@ -48,11 +48,11 @@ import { TAG_KIND_BITS, TagKind } from "./tags.ts";
 import { TargetLink } from "./target/target_link.ts";
 import type {
   BufferHandle,
+  ReplicaCommand,
   RequestKind,
   VolumeInit,
   VolumeIo,
   VolumeOperation,
-  VolumeOrder,
   VolumeReport,
 } from "./types.ts";
 
@@ -82,7 +82,7 @@ export interface Volume {
    * Must be called periodically with the time for which the disk has made no progress on its
    * outstanding I/O.
    */
-  silent(milliseconds: number): void;
+  reportDiskStall(milliseconds: number): void;
   /** Signals that `io.acquire` may succeed again. */
   bufferFree(): void;
   /**
@@ -101,7 +101,7 @@ export interface Volume {
   /** Delivers a control message that `decodeControl` has validated. */
   control(peer: number, message: ControlMessage): void;
   /** Delivers a command from the cluster. */
-  order(order: VolumeOrder): void;
+  handleCommand(command: ReplicaCommand): void;
   /**
    * Sets the end of the lease for `epoch`. The special values are 0 for no lease, Infinity for a
    * sole replica, and `WITHDRAWN`.
@@ -130,7 +130,7 @@ export function openVolume(io: VolumeIo, init: VolumeInit, metadata: Uint8Array)
     throw new Error(`volume ${init.name}: ${count} replicas are configured, but the limit is two`);
   }
   const found = readMetadata(metadata, { volume: init.name, size: init.size });
-  const foreign = foreignReplica(found.superblock, init);
+  const foreign = foreignReplicaError(found.superblock, init);
   if (foreign !== null) throw new Error(`volume ${init.name}: ${foreign}`);
   return new VolumeMachine(io, init, found);
 }
@@ -189,7 +189,7 @@ class VolumeMachine implements Volume {
     this.#source.bind({
       log,
       dialing: () => this.#target.disconnected(),
-      detached: () => this.#detachment.agreed(),
+      detached: () => this.#detachment.handleDetached(),
       resumeDetached: (storageKept) => this.#detachment.resume(storageKept),
       writes: this.#writes,
       reads: this.#reads,
@@ -197,9 +197,9 @@ class VolumeMachine implements Volume {
       walks: this.#walks,
     });
     this.#target = new TargetLink(context, {
-      yieldRole: (why, done) => this.#roles.yieldRole(why, done),
-      grow: (from, size, isThere, done) => this.#resizing.follow(from, size, isThere, done),
-      outgrown: (size) => this.#resizing.outgrown(size),
+      ensureSecondary: (why, done) => this.#roles.ensureSecondary(why, done),
+      grow: (from, size, isConnected, done) => this.#resizing.follow(from, size, isConnected, done),
+      handleLargerPrimary: (size) => this.#resizing.handleLargerPrimary(size),
     });
     this.#roles = new Roles(context, {
       table,
@@ -254,13 +254,13 @@ class VolumeMachine implements Volume {
       case TagKind.Callback:
         this.#context.callbacks.done(index, errno);
     }
-    this.#tell();
+    this.#reportIfChanged();
   }
 
-  silent(milliseconds: number): void {
+  reportDiskStall(milliseconds: number): void {
     const more = { table: this.#table, reads: this.#reads, flushes: this.#flushes };
-    judgeSilence(this.#context, { ...this.#parts, ...more }, milliseconds);
-    this.#tell();
+    handleDiskTimeout(this.#context, { ...this.#parts, ...more }, milliseconds);
+    this.#reportIfChanged();
   }
 
   bufferFree(): void {
@@ -269,41 +269,41 @@ class VolumeMachine implements Volume {
   }
 
   connected(peer: number, version: number = LINK_VERSIONS.newest): void {
-    this.#check(peer);
+    this.#checkPeer(peer);
     this.#resizing.linkVersion = version;
     if (this.#context.role === "Primary") this.#source.connected(version);
     else this.#context.io.hangUp(peer);
-    this.#tell();
+    this.#reportIfChanged();
   }
 
   accepted(peer: number): void {
-    this.#check(peer);
+    this.#checkPeer(peer);
     this.#source.replaced();
     if (this.#roles.closed) this.#context.io.hangUp(peer);
     else this.#target.accepted();
-    this.#tell();
+    this.#reportIfChanged();
   }
 
   disconnected(peer: number, why: string): void {
-    this.#check(peer);
+    this.#checkPeer(peer);
     this.#source.disconnected(why);
     this.#target.disconnected();
-    this.#tell();
+    this.#reportIfChanged();
   }
 
   frame(peer: number, header: DataHeader, buffer: BufferHandle, head = NO_HEAD): void {
-    this.#check(peer);
+    this.#checkPeer(peer);
     const { kind } = header;
     const answer = kind === FrameKind.Wrote || kind === FrameKind.Flushed ||
       kind === FrameKind.Resynced || kind === FrameKind.Differs;
     if (kind === FrameKind.Data) this.#source.data(header, buffer);
     else if (answer) this.#source.frame(header, head);
     else this.#target.frame(header, buffer, head);
-    this.#tell();
+    this.#reportIfChanged();
   }
 
   control(peer: number, message: ControlMessage): void {
-    this.#check(peer);
+    this.#checkPeer(peer);
     switch (message.type) {
       case "RESIZED":
         this.#resizing.resized(message);
@@ -321,32 +321,32 @@ class VolumeMachine implements Volume {
       default:
         this.#target.control(message);
     }
-    this.#tell();
+    this.#reportIfChanged();
   }
 
-  order(order: VolumeOrder): void {
-    if (order.type === "operate") this.#operate(order.id, order.what);
-    else if (order.type === "resize") this.#resizing.want(order.size);
-    else if (order.type === "peer") this.#context.namePeer(order.node);
-    else if (order.type === "giveWay") this.#context.parting.giveWay();
-    else if (order.type === "pace") this.#context.pace.ceiling = order.ceiling ?? Infinity;
-    else this.#resizing.before(order, () => this.#roles.order(order));
-    this.#tell();
+  handleCommand(command: ReplicaCommand): void {
+    if (command.type === "operate") this.#operate(command.id, command.what);
+    else if (command.type === "resize") this.#resizing.setConfiguredSize(command.size);
+    else if (command.type === "peer") this.#context.renamePeer(command.node);
+    else if (command.type === "giveWay") this.#context.disconnection.giveWay();
+    else if (command.type === "pace") this.#context.pace.ceiling = command.ceiling ?? Infinity;
+    else this.#resizing.growBeforeCommand(command, () => this.#roles.handleCommand(command));
+    this.#reportIfChanged();
   }
 
   lease(epoch: number, until: number): void {
     this.#context.leaseEpoch = epoch;
     this.#context.leaseUntil = until;
-    this.#requests.review();
-    this.#tell();
+    this.#requests.updateFrozen();
+    this.#reportIfChanged();
   }
 
   tick(now: number, running = now): void {
     const context = this.#context;
     if (now > context.now) context.now = now;
     if (running > context.running) context.running = running;
-    this.#requests.review();
-    context.pace.tick(context.now, this.#walks.underWay);
+    this.#requests.updateFrozen();
+    context.pace.tick(context.now, this.#walks.inFlight);
     if (this.#roles.replicates) this.#source.tick();
     this.#target.tick();
     this.#lastWrite.tick();
@@ -361,7 +361,7 @@ class VolumeMachine implements Volume {
     const progressed = resync.active || verify.active || this.#target.busy ||
       dirty !== this.#reportedDirty;
     if (progressed && now - this.#reportedAt >= PROGRESS_INTERVAL) context.changed = true;
-    this.#tell();
+    this.#reportIfChanged();
   }
 
   dirty(offset: number, length: number, extents: Uint32Array, most: number): number {
@@ -376,8 +376,8 @@ class VolumeMachine implements Volume {
   #operate(id: number, what: VolumeOperation): void {
     const context = this.#context;
     context.tasks.add((done) => {
-      operate(context, this.#parts, what, (error) => {
-        context.io.ask({ type: "operated", id, error });
+      runOperatorCommand(context, this.#parts, what, (error) => {
+        context.io.sendToCluster({ type: "operated", id, error });
         done();
       });
     });
@@ -395,11 +395,11 @@ class VolumeMachine implements Volume {
       },
       recordChanged: () => source.recordChanged(),
       repair: () => source.repair(),
-      refresh: (offset, length) => this.#requests.refresh(offset, length),
+      scrub: (offset, length) => this.#requests.scrub(offset, length),
     };
   }
 
-  #check(peer: number): void {
+  #checkPeer(peer: number): void {
     if (peer !== PEER || !this.#context.hasPeer) {
       throw new Error(`volume ${this.#context.init.name} has no peer ${peer}`);
     }
@@ -429,9 +429,9 @@ class VolumeMachine implements Volume {
     this.#context.dataIoEnded();
   }
 
-  #tell(): void {
+  #reportIfChanged(): void {
     const context = this.#context;
-    if (!context.changed || !context.isTold) return;
+    if (!context.changed || !context.mayReport) return;
     context.changed = false;
     this.#reportedAt = context.now;
     this.#reportedDirty = context.bitmap.count;

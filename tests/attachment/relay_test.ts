@@ -26,7 +26,7 @@ class Bench {
 
   /** Opens the volume in an epoch, or read-only with 0. */
   constructor(epoch: number, inherited: string | null = null) {
-    this.relay.order({ type: "open", id: 1, epoch, continuity: inherited });
+    this.relay.handleCommand({ type: "open", id: 1, epoch, continuity: inherited });
     this.attach("a", epoch);
   }
 
@@ -34,7 +34,7 @@ class Bench {
     const ticket = epoch === 0 ? null : ticketOf("web", epoch);
     const assignment = { primary: { node, epoch: 1 }, ticket, mustReach: false, probes: false };
     this.relay.tick(0, { epoch, until: 100 });
-    this.relay.order({ type: "assign", assignment });
+    this.relay.handleCommand({ type: "assign", assignment });
     this.relay.turn();
     this.relay.connected();
     this.relay.control({ type: "ATTACHED", size: 64 * MIB, continuity });
@@ -101,7 +101,7 @@ Deno.test("adopted clients continue only under the continuity that they have see
 Deno.test("a read-only attachment becomes writable without ending its export", () => {
   const bench = new Bench(0);
   bench.write(1);
-  bench.relay.order({ type: "open", id: 2, epoch: 3, continuity: null });
+  bench.relay.handleCommand({ type: "open", id: 2, epoch: 3, continuity: null });
   bench.write(2);
   assert.deepEqual([bench.sent, bench.answers], [[], [[1, EPERM]]]);
   bench.attach("a", 3);
@@ -111,15 +111,15 @@ Deno.test("a read-only attachment becomes writable without ending its export", (
 Deno.test("a read-only attachment that has seen a loss cannot become writable", () => {
   const bench = new Bench(0);
   bench.attach("b", 0, "second");
-  bench.relay.order({ type: "open", id: 2, epoch: 3, continuity: null });
+  bench.relay.handleCommand({ type: "open", id: 2, epoch: 3, continuity: null });
   assert.deepEqual(bench.news.at(-1), { type: "refused", id: 2, fault: "writes-lost" });
 });
 
 Deno.test("a close waits for requests unless it is forced", () => {
   const bench = new Bench(1);
   bench.write(1);
-  bench.relay.order({ type: "close", id: 2, forced: false });
-  bench.relay.order({ type: "close", id: 3, forced: true });
+  bench.relay.handleCommand({ type: "close", id: 2, forced: false });
+  bench.relay.handleCommand({ type: "close", id: 3, forced: true });
   assert.deepEqual(bench.news.slice(1), [{ type: "closed", id: 3 }]);
   assert.deepEqual(bench.answers, [[1, ESHUTDOWN]]);
 });

@@ -4,7 +4,11 @@ import { ofHistory } from "../../src/agent/snapshots/restore_record.ts";
 import { newestSet, ownBackups } from "../../src/backup/attach/trial_choice.ts";
 import { NoBackupError } from "../../src/backup/patch.ts";
 import { lastOwn, placeInSeries, suspectIds } from "../../src/backup/series.ts";
-import { adopt, shared, trackedFrom } from "../../src/volume/history/generations.ts";
+import {
+  sharedWithPeer,
+  trackedFrom,
+  withGeneration,
+} from "../../src/volume/history/generations.ts";
 import { labelOfCopy, standsIn } from "../../src/wire/copy_origin.ts";
 import type { SnapshotLabel } from "../../src/wire/snapshot_frames.ts";
 import { labelOf, test } from "./images.ts";
@@ -42,8 +46,8 @@ Deno.test("both sides of a lasting partition keep their own series", () => {
 
 // Breaks when the copies of discarded data lose their protection after a full resync.
 Deno.test("a generation that was overwritten does not become an ancestor", () => {
-  const own = adopt({ current: "common", bitmap: "", history: [] }, "kept");
-  assert.deepEqual(shared(trackedFrom(own, "discarded")).history, ["common"]);
+  const own = withGeneration({ current: "common", bitmap: "", history: [] }, "kept");
+  assert.deepEqual(sharedWithPeer(trackedFrom(own, "discarded")).history, ["common"]);
 });
 
 // Breaks when a finding discredits all backups, or only one node knows of it.

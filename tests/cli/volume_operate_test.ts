@@ -6,7 +6,11 @@ import { splitLines } from "../../src/cli/volume/split_brain_lines.ts";
 import type { VolumeStatus } from "../../src/status/types.ts";
 import { ResyncShare } from "../../src/agent/volumes/resync_share.ts";
 import { VolumeOperations } from "../../src/agent/volumes/volume_operations.ts";
-import { VOLUME_OPERATIONS, type VolumeOrder, type VolumeReport } from "../../src/volume/types.ts";
+import {
+  VOLUME_OPERATIONS,
+  type ReplicaCommand,
+  type VolumeReport,
+} from "../../src/volume/types.ts";
 import { DOCUMENT, HEALTHY } from "../status/fixtures.ts";
 
 const VOLUME: VolumeStatus = {
@@ -109,7 +113,7 @@ Deno.test("the API accepts every volume operation, and rejects an unknown one", 
 
 Deno.test("a volume operation completes when the data plane replies or is lost", async () => {
   const operations = new VolumeOperations();
-  const orders: VolumeOrder[] = [];
+  const orders: ReplicaCommand[] = [];
   const ask = (volume: string) => operations.ask(volume, "verify", (order) => orders.push(order));
   const [one, two, three] = [ask("data"), ask("data"), ask("logs")];
   const ids = orders.map((order) => order.type === "operate" ? order.id : -1);

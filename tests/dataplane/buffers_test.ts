@@ -90,8 +90,8 @@ Deno.test("written-off buffers do not count towards the limit of the pool", () =
   try {
     const kept = [pool.acquire(MIB), pool.acquire(MIB)];
     assert.equal(pool.acquire(1), -1);
-    for (const handle of kept) pool.lose(handle);
-    pool.lose(kept[0]!);
+    for (const handle of kept) pool.writeOff(handle);
+    pool.writeOff(kept[0]!);
     assert.equal(pool.used, 0);
     const others = [pool.acquire(MIB), pool.acquire(MIB)];
     assert.ok(others.every((handle) => handle >= 0 && !kept.includes(handle)));

@@ -3,7 +3,14 @@ import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_ERROR } from "../../src/nbd/mod.ts";
 import { sleep } from "../../src/os/process/timers.ts";
-import { FailingDisk, held, letItLeave, PIECE, SIZE, writePieces } from "./failing_disk.ts";
+import {
+  allowPrimaryRemoval,
+  FailingDisk,
+  PIECE,
+  readBackingFile,
+  SIZE,
+  writePieces,
+} from "./failing_disk.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig, toolTest, withRig } from "./fixtures.ts";
 import { Pair, type PairOptions } from "./pair.ts";
 
@@ -19,7 +26,7 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pwrite", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, timeout: 5000 });
-        letItLeave(pair);
+        allowPrimaryRemoval(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -37,7 +44,7 @@ toolTest(
           expected.set(after, 20 * PIECE);
           expected.set(again, 5 * PIECE);
           assert.deepEqual(await client.read(0, expected.length), expected);
-          assert.deepEqual(held(pair.b.disk, 0, expected.length), expected);
+          assert.deepEqual(readBackingFile(pair.b.disk, 0, expected.length), expected);
         } finally {
           await client.close();
         }
@@ -60,7 +67,7 @@ toolTest(
           await client.flush();
           disk.fail();
           assert.deepEqual(await client.read(0, data.length), data);
-          disk.mend();
+          disk.repair();
           assert.equal(pair.a.report.disk, "UpToDate");
           await pair.a.until(
             "the event is logged",
@@ -86,10 +93,10 @@ toolTest(
         const client = await NbdConnection.open(pair.a.socket, "data");
         try {
           const rules = () => pair.a.notes.map(({ rule }) => rule);
-          disk.silent = true;
+          disk.hangs = true;
           const writing = writePieces(client, 0, 4);
           await pair.a.until("the hung disk is logged", () => rules().includes("disk-silent"));
-          disk.silent = false;
+          disk.hangs = false;
           const data = await writing;
           assert.deepEqual(await client.read(0, data.length), data);
           await pair.a.until("the recovery is logged", () => rules().includes("disk-answers"));
@@ -108,27 +115,27 @@ toolTest(
       FailingDisk.with(rig, "pread", async (disk) => {
         const diskTimeout = 3000;
         const pair = await Pair.start(rig, { diskA: disk.path, io: "direct", diskTimeout });
-        letItLeave(pair);
+        allowPrimaryRemoval(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
         try {
           const before = await writePieces(client, 0, 20);
-          disk.silent = true;
+          disk.hangs = true;
           const reading = client.read(0, before.length);
           const after = await writePieces(client, 20, 60);
           await client.flush();
           assert.deepEqual(await reading, before);
           await untilItHangs(pair);
           assert.deepEqual(pair.upToDate, [pair.b.report.replicaId]);
-          disk.silent = false;
+          disk.hangs = false;
           const again = await writePieces(client, 5, 40);
           const expected = new Uint8Array(80 * PIECE);
           expected.set(before);
           expected.set(after, 20 * PIECE);
           expected.set(again, 5 * PIECE);
           assert.deepEqual(await client.read(0, expected.length), expected);
-          assert.deepEqual(held(pair.b.disk, 0, expected.length), expected);
+          assert.deepEqual(readBackingFile(pair.b.disk, 0, expected.length), expected);
         } finally {
           await client.close();
         }
@@ -143,7 +150,7 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 5000 });
-        letItLeave(pair);
+        allowPrimaryRemoval(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -154,10 +161,10 @@ toolTest(
           // Put all extents into the activity log, so that later writes need no metadata I/O.
           await writePieces(client, 0, 200);
           await client.flush();
-          disk.silent = true;
+          disk.hangs = true;
           waker = setTimeout(() => {
             woken = true;
-            disk.silent = false;
+            disk.hangs = false;
           }, 20_000);
           const durable = client.write(0, randomBytes(4096), { fua: true });
           await sleep(2000);
@@ -167,7 +174,7 @@ toolTest(
           await untilItHangs(pair);
         } finally {
           clearTimeout(waker);
-          disk.silent = false;
+          disk.hangs = false;
           await client.close();
         }
       }, true)
@@ -181,7 +188,7 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 3000 });
-        letItLeave(pair);
+        allowPrimaryRemoval(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -190,10 +197,10 @@ toolTest(
         try {
           await writePieces(client, 0, 4);
           await client.flush();
-          disk.silent = true;
+          disk.hangs = true;
           waker = setTimeout(() => {
             woken = true;
-            disk.silent = false;
+            disk.hangs = false;
           }, 20_000);
           await writePieces(client, 0, 1);
           const flushing = client.flush().then(() => flushed = true);
@@ -207,7 +214,7 @@ toolTest(
           await untilItHangs(pair);
         } finally {
           clearTimeout(waker);
-          disk.silent = false;
+          disk.hangs = false;
           await client.close();
         }
       }, true)
@@ -221,11 +228,11 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 2000 });
-        letItLeave(pair);
+        allowPrimaryRemoval(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
-        disk.silent = true;
+        disk.hangs = true;
         await client.write(0, randomBytes(MIB));
         await client.flush();
         await client.close();
@@ -240,7 +247,7 @@ toolTest(
           return a.fatal;
         };
         assert.match(await opened() ?? "it is open", /is in use/);
-        disk.silent = false;
+        disk.hangs = false;
         while (await opened() !== null);
         await pair.a.until("the first report", () => pair.a.reports.length > 0);
         assert.equal(pair.a.report.unclean, true);
@@ -276,7 +283,7 @@ toolTest(
         ]);
         try {
           const kept = await writePieces(client, 0, 4);
-          disk.silent = true;
+          disk.hangs = true;
           // These requests exceed both the request slots and the buffer memory.
           const block = randomBytes(4096);
           const small = Array.from(
@@ -295,7 +302,7 @@ toolTest(
             "the event is logged",
             () => pair.a.notes.some(({ rule }) => rule === "export-overdue"),
           );
-          disk.silent = false;
+          disk.hangs = false;
           while ((await outcomes([client.flush()]))[0] !== "done");
           assert.deepEqual(await client.read(0, kept.length), kept);
           const data = await writePieces(other, 128, 4);
@@ -329,7 +336,7 @@ toolTest(
         const diskA = `${small}/a.img`;
         formatReplica(diskA, SIZE);
         const pair = await Pair.start(rig, { diskA, timeout: 5000 });
-        letItLeave(pair);
+        allowPrimaryRemoval(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");

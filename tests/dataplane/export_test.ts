@@ -101,7 +101,7 @@ for (const engine of ENGINES) {
       const client = await NbdConnection.open(replica.socket, "data");
       try {
         await client.write(0, new Uint8Array([1, 2, 3]));
-        replica.worker.order({ type: "demote", forced: false });
+        replica.worker.sendCommand({ type: "demote", forced: false });
         await replica.until("demoted", () => replica.asks.some(({ type }) => type === "demoted"));
         await assert.rejects(async () => {
           for (;;) await client.read(0, 3);

@@ -51,7 +51,7 @@ export class FailingDisk {
       if (loop !== null) disk.path = loop;
       await test(disk);
     } finally {
-      disk.silent = false;
+      disk.hangs = false;
       if (loop !== null) disk.cache = null;
       if (loop !== null) await must("losetup", ["--detach", loop]);
       // Unmount lazily and kill the server, which would otherwise wait forever for the Worker to
@@ -70,7 +70,7 @@ export class FailingDisk {
     Deno.writeTextFileSync(this.#trigger, "");
   }
 
-  mend(): void {
+  repair(): void {
     Deno.removeSync(this.#trigger);
   }
 
@@ -86,7 +86,7 @@ export class FailingDisk {
   }
 
   /** Makes the disk hang or resume. */
-  set silent(silent: boolean) {
+  set hangs(silent: boolean) {
     this.#child.kill(silent ? "SIGSTOP" : "SIGCONT");
   }
 }
@@ -112,14 +112,14 @@ export async function writePieces(client: NbdConnection, first: number, count: n
 }
 
 /** Reads a range directly from a replica's backing file. */
-export function held(path: string, offset: number, length: number): Uint8Array {
+export function readBackingFile(path: string, offset: number, length: number): Uint8Array {
   return Deno.readFileSync(path).subarray(offset, offset + length);
 }
 
 /**
  * Makes the simulated cluster grant the Primary's request to remove itself from the in-sync set.
  */
-export function letItLeave(pair: Pair): void {
+export function allowPrimaryRemoval(pair: Pair): void {
   const { a } = pair;
   const before = a.onAsk;
   a.onAsk = (ask) => {
@@ -128,7 +128,7 @@ export function letItLeave(pair: Pair): void {
     pair.upToDate = pair.upToDate.filter((id) => id !== ask.replicaId);
     pair.version++;
     const { epoch, version, record } = pair;
-    a.worker.order({ type: "record", epoch, version, mine: true, record });
-    pair.b.worker.order({ type: "record", epoch, version, mine: false, record });
+    a.worker.sendCommand({ type: "record", epoch, version, mine: true, record });
+    pair.b.worker.sendCommand({ type: "record", epoch, version, mine: false, record });
   };
 }

@@ -45,7 +45,7 @@ async function writeAll(client: NbdConnection, count: number, length: number): P
 /** Waits for the reply to a command, so that all earlier messages from the Worker have arrived. */
 async function roundTrip(replica: Replica): Promise<void> {
   const before = replica.asks.length;
-  replica.worker.order({ type: "operate", id: 1, what: "connect" });
+  replica.worker.sendCommand({ type: "operate", id: 1, what: "connect" });
   await replica.until(
     "an answer",
     () => replica.asks.slice(before).some(({ type }) => type === "operated"),
@@ -192,7 +192,7 @@ Deno.test("the replication port rejects garbage and a peer with a different key"
     });
     await stranger.until("ready", () => stranger.reports.length > 0);
     const { replicaId, generation } = stranger.report;
-    stranger.worker.order({
+    stranger.worker.sendCommand({
       type: "promote",
       epoch: 1,
       version: 1,
@@ -264,7 +264,7 @@ async function alone(rig: Rig): Promise<Replica> {
   const a = rig.start({ node: "a", port: 0, peers, moduleUrl: MAIN_MODULE });
   await a.until("ready", () => a.reports.length > 0 || a.fatal !== null, 60_000);
   const { replicaId, generation } = a.report;
-  a.worker.order({
+  a.worker.sendCommand({
     type: "promote",
     epoch: 1,
     version: 1,

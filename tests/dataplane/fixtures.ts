@@ -13,7 +13,7 @@ import type {
 import type { EngineName } from "../../src/os/io/engine.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { internalMetadataOffset, metadataSize } from "../../src/volume/disk/layout.ts";
-import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
+import type { VolumeMessage, VolumeReport } from "../../src/volume/types.ts";
 import { testUnless, whyNot } from "../needs.ts";
 
 /** The Worker module of the NBD tests. */
@@ -65,11 +65,11 @@ export class Replica {
   readonly size: number;
   readonly worker: VolumeWorker;
   readonly reports: VolumeReport[] = [];
-  readonly asks: VolumeAsk[] = [];
+  readonly asks: VolumeMessage[] = [];
   readonly notes: Note[] = [];
   fatal: string | null = null;
   ready: WorkerReady | null = null;
-  onAsk: (ask: VolumeAsk) => void = () => {};
+  onAsk: (ask: VolumeMessage) => void = () => {};
   #woken: () => void = () => {};
 
   constructor(directory: string, options: ReplicaOptions) {
@@ -143,7 +143,7 @@ export class Replica {
     const deadline = performance.now() + patience;
     while (!condition()) {
       const left = deadline - performance.now();
-      if (left <= 0) throw new Error(`${this.node}: not in time: ${what}\n${this.story()}`);
+      if (left <= 0) throw new Error(`${this.node}: not in time: ${what}\n${this.describe()}`);
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#woken = resolve;
       const timer = setTimeout(resolve, Math.min(left, 100));
@@ -153,7 +153,7 @@ export class Replica {
   }
 
   /** Lists the Worker's messages, for the text of a failure. */
-  story(): string {
+  describe(): string {
     return [
       `fatal: ${this.fatal}`,
       `last report: ${JSON.stringify(this.reports.at(-1))}`,
@@ -197,7 +197,7 @@ export class Rig {
   async promote(replica: Replica): Promise<void> {
     const before = replica.asks.length;
     const promoted = () => replica.asks.slice(before).some((ask) => ask.type === "promoted");
-    replica.worker.order({
+    replica.worker.sendCommand({
       type: "promote",
       epoch: 1,
       version: 1,

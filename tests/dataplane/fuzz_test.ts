@@ -9,13 +9,13 @@ import { Pair } from "./pair.ts";
 import { sized } from "../size.ts";
 
 /** The duration of one fuzzing run, in milliseconds. */
-const SLICE = sized(3000, 6000);
+const DURATION_MS = sized(3000, 6000);
 const CLIENTS = 12;
 
 /**
  * Sends one stream and discards the replies. A `hasty` client disconnects without waiting for them.
  */
-async function converse(replica: Replica, stream: Uint8Array, hasty: boolean): Promise<void> {
+async function sendStream(replica: Replica, stream: Uint8Array, hasty: boolean): Promise<void> {
   const conn = await Deno.connect({ transport: "unix", path: replica.socket });
   const listening = (async () => {
     const sink = new Uint8Array(65_536);
@@ -45,19 +45,19 @@ function descriptors(): number {
  * Sends fuzzed streams from many concurrent clients. With `away`, the socket may be missing at
  * times.
  */
-async function besiege(replica: Replica, away = false): Promise<void> {
+async function fuzz(replica: Replica, away = false): Promise<void> {
   const streams = fuzzStreams(SEED);
   const began = performance.now();
   let conversations = 0;
   // On a busy machine, continue until enough streams have been sent.
   const goesOn = () => {
     const passed = performance.now() - began;
-    return passed < SLICE || conversations <= 50 && passed < 10 * SLICE;
+    return passed < DURATION_MS || conversations <= 50 && passed < 10 * DURATION_MS;
   };
   const talk = async () => {
     while (goesOn() && replica.fatal === null) {
       try {
-        await converse(replica, streams.next().value!, conversations % 3 === 0);
+        await sendStream(replica, streams.next().value!, conversations % 3 === 0);
         conversations++;
       } catch (error) {
         // The socket disappears after a demotion, but also if the data plane crashes.
@@ -71,7 +71,7 @@ async function besiege(replica: Replica, away = false): Promise<void> {
     }
   };
   await Promise.all(Array.from({ length: CLIENTS }, talk));
-  assert.equal(replica.fatal, null, replica.story());
+  assert.equal(replica.fatal, null, replica.describe());
   assert.ok(conversations > 50, `${conversations} conversations`);
 }
 
@@ -91,7 +91,7 @@ for (const engine of ENGINES) {
     withRig(async (rig) => {
       const replica = await rig.serve({ engine, size: 80 * MIB });
       const before = descriptors();
-      await besiege(replica);
+      await fuzz(replica);
       // Check that all buffers are available again and that all descriptors were closed.
       const client = await NbdConnection.open(replica.socket, "data");
       const data = randomBytes(32 * MIB);
@@ -115,7 +115,7 @@ for (const engine of ENGINES) {
       await pair.promote(a);
       await pair.connected();
       let over = false;
-      const siege = besiege(a, true).finally(() => over = true);
+      const fuzzing = fuzz(a, true).finally(() => over = true);
       for (let round = 0; !over; round++) {
         // The server checks freeze_limit once a second, so only the longer freeze is sure to
         // trigger it.
@@ -127,7 +127,7 @@ for (const engine of ENGINES) {
         await pair.demote(a, round % 3 === 0);
         await pair.promote(a);
       }
-      await siege;
+      await fuzzing;
       const client = await NbdConnection.open(a.socket, "data");
       const data = randomBytes(MIB);
       await despiteLimit(() => client.write(0, data));

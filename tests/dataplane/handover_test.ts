@@ -192,7 +192,7 @@ async function burst(replica: Replica, requests: number): Promise<number> {
   });
   const half = frames.length / 2;
   await writer.write(Uint8Array.from(frames.slice(0, half).flatMap((frame) => [...frame])));
-  replica.worker.order(order);
+  replica.worker.sendCommand(order);
   // The server may already have closed the connection.
   await writer.write(Uint8Array.from(frames.slice(half).flatMap((frame) => [...frame]))).catch(
     () => {},
@@ -260,7 +260,7 @@ toolTest(
       } finally {
         await qemu.quit();
       }
-      assert.doesNotMatch(qemu.said, /failed|error|shutdown/i);
+      assert.doesNotMatch(qemu.output, /failed|error|shutdown/i);
       assert.ok(pair.b.worker.stats().requests.read.requests >= 24);
       await pair.demote(pair.b, false);
       pair.assertSame();
@@ -309,7 +309,7 @@ Deno.test("a demotion disconnects an idle client immediately", () =>
     const leaves = async () => {
       const idle = await NbdConnection.open(replica.socket, "data");
       const began = performance.now();
-      replica.worker.order({ type: "demote", forced: false });
+      replica.worker.sendCommand({ type: "demote", forced: false });
       await assert.rejects(
         async () => {
           for (;;) {
@@ -345,7 +345,7 @@ Deno.test("the new role is reported before a promotion or demotion is answered",
     };
     await pair.promote(a);
     await pair.connected();
-    a.worker.order({ type: "demote", forced: false });
+    a.worker.sendCommand({ type: "demote", forced: false });
     await a.until("the demotion is answered", () => roles.length === 2);
     assert.deepEqual(roles, ["Primary", "Secondary"]);
   }));

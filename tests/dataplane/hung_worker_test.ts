@@ -26,18 +26,18 @@ toolTest(
           await writePieces(client, 0, 200);
           await client.flush();
           disk.cache = 4 * MIB;
-          disk.silent = true;
+          disk.hangs = true;
           const writes = writePieces(client, 0, 200).then(() => answered = true, () => {});
           await pair.a.until("the Worker is abandoned", () => pair.a.fatal !== null, 40_000);
           assert.ok(pair.a.report.unresponsive, "the hung disk was reported in the meantime");
           assert.match(pair.a.fatal!, /is blocked in the kernel/);
           assert.equal(answered, false);
           // When the thread resumes, it must end without acknowledging the writes.
-          disk.silent = false;
+          disk.hangs = false;
           await writes;
           assert.equal(answered, false);
         } finally {
-          disk.silent = false;
+          disk.hangs = false;
           await client.close().catch(() => {});
         }
       }, true)

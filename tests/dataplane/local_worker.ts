@@ -6,7 +6,7 @@ import type { DataPlane } from "../../src/dataplane/data_plane.ts";
 import { serveDataPlane } from "../../src/dataplane/worker.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
 import { RequestKind, type VolumeIo } from "../../src/volume/types.ts";
-import type { VolumeOrder, VolumeReport } from "../../src/volume/types.ts";
+import type { ReplicaCommand, VolumeReport } from "../../src/volume/types.ts";
 import type { Volume } from "../../src/volume/volume.ts";
 
 const ESHUTDOWN = 108;
@@ -68,11 +68,11 @@ class LocalVolume implements Volume {
     if (!this.#primary && this.#pending === 0) this.#demoted();
   }
 
-  order(order: VolumeOrder): void {
+  handleCommand(order: ReplicaCommand): void {
     switch (order.type) {
       case "promote":
         this.#primary = true;
-        this.#io.ask({ type: "promoted", epoch: order.epoch });
+        this.#io.sendToCluster({ type: "promoted", epoch: order.epoch });
         return this.#io.report(this.report());
       case "demote":
         this.#primary = false;
@@ -81,7 +81,7 @@ class LocalVolume implements Volume {
       case "disown":
         return breakPlane(this.#io as DataPlane, order.node);
       case "close":
-        return this.#io.ask({ type: "closed" });
+        return this.#io.sendToCluster({ type: "closed" });
     }
   }
 
@@ -110,7 +110,7 @@ class LocalVolume implements Volume {
     };
   }
 
-  silent(): void {}
+  reportDiskStall(): void {}
   bufferFree(): void {}
   connected(): void {}
   accepted(): void {}
@@ -121,7 +121,7 @@ class LocalVolume implements Volume {
   tick(): void {}
 
   #demoted(): void {
-    this.#io.ask({ type: "demoted", epoch: 1, clean: true });
+    this.#io.sendToCluster({ type: "demoted", epoch: 1, clean: true });
     this.#io.report(this.report());
   }
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { LeftClients } from "../../src/dataplane/clients/left_clients.ts";
+import { OrphanedClients } from "../../src/dataplane/clients/left_clients.ts";
 import type { NbdConnection } from "../../src/dataplane/clients/nbd_connection.ts";
 import { NetworkClients } from "../../src/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";
@@ -15,7 +15,7 @@ Deno.test("a client that was disconnected while the address was missing gets tic
 
   let isHere = true;
   const prompted: ConnectionEnds[] = [];
-  const left = new LeftClients((ends) => {
+  const left = new OrphanedClients((ends) => {
     if (isHere) prompted.push(ends);
     return isHere;
   });

@@ -20,7 +20,7 @@ Deno.test("after a demotion, a client in its handshake gets ERR_SHUTDOWN, and an
         await client.write(option(8));
         assert.equal(hex(await client.read(20)), hex(reply(8, 1)));
       }
-      replica.worker.order({ type: "demote", forced: false });
+      replica.worker.sendCommand({ type: "demote", forced: false });
       await replica.until("demoted", () => replica.asks.some(({ type }) => type === "demoted"));
       await asking.write(option(7, infoData("data")));
       const refusal = await asking.read(20);

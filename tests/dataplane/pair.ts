@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import type { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
 import type { ExportConfig, ReplicationProtocol } from "../../src/config/types.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";
-import type { VolumeAsk } from "../../src/volume/types.ts";
+import type { VolumeMessage } from "../../src/volume/types.ts";
 import { MIB, randomHex, Replica, Rig, VOLUME_WORKER } from "./fixtures.ts";
 import { freePort } from "../ports.ts";
 
@@ -49,7 +49,7 @@ export class Pair {
   generation = "";
   upToDate: string[] = [];
   /** All messages that the replicas have sent to the cluster. */
-  readonly asked: VolumeAsk[] = [];
+  readonly asked: VolumeMessage[] = [];
   /** If false, the Primary's requests are recorded but not granted. */
   answering = true;
   #options: PairOptions;
@@ -116,7 +116,7 @@ export class Pair {
     this.version++;
     this.#primary = replica;
     const { epoch, version } = this;
-    replica.worker.order({
+    replica.worker.sendCommand({
       type: "promote",
       epoch,
       version,
@@ -134,10 +134,10 @@ export class Pair {
   async demote(replica: Replica, forced: boolean): Promise<boolean> {
     const before = replica.asks.length;
     const answer = () => replica.asks.slice(before).find((ask) => ask.type === "demoted");
-    replica.worker.order({ type: "demote", forced });
+    replica.worker.sendCommand({ type: "demote", forced });
     await replica.until("demoted", () => answer() !== undefined);
     this.#primary = null;
-    return (answer() as Extract<VolumeAsk, { type: "demoted" }>).clean;
+    return (answer() as Extract<VolumeMessage, { type: "demoted" }>).clean;
   }
 
   get record(): { generation: string; upToDate: string[] } {
@@ -156,7 +156,9 @@ export class Pair {
     ) as [Uint8Array, Uint8Array];
     if (equalBytes(a, b)) return;
     const at = a.findIndex((byte, index) => byte !== b[index]);
-    throw new Error(`the replicas differ from byte ${at} on\n${this.a.story()}\n${this.b.story()}`);
+    throw new Error(
+      `the replicas differ from byte ${at} on\n${this.a.describe()}\n${this.b.describe()}`,
+    );
   }
 
   #start(
@@ -190,12 +192,12 @@ export class Pair {
     return replica;
   }
 
-  #ask(from: Replica, ask: VolumeAsk): void {
+  #ask(from: Replica, ask: VolumeMessage): void {
     this.asked.push(ask);
     if (!this.answering || from !== this.#primary) return;
     if (ask.type === "shrink") {
       this.#shrinking = ask.replicaId;
-      from.worker.order({ type: "mint", generation: randomHex() });
+      from.worker.sendCommand({ type: "mint", generation: randomHex() });
     } else if (ask.type === "minted") {
       this.generation = ask.generation;
       this.upToDate = this.upToDate.filter((id) => id !== this.#shrinking);
@@ -212,7 +214,7 @@ export class Pair {
     for (const replica of [this.a, this.b]) {
       const mine = replica === this.#primary;
       const { epoch, version, record } = this;
-      replica.worker.order({ type: "record", epoch, version, mine, record });
+      replica.worker.sendCommand({ type: "record", epoch, version, mine, record });
     }
   }
 }

@@ -1,7 +1,7 @@
 /** Drives an interactive qemu-io process, one command at a time. */
 export class QemuIo {
   /** All output so far. */
-  said = "";
+  output = "";
   readonly #child: Deno.ChildProcess;
   readonly #commands: WritableStreamDefaultWriter<Uint8Array<ArrayBuffer>>;
   readonly #reading: Promise<void>;
@@ -33,11 +33,11 @@ export class QemuIo {
   }
 
   async #say(command: string, answer: string): Promise<void> {
-    const answers = () => this.said.split(answer).length;
+    const answers = () => this.output.split(answer).length;
     const before = answers();
     await this.#commands.write(new TextEncoder().encode(`${command}\n`));
     for (const deadline = performance.now() + 40_000; answers() === before;) {
-      if (performance.now() > deadline) throw new Error(`${command}: timed out\n${this.said}`);
+      if (performance.now() > deadline) throw new Error(`${command}: timed out\n${this.output}`);
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#heard = resolve;
       const timer = setTimeout(resolve, 200);
@@ -56,7 +56,7 @@ export class QemuIo {
 
   async #read(): Promise<void> {
     for await (const bytes of this.#child.stdout) {
-      this.said += new TextDecoder().decode(bytes);
+      this.output += new TextDecoder().decode(bytes);
       this.#heard();
     }
   }

@@ -134,7 +134,7 @@ Deno.test("a regular file at the export's path causes an error and is not replac
     Deno.writeTextFileSync(`${rig.directory}/a.sock`, text("mine").toHex());
     const replica = rig.start();
     await replica.until("ready", () => replica.ready !== null);
-    replica.worker.order({
+    replica.worker.sendCommand({
       type: "promote",
       epoch: 1,
       version: 1,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ChangeDetector } from "../../src/disk/change_detector.ts";
 import { openReplicaDisk } from "../../src/disk/replica_disk.ts";
-import { ReplicaMemory } from "../../src/disk/replica_memory.ts";
+import { ReplicaStateFile } from "../../src/disk/replica_memory.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { isCachedRange } from "../../src/os/disk/files.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
@@ -56,7 +56,7 @@ Deno.test("a replaced data disk with separate metadata is refused until the stat
       openReplicaDisk(
         places,
         "buffered",
-        new ReplicaMemory(rig.directory, places, false),
+        new ReplicaStateFile(rig.directory, places, false),
         detector,
       );
     const begin = () => {
@@ -69,7 +69,7 @@ Deno.test("a replaced data disk with separate metadata is refused until the stat
     begin();
     begin();
 
-    const memory = new ReplicaMemory(rig.directory, places, false);
+    const memory = new ReplicaStateFile(rig.directory, places, false);
     memory.growing(2 * size);
     assert.deepEqual(memory.sizes, [size, 2 * size], "a crash may leave either size");
     begin();
@@ -78,7 +78,10 @@ Deno.test("a replaced data disk with separate metadata is refused until the stat
     // Keep the old file, so that the new one cannot reuse its inode number.
     const replaced = open();
     Deno.renameSync(disk, `${disk}.old`);
-    assert.match(replaced.room(2 * size, 0)!, /data cannot be enlarged to 8388608 bytes: No such/);
+    assert.match(
+      replaced.ensureSpace(2 * size, 0)!,
+      /data cannot be enlarged to 8388608 bytes: No such/,
+    );
     Deno.writeFileSync(disk, new Uint8Array(size));
     replaced.closed(size);
     replaced.close();

@@ -56,7 +56,7 @@ class Sharing {
   async demote(index: number): Promise<void> {
     const replica = this.replicas[index]!;
     const before = replica.asks.length;
-    replica.worker.order({ type: "demote", forced: false });
+    replica.worker.sendCommand({ type: "demote", forced: false });
     await replica.until("demoted", () => replica.asks.length > before);
   }
 

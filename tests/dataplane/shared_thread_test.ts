@@ -110,7 +110,7 @@ testUnless(
     for (const [options, reason] of faults) {
       const bad = rig.start({ node: "bad", threads, ...options });
       const record = { generation: "g", upToDate: ["r"] };
-      bad.worker.order({ type: "promote", epoch: 1, version: 1, lineage: "l", record });
+      bad.worker.sendCommand({ type: "promote", epoch: 1, version: 1, lineage: "l", record });
       await bad.until("it fails", () => bad.fatal !== null);
       assert.match(bad.fatal!, reason);
       await assertServes(good);
@@ -142,7 +142,7 @@ for (const io of ["buffered", "direct"] as const) {
         // Under memory pressure, not even the superblocks stay in the page cache.
         await must("blockdev", ["--flushbufs", disk.path]);
         disk.cache = 4 * MIB;
-        disk.silent = true;
+        disk.hangs = true;
         // These are more operations than the kernel has threads for by default.
         const data = randomBytes(PIECE);
         let flushed = 0;
@@ -159,7 +159,7 @@ for (const io of ["buffered", "direct"] as const) {
           await assertServes(good);
         }
         assert.equal(flushed, 0);
-        disk.silent = false;
+        disk.hangs = false;
         await Promise.all([stuck, closed, client.close().catch(() => {})]);
         await assertServes(good);
       })),
@@ -171,11 +171,11 @@ testUnless(
   "a disk that hangs while it is opened does not keep other volumes from opening",
   inOneThread(LOCAL_WORKER, (rig, threads) =>
     withDevices(rig, async (disk, device) => {
-      disk.silent = true;
+      disk.hangs = true;
       const bad = rig.start({ node: "bad", disk: disk.path, keepDisk: true, threads });
       await assertServes(await rig.serve({ node: "good", disk: device, keepDisk: true, threads }));
       assert.equal(bad.ready, null);
-      disk.silent = false;
+      disk.hangs = false;
       await rig.promote(bad);
       await assertServes(bad);
       await bad.worker.close();
@@ -193,13 +193,13 @@ testUnless(
       const client = await NbdConnection.open(bad.socket, "data");
       const offset = 100 * PIECE;
       await client.read(offset, 4096);
-      disk.silent = true;
+      disk.hangs = true;
       const reads = [];
       for (let count = 0; count < 3; count++) {
         reads.push(client.read(offset, 4 * PIECE));
         await assertServes(good);
       }
-      disk.silent = false;
+      disk.hangs = false;
       await Promise.all(reads);
       await client.close();
       await bad.worker.close();
@@ -225,7 +225,7 @@ testUnless(
     const good = await rig.serve({ node: "good", threads });
     for (const step of ["wait", "destroy", "stop"]) {
       const bad = await rig.serve({ node: step, threads });
-      bad.worker.order({ type: "disown", node: step });
+      bad.worker.sendCommand({ type: "disown", node: step });
       await bad.until("it fails", () => bad.fatal !== null);
       assert.equal(good.fatal, null);
       assert.match(bad.fatal!, /the first failure/);

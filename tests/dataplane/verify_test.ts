@@ -9,7 +9,7 @@ const BLOCK = 4096;
 
 async function operate(replica: Replica, what: VolumeOperation): Promise<string | null> {
   const id = replica.asks.length + 1;
-  replica.worker.order({ type: "operate", id, what });
+  replica.worker.sendCommand({ type: "operate", id, what });
   const answer = () => replica.asks.find((ask) => ask.type === "operated" && ask.id === id);
   await replica.until(`an answer to ${what}`, () => answer() !== undefined);
   const found = answer();

@@ -10,7 +10,7 @@ import { contentStarts } from "../../src/disk/content_starts.ts";
 import { lockDisk, releaseDisk } from "../../src/disk/disk.ts";
 import { readAt } from "../../src/disk/disk_content.ts";
 import { openReplicaDisk, type ReplicaDisk } from "../../src/disk/replica_disk.ts";
-import { ReplicaMemory } from "../../src/disk/replica_memory.ts";
+import { ReplicaStateFile } from "../../src/disk/replica_memory.ts";
 import { writeAt } from "../../src/os/disk/durable_file.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { LOG_OFFSET, SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
@@ -60,7 +60,12 @@ class Node {
     const [directory, places, { bootId }] = [this.#directory, this.#places, this];
     const init = { ...places, state: directory, runtime: directory, bootId };
     const detector = new ChangeDetector(init, (...given) => this.stamp ?? writeStamp(...given));
-    return openReplicaDisk(places, "direct", new ReplicaMemory(directory, places, true), detector);
+    return openReplicaDisk(
+      places,
+      "direct",
+      new ReplicaStateFile(directory, places, true),
+      detector,
+    );
   }
 
   /** One start of the agent. Returns the change that it found. */

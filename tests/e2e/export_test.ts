@@ -60,7 +60,7 @@ e2eTest(
       } finally {
         await qemu.quit();
       }
-      assert.doesNotMatch(qemu.said, /verification failed|error|shutdown/i);
+      assert.doesNotMatch(qemu.output, /verification failed|error|shutdown/i);
       await cluster.waitForOwner(beta);
       await must(client("nbdinfo", uri("logs")));
 

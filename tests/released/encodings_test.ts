@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { evidenceShape } from "../../src/disk/change_detector.ts";
-import { memoryShape } from "../../src/disk/replica_memory.ts";
+import { replicaStateShape } from "../../src/disk/replica_memory.ts";
 import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
 import { BackupRecordFile } from "../../src/agent/snapshots/backup_record.ts";
 import { KnownFiles } from "../../src/agent/state/known_files.ts";
@@ -43,7 +43,7 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
   "seen-votes.json": (directory) => new SeenVotesFile(directory).read(),
   "backup-data.json": (directory) => new BackupRecordFile(directory, "backup", "data").read(),
   "peer-events.json": (directory) => JSON.parse(copiesText(readCopies(directory, 9000), 0)),
-  "replica-data.json": (_, path) => memoryShape(readJson(path), path),
+  "replica-data.json": (_, path) => replicaStateShape(readJson(path), path),
   "disk-data.json": (_, path) => evidenceShape(readJson(path), path),
   "data.state": (_, path) => readState(path),
   "update.json": (directory) => {

@@ -5,7 +5,7 @@ import {
   rollBackTogether,
   type SnapshotVolumes,
 } from "../../src/agent/snapshots/group_cut.ts";
-import type { SnapshotOrder } from "../../src/volume/layer_types.ts";
+import type { LayerCommand } from "../../src/volume/layer_types.ts";
 import { Story } from "./story.ts";
 
 const PLAN = { members: ["data", "wal"], name: "one", kind: "manual", undo: true };
@@ -14,7 +14,7 @@ class Group implements SnapshotVolumes {
   readonly data = new Story();
   readonly wal = new Story(4);
   /** Called before each command. */
-  interfere = (_volume: string, _order: SnapshotOrder) => {};
+  interfere = (_volume: string, _order: LayerCommand) => {};
 
   device = () => null;
 
@@ -22,7 +22,7 @@ class Group implements SnapshotVolumes {
     return this[volume as "data" | "wal"].sites[0].layer!.report();
   }
 
-  operate(volume: string, order: SnapshotOrder): Promise<string | null> {
+  operate(volume: string, order: LayerCommand): Promise<string | null> {
     const story = this[volume as "data" | "wal"];
     this.interfere(volume, order);
     const result = story.order(0, order);

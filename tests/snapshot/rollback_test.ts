@@ -167,7 +167,7 @@ Deno.test("a rollback that is still being prepared ends with a demotion", () => 
   const before = imageOf(story, 0);
   store.hangs = true;
   const result = story.order(0, { what: "rollback", name: "one", undo: false });
-  world.nodes[0].volume!.order({ type: "demote", forced: false });
+  world.nodes[0].volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(100);
   store.repair();
   pair.settle(1000);

@@ -2,7 +2,7 @@
 import { CHUNK_BLOCKS, type Image, StoreWatch } from "../../src/sim/checks/store_watch.ts";
 import { StoreDisk, valuesOf } from "../../src/sim/hardware/store_disk.ts";
 import type { StoreIo } from "../../src/snapshot/types.ts";
-import type { SnapshotOrder } from "../../src/volume/layer_types.ts";
+import type { LayerCommand } from "../../src/volume/layer_types.ts";
 import type { VolumeInit, VolumeIo } from "../../src/volume/types.ts";
 import { openVolume, type Volume } from "../../src/volume/volume.ts";
 import type { FakeNode } from "../volume/fake_node.ts";
@@ -45,9 +45,9 @@ export class Stores {
   };
 
   /** Sends a command. The returned function gives its result, or undefined while there is none. */
-  order(index: number, order: SnapshotOrder): () => string | null | undefined {
+  order(index: number, order: LayerCommand): () => string | null | undefined {
     const id = ++this.#orders;
-    this.sites[index]!.layer!.order({ type: "snapshot", id, ...order });
+    this.sites[index]!.layer!.handleCommand({ type: "snapshot", id, ...order });
     const { asks } = this.world.nodes[index]!;
     return () => asks.filter((ask) => ask.type === "operated").find((ask) => ask.id === id)?.error;
   }

@@ -3,7 +3,7 @@ import { crc32 } from "node:zlib";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
 import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
-import { foreignReplica } from "../../src/volume/history/belonging.ts";
+import { foreignReplicaError } from "../../src/volume/history/belonging.ts";
 
 const SIZE = 64 << 20;
 
@@ -25,7 +25,11 @@ function firstPage(node?: string): Uint8Array {
 
 Deno.test("a replica is refused only if it belongs to the peer or its owner is unknown", () => {
   const on = (owner: string | undefined, node: string, ...peers: string[]) =>
-    foreignReplica({ ...(owner !== undefined && { node: owner }) }, { name: "data", node, peers });
+    foreignReplicaError({ ...(owner !== undefined && { node: owner }) }, {
+      name: "data",
+      node,
+      peers,
+    });
   assert.equal(on(undefined, "a", "b"), null);
   assert.equal(on("a", "a", "b"), null);
   assert.equal(on("old-name", "a", "b"), null);

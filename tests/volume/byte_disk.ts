@@ -115,7 +115,7 @@ export class ByteDisk implements VolumeIo {
     this.#operations.push({ tag, write: { ...write, durable: true } });
   }
 
-  room(size: number, metadata: number): string | null {
+  ensureSpace(size: number, metadata: number): string | null {
     this.#next = size;
     const missing = (this.internal ? size + metadata : size) - this.data.cache.length;
     return missing > 0 ? `${missing} bytes are missing` : null;
@@ -136,7 +136,7 @@ export class ByteDisk implements VolumeIo {
   release(): void {}
   dial(): void {}
   hangUp(): void {}
-  ask(): void {}
+  sendToCluster(): void {}
   note(): void {}
 
   read = unused;
@@ -147,7 +147,7 @@ export class ByteDisk implements VolumeIo {
   gather = unused;
   acquire = unused;
   copy = unused;
-  renew = unused;
+  replaceBuffer = unused;
 }
 
 function unused(): never {

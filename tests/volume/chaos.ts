@@ -62,7 +62,7 @@ export function chaos(options: ChaosOptions): string | null {
     cluster.log.slice(-12).join("; ") + `\n  ${steps.slice(-30).join(" | ")}`;
   const start = (index: number, boot: boolean) => {
     cluster.forget(index);
-    alone[index] = options.operator === true && !peace && random.is(0.1);
+    alone[index] = options.operator === true && !isRecovering && random.is(0.1);
     world.start(index, boot, alone[index]);
   };
   world.onForgotten = ({ replicaId }) => {
@@ -75,7 +75,7 @@ export function chaos(options: ChaosOptions): string | null {
   world.diskMay = (node) => !hangs[node];
   /** For each node, whether it was started without a configured peer. */
   const alone = [false, false];
-  let peace = false;
+  let isRecovering = false;
 
   const write = () => {
     const node = world.nodes[random.below(2)]!;
@@ -145,8 +145,8 @@ export function chaos(options: ChaosOptions): string | null {
     if (options.hangs && random.is(0.3)) {
       const bad = hangs.indexOf(true);
       if (bad < 0) hangs[index] = true;
-      else if (random.is(0.3)) return mendDisk(bad);
-      else world.nodes[bad]!.volume?.silent(silence += DISK_TIMEOUT / 2);
+      else if (random.is(0.3)) return repairDisk(bad);
+      else world.nodes[bad]!.volume?.reportDiskStall(silence += DISK_TIMEOUT / 2);
       steps.push(bad < 0 ? `disk of ${node.name} hangs` : "the hang is noticed");
       return;
     }
@@ -157,7 +157,7 @@ export function chaos(options: ChaosOptions): string | null {
     if (options.operator && random.is(0.3)) {
       const what = VOLUME_OPERATIONS[random.below(VOLUME_OPERATIONS.length)]!;
       steps.push(`${what} ${node.name}`);
-      node.volume?.order({ type: "operate", id: 1, what });
+      node.volume?.handleCommand({ type: "operate", id: 1, what });
       return;
     }
     if (down[index]) {
@@ -180,7 +180,7 @@ export function chaos(options: ChaosOptions): string | null {
       if (!cluster.leases) node.volume?.lease(cluster.register.epoch, 0);
     } else if (kind < 0.5 && node.report?.role === "Primary") {
       steps.push(`demote ${node.name}`);
-      node.volume!.order({ type: "demote", forced: random.is(0.3) });
+      node.volume!.handleCommand({ type: "demote", forced: random.is(0.3) });
     } else if (kind < 0.6) {
       cluster.release(node);
     } else if (kind < 0.7) {
@@ -203,15 +203,15 @@ export function chaos(options: ChaosOptions): string | null {
       else Object.assign(disk, { writeError: 5, readError: 5, metaError: 5 });
       steps.push(`disk of ${name}: ${disk.writeError} ${disk.readError} ${disk.metaError}`);
     } else if (random.is(0.5)) {
-      mendDisk(bad.index);
+      repairDisk(bad.index);
     }
   };
 
-  const mendDisk = (index: number) => {
+  const repairDisk = (index: number) => {
     const node = world.nodes[index]!;
     Object.assign(node.disk, { writeError: 0, readError: 0, metaError: 0 });
     hangs[index] = false;
-    world.nodes[index]!.volume?.silent(silence = 0);
+    world.nodes[index]!.volume?.reportDiskStall(silence = 0);
     steps.push(`disk of ${node.name} repaired`);
     if (node.report?.disk !== "Diskless") return;
     world.crash(index, false);
@@ -236,7 +236,9 @@ export function chaos(options: ChaosOptions): string | null {
       // size.
       const owns = cluster.owns(node) && report?.epoch === cluster.register.epoch;
       if (!owns || report.role !== "Primary" || report.frozen) continue;
-      if (report.size < shown) history.harm.push(`${name} serves ${report.size}, before ${shown}`);
+      if (report.size < shown) {
+        history.violations.push(`${name} serves ${report.size}, before ${shown}`);
+      }
       shown = Math.max(shown, report.size);
     }
   };
@@ -250,24 +252,24 @@ export function chaos(options: ChaosOptions): string | null {
     else disturb();
     if (options.strict) history.checkMembers();
     checkSize();
-    if (history.harm.length > 0) return fail(`step ${step}: ${history.harm[0]}`);
+    if (history.violations.length > 0) return fail(`step ${step}: ${history.violations[0]}`);
   }
 
   // Recovery phase: repair all faults and send no new requests.
   steps.push("RECOVERY");
-  peace = true;
+  isRecovering = true;
   for (const index of [0, 1]) {
     if (alone[index] && !down[index]) {
       world.crash(index, false);
       down[index] = true;
     }
-    world.nodes[index]!.volume?.order({ type: "operate", id: 1, what: "connect" });
+    world.nodes[index]!.volume?.handleCommand({ type: "operate", id: 1, what: "connect" });
   }
   world.setLink(true);
   const size = Math.max(...world.nodes.map(({ wanted }) => wanted));
   for (const node of world.nodes) node.resize(size);
   cluster.leases = true;
-  for (const index of [0, 1]) mendDisk(index);
+  for (const index of [0, 1]) repairDisk(index);
   for (const index of [0, 1]) if (down[index]) start(index, off[index]!);
   const [a, b] = world.nodes;
   const healed = () => {
@@ -299,7 +301,7 @@ export function chaos(options: ChaosOptions): string | null {
         }
       }
     }
-    if (history.harm.length > 0) return fail(`during the recovery: ${history.harm[0]}`);
+    if (history.violations.length > 0) return fail(`during the recovery: ${history.violations[0]}`);
   }
   if (!healed()) {
     return fail(

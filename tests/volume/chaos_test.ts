@@ -8,7 +8,7 @@ import { chaos } from "./chaos.ts";
 /** The options depend on the remainders of a seed, so this must share no factor with 2, 3 or 5. */
 const STRIDE = sized(7, 1);
 
-function lives(from: number, to: number, power: boolean, protocol: ReplicationProtocol = "C") {
+function runSeeds(from: number, to: number, power: boolean, protocol: ReplicationProtocol = "C") {
   for (let seed = from; seed < to; seed += STRIDE) {
     // Only protocols B and C guarantee that every member has each acknowledged write.
     const strict = protocol !== "A";
@@ -17,10 +17,10 @@ function lives(from: number, to: number, power: boolean, protocol: ReplicationPr
 }
 
 Deno.test("no acknowledged write is lost through random crashes, link failures and failovers", () =>
-  lives(0, 150, false));
+  runSeeds(0, 150, false));
 
 Deno.test("no flushed write is lost through random power failures, and the replicas converge", () =>
-  lives(1000, 1150, true));
+  runSeeds(1000, 1150, true));
 
 Deno.test("the guarantees hold when disks fail, fill up or return read errors", () => {
   for (let seed = 5000; seed < 5150; seed += STRIDE) {
@@ -55,7 +55,7 @@ Deno.test("the guarantees hold while the volume grows", () => {
 });
 
 Deno.test("protocol B loses no acknowledged write through random faults", () =>
-  lives(2000, 2040, false, "B"));
+  runSeeds(2000, 2040, false, "B"));
 
 Deno.test("the guarantees hold with random operator commands and starts without a configured peer", () => {
   // In seed 70030, a replica crashes, starts without its peer, and then starts with it again.

@@ -7,7 +7,7 @@ Deno.test("a closed replica accepts no new session and does not change its super
   // Breaks when the Primary reconnects immediately, and the Worker's exit aborts a write, which is
   // reported as a disk failure.
   const pair = Pair.settled();
-  pair.world.nodes[1].volume!.order({ type: "close" });
+  pair.world.nodes[1].volume!.handleCommand({ type: "close" });
   pair.settle(50, []);
   const left = pair.superblock(1);
   const write = pair.world.request(0, RequestKind.Write, 77);

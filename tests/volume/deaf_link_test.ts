@@ -24,7 +24,7 @@ Deno.test("a demotion removes a member that receives no writes within twice the 
   pair.settle(100);
   pair.world.filter = (_to, message) => !isFrame(message, FrameKind.Write);
   const write = pair.world.request(0, RequestKind.Write, 1);
-  pair.world.nodes[0].volume!.order({ type: "demote", forced: false });
+  pair.world.nodes[0].volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(3500);
   assert.equal(write.answered, 0);
   assert.equal(pair.cluster.demoted[0], true);

@@ -102,7 +102,7 @@ Deno.test("a diskless Primary is demoted cleanly, and its repaired disk is resyn
   const write = pair.world.request(0, Write, 7, 3);
   pair.settle(300);
   assert.equal(write.answered, 0);
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(100);
   assert.equal(pair.cluster.demoted[0], true, "the demotion was not clean");
   pair.cluster.release(alpha);

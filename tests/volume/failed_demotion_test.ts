@@ -11,9 +11,9 @@ Deno.test("a volume whose demotion was lost with its disk is reported as unable 
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
   alpha.disk.metaError = EIO;
-  for (const order of [mint, demote]) alpha.volume!.order(order);
+  for (const order of [mint, demote]) alpha.volume!.handleCommand(order);
   pair.settle(300);
   assert.deepEqual([alpha.report!.disk, alpha.report!.throughPeer], ["Diskless", false]);
-  alpha.volume!.order({ ...demote, forced: true });
+  alpha.volume!.handleCommand({ ...demote, forced: true });
   assert.equal(alpha.report!.role, "Secondary");
 });

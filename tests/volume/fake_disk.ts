@@ -65,7 +65,7 @@ export class FakeDisk {
   }
 
   /** See `VolumeIo.room`. */
-  room(size: number, metadata: number): string | null {
+  ensureSpace(size: number, metadata: number): string | null {
     const needed = metadata + (this.internal ? size - this.size : 0);
     if (this.missing !== null || needed <= this.metadata.length) return this.missing;
     const region = new Uint8Array(needed);

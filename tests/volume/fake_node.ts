@@ -1,6 +1,6 @@
 /** A node in memory, and the connection between two of them. */
 import type { Note } from "../../src/protocol/messages.ts";
-import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
+import type { VolumeMessage, VolumeReport } from "../../src/volume/types.ts";
 import type { Volume } from "../../src/volume/volume.ts";
 import type { FakeDisk } from "./fake_disk.ts";
 
@@ -47,7 +47,7 @@ export class FakeNode {
   dialing = 0;
   readonly buffers = new Map<number, number[]>();
   readonly notes: Note[] = [];
-  readonly asks: VolumeAsk[] = [];
+  readonly asks: VolumeMessage[] = [];
 
   constructor(index: number, disk: FakeDisk) {
     this.index = index;
@@ -69,7 +69,7 @@ export class FakeNode {
   /** Changes the configured size, and notifies the volume if it is running. */
   resize(size: number): void {
     this.wanted = size;
-    this.volume?.order({ type: "resize", size });
+    this.volume?.handleCommand({ type: "resize", size });
   }
   get peer(): number {
     return 1 - this.index;

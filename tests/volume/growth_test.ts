@@ -182,7 +182,7 @@ for (const internal of [true, false]) {
     const grow = (disk: ByteDisk) => {
       const volume = open(disk, LARGE, []);
       rest(disk);
-      volume.order({ type: "promote", epoch: 1, version: 1, lineage: "l", record: RECORD });
+      volume.handleCommand({ type: "promote", epoch: 1, version: 1, lineage: "l", record: RECORD });
       rest(disk);
       volume.lease(1, Infinity);
       volume.tick(5);

@@ -10,9 +10,9 @@ import { type Geometry, geometry } from "../../src/volume/disk/layout.ts";
 import {
   type BufferHandle,
   RequestKind,
-  type VolumeAsk,
   type VolumeInit,
   type VolumeIo,
+  type VolumeMessage,
 } from "../../src/volume/types.ts";
 import { openVolume, type Volume } from "../../src/volume/volume.ts";
 import { type ControlMessage, FrameKind } from "../../src/wire/link_frames.ts";
@@ -46,7 +46,7 @@ export class World {
   #buffers = 0;
   #header = new FrameHeader();
   /** Hooks for each message from a volume to the cluster, and for each answer to a client. */
-  onAsk: (node: FakeNode, ask: VolumeAsk) => void = () => {};
+  onAsk: (node: FakeNode, ask: VolumeMessage) => void = () => {};
   onAnswer: (request: Request, errno: number) => void = () => {};
   /** Called when a failed flush has lost writes that the node's disk had already completed. */
   onForgotten: (node: FakeNode) => void = () => {};
@@ -384,7 +384,7 @@ export class World {
           }
         });
       },
-      room: (size, metadata) => disk.room(size, metadata),
+      ensureSpace: (size, metadata) => disk.ensureSpace(size, metadata),
       dial: () => {
         const attempt = ++node.dialing;
         this.#add(node, "dial", () => {
@@ -441,7 +441,7 @@ export class World {
       release: (buffer) => {
         if (!node.buffers.delete(buffer)) throw new Error(`buffer ${buffer} was released twice`);
       },
-      renew: (id) => {
+      replaceBuffer: (id) => {
         const request = this.requests[id]!;
         node.buffers.delete(request.buffer);
         return request.buffer = this.#buffer(node, request.blocks.map(() => -1));
@@ -458,7 +458,7 @@ export class World {
         node.report = report;
         node.cacheLost = report.cacheLost ?? (node.cacheLost && report.disk === "Diskless");
       },
-      ask: (ask) => {
+      sendToCluster: (ask) => {
         node.asks.push(ask);
         this.onAsk(node, ask);
       },

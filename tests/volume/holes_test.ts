@@ -127,9 +127,9 @@ Deno.test("a sole Primary moves to a new epoch of its own without interrupting c
   const [alpha] = pair.world.nodes;
   const { epoch, version } = pair.cluster.register;
   const generation = "00000000000000ee";
-  alpha.volume!.order({ type: "mint", generation });
+  alpha.volume!.handleCommand({ type: "mint", generation });
   pair.world.run(20);
-  alpha.volume!.order({
+  alpha.volume!.handleCommand({
     type: "record",
     epoch: epoch + 1,
     version: version + 1,
@@ -154,10 +154,10 @@ Deno.test("a Primary that a record demotes adopts its pending generation if that
   const [alpha] = pair.world.nodes;
   const { epoch, version } = pair.cluster.register;
   const generation = "00000000000000ee";
-  alpha.volume!.order({ type: "mint", generation });
+  alpha.volume!.handleCommand({ type: "mint", generation });
   pair.world.run(20);
   // A proposal of an earlier agent on this node is chosen late.
-  alpha.volume!.order({
+  alpha.volume!.handleCommand({
     type: "record",
     epoch: epoch + 1,
     version: version + 1,
@@ -166,7 +166,7 @@ Deno.test("a Primary that a record demotes adopts its pending generation if that
   });
   pair.world.run(20);
   assert.equal(alpha.report!.role, "Secondary");
-  alpha.volume!.order({ type: "mint", generation: "00000000000000ff" });
+  alpha.volume!.handleCommand({ type: "mint", generation: "00000000000000ff" });
   pair.world.run(20);
   assert.equal(pair.superblock(0).generations.current, generation);
   assert.equal(pair.superblock(0).pending, "00000000000000ff");

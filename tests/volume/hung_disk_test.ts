@@ -23,9 +23,9 @@ function hanging(index: number, options: WorldOptions = {}): Pair {
 /** Lets the timeout of the Primary's disk expire. */
 function timeOut(pair: Pair): void {
   const volume = pair.world.nodes[0].volume!;
-  volume.silent(0.9 * DISK_TIMEOUT);
+  volume.reportDiskStall(0.9 * DISK_TIMEOUT);
   pair.settle(500);
-  volume.silent(DISK_TIMEOUT);
+  volume.reportDiskStall(DISK_TIMEOUT);
   pair.settle(500);
 }
 
@@ -41,7 +41,7 @@ Deno.test("a hung disk is reported for as long as requests wait for it", () => {
   const [alpha] = pair.world.nodes;
   pair.world.request(0, Write, 2);
   const reports = [9000, 10_000, 0, 10_000].map((silence) => {
-    alpha.volume!.silent(silence);
+    alpha.volume!.reportDiskStall(silence);
     return alpha.report!.unresponsive;
   });
   assert.deepEqual(reports, [undefined, true, undefined, true]);
@@ -60,7 +60,7 @@ Deno.test("a Primary whose disk hangs completes both pending and new requests th
   const flush = pair.world.request(0, Flush);
   pair.settle(500);
   const all = [...writes, ...reads, flush];
-  alpha.volume!.silent(0.9 * DISK_TIMEOUT);
+  alpha.volume!.reportDiskStall(0.9 * DISK_TIMEOUT);
   pair.settle(500);
   assert.ok(all.every(({ answered }) => answered === null), "requests wait until the timeout");
 
@@ -128,7 +128,7 @@ Deno.test("with on_io_error = hand-over, a hung disk does not delay the demotion
   timeOut(pair);
   assert.deepEqual([write.answered, read.answered], [null, null]);
   assert.equal(alpha.report!.disk, "Diskless");
-  alpha.volume!.order({ type: "demote", forced: true });
+  alpha.volume!.handleCommand({ type: "demote", forced: true });
   assert.equal(alpha.report!.role, "Secondary");
   assert.ok([write, read].every(({ answered }) => answered === 108), "requests get ESHUTDOWN");
   pair.take(1);
@@ -155,7 +155,7 @@ Deno.test("requests that hang on a disk which has already failed complete after 
   assert.deepEqual(waiting.map(({ answered }) => answered), [0, 0, 0, 0]);
   assert.deepEqual(pair.world.dataOf(waiting[0]!), [early.value]);
   wake(pair);
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(500);
   assert.equal(alpha.report!.role, "Secondary");
 });
@@ -168,7 +168,7 @@ Deno.test("a sole replica keeps waiting for its disk, however long it hangs", ()
   pair.settle(4000);
   pair.world.diskMay = (node) => node !== 0;
   const write = pair.world.request(0, Write, 8);
-  alpha.volume!.silent(100 * DISK_TIMEOUT);
+  alpha.volume!.reportDiskStall(100 * DISK_TIMEOUT);
   pair.settle(500);
   assert.equal(write.answered, null);
   assert.equal(alpha.report!.disk, "UpToDate");
@@ -184,11 +184,11 @@ Deno.test("neither disk is abandoned if both hang at the same time", () => {
   pair.world.diskMay = () => false;
   const requests = [pair.world.request(0, Read, 1), pair.world.request(0, Write, 5000)];
   for (let second = 0; second < 10; second++) {
-    alpha.volume!.silent(DISK_TIMEOUT + 1000 * second);
+    alpha.volume!.reportDiskStall(DISK_TIMEOUT + 1000 * second);
     pair.settle(1000);
   }
   assert.equal(alpha.report!.disk, "UpToDate");
-  alpha.volume!.silent(0);
+  alpha.volume!.reportDiskStall(0);
   wake(pair);
   pair.settle(5000);
   assert.ok(requests.every(({ answered }) => answered === 0));
@@ -201,14 +201,14 @@ Deno.test("the Primary's disk is not abandoned if it recovers shortly after the 
   const [alpha] = pair.world.nodes;
   pair.world.diskMay = () => false;
   const write = pair.world.request(0, Write, 5000);
-  alpha.volume!.silent(DISK_TIMEOUT);
+  alpha.volume!.reportDiskStall(DISK_TIMEOUT);
   pair.settle(5000);
   pair.world.diskMay = (node) => node !== 0;
   pair.settle(500);
-  alpha.volume!.silent(DISK_TIMEOUT + 1000);
+  alpha.volume!.reportDiskStall(DISK_TIMEOUT + 1000);
   pair.settle(500);
   wake(pair);
-  alpha.volume!.silent(0);
+  alpha.volume!.reportDiskStall(0);
   pair.settle(500);
   assert.equal(write.answered, 0);
   assert.equal(alpha.report!.disk, "UpToDate");
@@ -217,7 +217,7 @@ Deno.test("the Primary's disk is not abandoned if it recovers shortly after the 
   // The earlier hang does not shorten the grace period of the next one.
   pair.world.diskMay = (node) => node !== 0;
   pair.world.request(0, Write, 8);
-  alpha.volume!.silent(DISK_TIMEOUT);
+  alpha.volume!.reportDiskStall(DISK_TIMEOUT);
   pair.settle(500);
   assert.equal(alpha.report!.disk, "UpToDate");
 });
@@ -233,7 +233,7 @@ Deno.test("a Secondary whose disk hangs leaves the in-sync set, and rejoins when
   assert.ok(requests.every(({ answered }) => answered === 0));
   assert.deepEqual(pair.cluster.register.upToDate, ["aaaaaaaa"]);
   const more = pair.world.request(0, Write, 9);
-  beta.volume!.silent(10 * DISK_TIMEOUT);
+  beta.volume!.reportDiskStall(10 * DISK_TIMEOUT);
   pair.settle(10_000);
   assert.equal(more.answered, 0);
   assert.notEqual(alpha.report!.peers[0]!.connection, "Connected", "its old I/O is not drained");
@@ -246,7 +246,7 @@ Deno.test("a Secondary whose disk hangs leaves the in-sync set, and rejoins when
 Deno.test("a verification that a hung disk interrupts leaks no buffers", () => {
   const pair = Pair.settled({ onIoError: "detach" });
   const [alpha] = pair.world.nodes;
-  alpha.volume!.order({ type: "operate", id: 1, what: "verify" });
+  alpha.volume!.handleCommand({ type: "operate", id: 1, what: "verify" });
   pair.settle(10);
   pair.world.diskMay = (node) => node !== 0;
   const write = pair.world.request(0, Write, 8);

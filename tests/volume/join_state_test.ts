@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
-  countedIn,
   type JoinEvent,
+  joiningReplica,
   type JoinState,
   OUT,
   stepJoin,
@@ -36,16 +36,20 @@ Deno.test("a join proceeds through JOIN, JOINED, GROW and a record that lists th
 Deno.test("a lost session cancels a join unless GROW has been requested", () => {
   assert.deepEqual(after(sent, lost), OUT);
   assert.deepEqual(after(sent, joined, lost), OUT);
-  assert.equal(countedIn(after(sent, joined, asked, lost)), R);
-  assert.equal(countedIn(after(sent, joined, asked, lost, record(5, "own"))), R, "nothing newer");
+  assert.equal(joiningReplica(after(sent, joined, asked, lost)), R);
+  assert.equal(
+    joiningReplica(after(sent, joined, asked, lost, record(5, "own"))),
+    R,
+    "nothing newer",
+  );
   assert.deepEqual(after(sent, joined, asked, lost, record(6, "own")), OUT);
   const again = after(sent, joined, asked, lost, sent, lost);
-  assert.equal(countedIn(again), R, "another JOIN does not resolve the GROW");
+  assert.equal(joiningReplica(again), R, "another JOIN does not resolve the GROW");
 });
 
 Deno.test("a JOIN that only renews a member's generation does not lead to a GROW", () => {
   const renewing = after({ type: "sent", replicaId: null, generation: "g" });
-  assert.equal(countedIn(renewing), null);
+  assert.equal(joiningReplica(renewing), null);
   assert.deepEqual(stepJoin(renewing, joined), OUT);
   // The earlier GROW was rejected while a new JOIN was outstanding, so its JOINED must not lead to
   // a GROW.
@@ -73,7 +77,7 @@ Deno.test("in any sequence of events, writes wait for a replica whose GROW may s
       if (event.type === "record") {
         if (event.upToDate.includes(R) || open !== null && event.version > open) open = null;
       }
-      if (open !== null) assert.equal(countedIn(state), R);
+      if (open !== null) assert.equal(joiningReplica(state), R);
       if (state.at === "stable" || state.at === "growing") assert.notEqual(event.type, "lost");
     }
   }));

@@ -13,7 +13,7 @@ function taken() {
   const [alpha, beta] = world.nodes;
   world.request(0, RequestKind.Write, 40);
   pair.settle(100);
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(100);
   cluster.release(alpha);
   pair.settle(50);
@@ -27,8 +27,8 @@ function taken() {
   };
   const take = current();
   assert.equal(take.record.upToDate.length, 2);
-  const order = (given: Parameters<NonNullable<typeof beta.volume>["order"]>[0]) => {
-    beta.volume!.order(given);
+  const order = (given: Parameters<NonNullable<typeof beta.volume>["handleCommand"]>[0]) => {
+    beta.volume!.handleCommand(given);
     world.run(50);
   };
   const tell = () => order({ type: "record", mine: cluster.owns(beta), ...current() });

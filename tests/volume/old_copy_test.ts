@@ -35,11 +35,11 @@ Deno.test("a replica that was restored from an old copy receives all blocks that
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
-  const setBack = snapshot(beta.disk);
+  const restore = snapshot(beta.disk);
   writeOn(pair, 0, 200, 4);
   pair.fail(1, false);
   writeOn(pair, 0, 300, 1);
-  setBack();
+  restore();
   pair.restart(1);
   pair.settle(6000);
   assert.equal(pair.cluster.register.upToDate.length, 2);
@@ -51,10 +51,10 @@ Deno.test("a member that was restored from an old copy leaves the in-sync set be
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
-  const setBack = snapshot(beta.disk);
+  const restore = snapshot(beta.disk);
   writeOn(pair, 0, 200, 4);
   pair.fail(1, false);
-  setBack();
+  restore();
   pair.restart(1);
   // Nothing was written while beta was down, so its generation still claims that it is up to date.
   const members = pair.cluster.register.upToDate;
@@ -75,7 +75,7 @@ Deno.test("a member that was restored to an older generation does not delay a FL
   const pair = Pair.settled();
   const { world } = pair;
   const [alpha, beta] = world.nodes;
-  const setBack = snapshot(beta.disk);
+  const restore = snapshot(beta.disk);
   world.setLink(false);
   world.request(0, RequestKind.Write, 100);
   pair.settle(6000);
@@ -83,7 +83,7 @@ Deno.test("a member that was restored to an older generation does not delay a FL
   pair.settle(6000);
   assert.equal(pair.cluster.register.upToDate.length, 2);
   pair.fail(1, false);
-  setBack();
+  restore();
   world.filter = (_to, message) => !isFrame(message, FrameKind.Resync);
   pair.restart(1);
   pair.settle(1500);
@@ -102,11 +102,11 @@ Deno.test("a former Primary that was restored from an old copy is fully resynchr
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
-  const setBack = snapshot(alpha.disk);
+  const restore = snapshot(alpha.disk);
   // Write outside the extents in the old copy's activity log.
   writeOn(pair, 0, 9000, 4);
   pair.fail(0, false);
-  setBack();
+  restore();
   pair.take(1);
   pair.restart(0);
   pair.settle(6000);
@@ -118,12 +118,12 @@ Deno.test("a Primary that was restored from an old copy does not overwrite its p
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   writeOn(pair, 0, 100, 2);
-  const setBack = snapshot(alpha.disk);
+  const restore = snapshot(alpha.disk);
   writeOn(pair, 0, 200, 4);
   const kept = beta.disk.get(200);
   pair.fail(0, false);
   pair.fail(1, false);
-  setBack();
+  restore();
   pair.restart(0);
   pair.restart(1);
   pair.settle(50);
@@ -135,7 +135,7 @@ Deno.test("a Primary that was restored from an old copy does not overwrite its p
     assert.equal(report!.peers[0]!.connection, "StandAlone", name);
     assert.match(report!.split!.reason, /old copy/);
   }
-  beta.volume!.order({ type: "operate", id: 1, what: "discard" });
+  beta.volume!.handleCommand({ type: "operate", id: 1, what: "discard" });
   pair.settle(15_000);
   assert.equal(pair.cluster.register.upToDate.length, 2);
   assert.equal(beta.disk.get(200), 0);

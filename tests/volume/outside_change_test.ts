@@ -33,7 +33,7 @@ function change(pair: Pair, index: number, blocks = [USED, UNUSED]): void {
 function accept(pair: Pair, index: number): string | null {
   const node = pair.world.nodes[index]!;
   const id = node.asks.length + 1;
-  node.volume!.order({ type: "operate", id, what: "accept" });
+  node.volume!.handleCommand({ type: "operate", id, what: "accept" });
   pair.settle(50);
   const answer = node.asks.find((ask) => ask.type === "operated" && ask.id === id);
   assert.ok(answer?.type === "operated");
@@ -136,8 +136,8 @@ Deno.test("a changed disk refuses a take and a promotion that were decided on ol
   change(pair, 1);
   const { epoch, version, generation, upToDate } = pair.cluster.register;
   const next = { epoch: epoch + 1, version: version + 1 };
-  beta.volume!.order({ type: "mint", generation: "ee", epoch: next.epoch });
-  beta.volume!.order({
+  beta.volume!.handleCommand({ type: "mint", generation: "ee", epoch: next.epoch });
+  beta.volume!.handleCommand({
     type: "promote",
     ...next,
     lineage: "line",

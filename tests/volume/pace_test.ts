@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DEFAULT_RESYNC } from "../../src/config/sections/resync.ts";
 import type { ResyncSettings } from "../../src/config/types.ts";
-import { Pace } from "../../src/volume/pace.ts";
+import { ResyncThrottle } from "../../src/volume/pace.ts";
 
 const MIB = 1024 * 1024;
 const STEP = 10;
@@ -16,13 +16,13 @@ interface Machine {
 }
 
 class Run {
-  readonly pace: Pace;
+  readonly pace: ResyncThrottle;
   now = 0;
   bytes = 0;
   latencies: number[] = [];
 
   constructor(settings: Partial<ResyncSettings> = {}) {
-    this.pace = new Pace({ ...DEFAULT_RESYNC, ...settings }, 0);
+    this.pace = new ResyncThrottle({ ...DEFAULT_RESYNC, ...settings }, 0);
   }
 
   /** Simulates the machine for a period. `copying` says whether a resync is running. */
@@ -33,7 +33,7 @@ class Run {
       let step = 0;
       const most = bytesPerSecond * STEP / 1000;
       while (copying && step < most && this.pace.allows(this.now)) {
-        const batch = this.pace.step.blocks * 4096;
+        const batch = this.pace.batchLimits.blocks * 4096;
         this.pace.started(batch);
         this.pace.done(batch);
         step += batch;
@@ -41,7 +41,7 @@ class Run {
       this.bytes += step;
       if (latency !== null) {
         const felt = latency * (1 + slope * step / most);
-        for (let i = 0; i < 5; i++) this.pace.answered(felt);
+        for (let i = 0; i < 5; i++) this.pace.recordLatency(felt);
         this.latencies.push(felt);
       }
       this.pace.tick(this.now, 0);
@@ -103,7 +103,7 @@ Deno.test("the rate stays at its floor, a fraction of the best rate, however slo
 Deno.test("the baseline latency is measured during pauses, and follows a change of the workload", () => {
   const run = new Run();
   run.go(10_000, { latency: 1, slope: 8, bytesPerSecond: FAST });
-  assert.ok(Math.abs(run.pace.undisturbed - 1) < 0.2, `${run.pace.undisturbed} ms`);
+  assert.ok(Math.abs(run.pace.baselineLatency - 1) < 0.2, `${run.pace.baselineLatency} ms`);
   run.go(40_000, { latency: 5, slope: 8, bytesPerSecond: FAST });
-  assert.ok(Math.abs(run.pace.undisturbed - 5) < 1, `${run.pace.undisturbed} ms`);
+  assert.ok(Math.abs(run.pace.baselineLatency - 5) < 1, `${run.pace.baselineLatency} ms`);
 });

@@ -9,7 +9,7 @@
 
 import { replicaFitness } from "../../src/cluster/ownership/replica_fitness.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
-import type { VolumeAsk } from "../../src/volume/types.ts";
+import type { VolumeMessage } from "../../src/volume/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { CALM, factsAbout } from "../cluster/decisions.ts";
 import type { FakeNode } from "./fake_node.ts";
@@ -182,12 +182,12 @@ export class Cluster {
     );
     if (!pendingOwn && !this.#minting[node.index]) this.#busy[node.index] = false;
     const mine = this.owns(node);
-    volume.order({ type: "record", epoch, version, mine, record });
+    volume.handleCommand({ type: "record", epoch, version, mine, record });
     const { report } = node;
     if (!mine || !report) return;
     if (this.leases) volume.lease(epoch, this.world.now + 500);
     if (report.role === "Secondary" && this.demoted[node.index] === null) {
-      volume.order({ type: "promote", epoch, version, lineage: this.lineage, record });
+      volume.handleCommand({ type: "promote", epoch, version, lineage: this.lineage, record });
     }
   }
 
@@ -200,7 +200,7 @@ export class Cluster {
     if (!volume || report?.role !== "Secondary" || report.sole !== epoch) return;
     if (owner?.node !== node.index) return;
     this.register.owner = { node: node.index, life: node.life };
-    volume.order({
+    volume.handleCommand({
       type: "promote",
       epoch,
       version,
@@ -213,7 +213,7 @@ export class Cluster {
     const generation = `g${++this.generations}`;
     this.#busy[node.index] = true;
     this.#minting[node.index] = { generation, then: () => then(generation) };
-    node.volume!.order({ type: "mint", generation });
+    node.volume!.handleCommand({ type: "mint", generation });
   }
 
   #propose(
@@ -226,7 +226,7 @@ export class Cluster {
     this.proposals.push({ version, node: node.index, life, apply, what });
   }
 
-  #asked(node: FakeNode, ask: VolumeAsk): void {
+  #asked(node: FakeNode, ask: VolumeMessage): void {
     const life = node.life;
     switch (ask.type) {
       case "minted": {
@@ -300,7 +300,7 @@ export class History {
   readonly #flushes = new Map<Request, Map<number, number>>();
   /** Whether unflushed data has been lost, after which only flushed writes are guaranteed. */
   lossy = false;
-  readonly harm: string[] = [];
+  readonly violations: string[] = [];
 
   constructor(cluster: Cluster, blocks: readonly number[]) {
     this.#cluster = cluster;
@@ -338,7 +338,9 @@ export class History {
           this.truth.set(block, request.value);
           this.served.get(block)!.add(request.value);
         } else if (!this.served.get(block)!.has(request.value) && !this.lossy) {
-          this.harm.push(`write ${request.value} was acknowledged after a failover had lost it`);
+          this.violations.push(
+            `write ${request.value} was acknowledged after a failover had lost it`,
+          );
         }
         if (request.fua && current) this.#floor(block, request.value);
       }
@@ -358,10 +360,12 @@ export class History {
       if (this.lossy) {
         const floor = this.flushed.get(block)!;
         if (found < floor) {
-          this.harm.push(`flushed ${floor} of block ${block} lost: ${node.name} has ${found}`);
+          this.violations.push(
+            `flushed ${floor} of block ${block} lost: ${node.name} has ${found}`,
+          );
         }
       } else if (found !== truth && !open.has(found)) {
-        this.harm.push(
+        this.violations.push(
           `${node.name} is promoted with ${found} in block ${block}, acknowledged is ${truth}`,
         );
       }
@@ -387,7 +391,7 @@ export class History {
       for (const block of this.#blocks) {
         const found = node.disk.get(block);
         if (found !== this.truth.get(block) && !this.open.get(block)!.has(found)) {
-          this.harm.push(
+          this.violations.push(
             `member ${node.name} has ${found} in block ${block}, not ${this.truth.get(block)}`,
           );
         }
@@ -404,7 +408,7 @@ export class History {
     request.blocks.forEach((block, i) => {
       const found = data[i]!;
       if (found !== this.truth.get(block) && !this.lossy) {
-        this.harm.push(
+        this.violations.push(
           `read of block ${block} found ${found}, acknowledged is ${this.truth.get(block)}`,
         );
       }

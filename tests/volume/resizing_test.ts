@@ -72,13 +72,13 @@ Deno.test("a resize reports a disk that is too small or an outdated configuratio
   assert.match(problem(pair)!, /^the configuration on beta specifies 67108864 bytes/);
   beta.disk.missing = "4096 bytes are missing";
   beta.resize(LARGE);
-  alpha.volume!.order({ type: "operate", id: 1, what: "resize" });
+  alpha.volume!.handleCommand({ type: "operate", id: 1, what: "resize" });
   pair.settle(500);
   assert.equal(problem(pair), "beta: 4096 bytes are missing");
   assert.deepEqual(sizes(pair), [SMALL, SMALL]);
   beta.disk.missing = null;
   alpha.disk.missing = "8192 bytes are missing";
-  alpha.volume!.order({ type: "operate", id: 2, what: "resize" });
+  alpha.volume!.handleCommand({ type: "operate", id: 2, what: "resize" });
   pair.settle(500);
   assert.equal(problem(pair), "alpha: 8192 bytes are missing");
   assert.equal(beta.report!.size, SMALL);
@@ -162,7 +162,7 @@ Deno.test("a replica that is promoted during a resize grows together with its ne
   pair.settle(500);
   const zeroing = world.pending.filter(({ node, what }) => node === 1 && what === "disk zero");
   assert.ok(zeroing.length > 0);
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(100);
   pair.cluster.release(alpha);
   pair.settle(100);
@@ -203,15 +203,15 @@ Deno.test("a replica that is promoted by force grows to its configured size befo
   const { replicaId, generations: { current: generation } } = pair.superblock(1);
   const record = { generation, upToDate: [replicaId] };
   const force = { type: "promote", epoch: 90, version: 90, lineage: "forced", record } as const;
-  beta.volume!.order(force);
+  beta.volume!.handleCommand(force);
   // A demotion cancels the promotion that is waiting for the resize.
-  beta.volume!.order({ type: "demote", forced: true });
+  beta.volume!.handleCommand({ type: "demote", forced: true });
   pair.settle(1000, []);
   assert.equal(beta.report!.role, "Secondary");
 
   world.diskMay = (node, what) => node !== 1 || what !== "disk zero";
   beta.resize(LARGE + EXTENT_BYTES);
-  beta.volume!.order(force);
+  beta.volume!.handleCommand(force);
   pair.settle(1000, []);
   assert.equal(beta.report!.role, "Secondary");
   world.diskMay = () => true;

@@ -9,11 +9,11 @@ const Write = RequestKind.Write;
 /** Stops a Primary's agent cleanly, which empties its activity log and releases the group. */
 function stop(pair: Pair, index: number): void {
   const node = pair.world.nodes[index]!;
-  node.volume!.order({ type: "demote", forced: false });
+  node.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(50, []);
   pair.cluster.release(node);
   pair.settle(50, []);
-  node.volume!.order({ type: "close" });
+  node.volume!.handleCommand({ type: "close" });
   pair.settle(50, []);
   assert.equal(pair.superblock(index).clean, true);
   pair.fail(index, false);

@@ -1,12 +1,12 @@
 /** Tests the measurement of how long a disk has made no progress. */
 import assert from "node:assert/strict";
-import { Silence } from "../../src/volume/silence.ts";
+import { StallTimer } from "../../src/volume/silence.ts";
 
 Deno.test("time without progress counts only while I/O is outstanding and the process is running", () => {
-  const silence = new Silence(2000);
+  const silence = new StallTimer(2000);
   let now = 50_000;
   const look = (passed: number, owes: boolean, signs: number) =>
-    silence.look(now += passed, owes, signs);
+    silence.sample(now += passed, owes, signs);
   assert.equal(look(0, false, 1), 0);
   assert.equal(look(1000, true, 2), 0, "the disk has just made progress");
   assert.equal(look(1000, true, 2), 1000);

@@ -12,7 +12,7 @@ const Write = RequestKind.Write;
  * Creates a split brain: alpha writes `first` blocks alone, then beta is promoted by force and
  * writes `second` blocks. Alpha ends as Secondary.
  */
-function parted(first: number, second: number, options: WorldOptions = {}): Pair {
+function diverged(first: number, second: number, options: WorldOptions = {}): Pair {
   const pair = Pair.settled(options);
   const [alpha, beta] = pair.world.nodes;
   pair.world.setLink(false);
@@ -33,7 +33,7 @@ function parted(first: number, second: number, options: WorldOptions = {}): Pair
 function operate(pair: Pair, index: number, what: VolumeOperation): string | null {
   const node = pair.world.nodes[index]!;
   const id = node.asks.length + 1;
-  node.volume!.order({ type: "operate", id, what });
+  node.volume!.handleCommand({ type: "operate", id, what });
   pair.settle(50);
   const answer = node.asks.find((ask) => ask.type === "operated" && ask.id === id);
   assert.ok(answer?.type === "operated", "an operator is always answered");
@@ -44,19 +44,19 @@ Deno.test("a Primary reports why its peer is disconnected, until it reconnects",
   const pair = Pair.settled();
   const [alpha, beta] = pair.world.nodes;
   assert.equal(alpha.report!.peers[0]!.why, undefined);
-  beta.volume!.order({ type: "operate", id: 1, what: "disconnect" });
+  beta.volume!.handleCommand({ type: "operate", id: 1, what: "disconnect" });
   pair.settle(3000);
   const { connection, why } = alpha.report!.peers[0]!;
   assert.equal(connection, "Connecting");
   assert.match(why!, /^an operator disconnected the replica on beta\..* connect data" on beta$/);
-  beta.volume!.order({ type: "operate", id: 2, what: "connect" });
+  beta.volume!.handleCommand({ type: "operate", id: 2, what: "connect" });
   pair.settle(3000);
   assert.equal(alpha.report!.peers[0]!.connection, "Connected");
   assert.equal(alpha.report!.peers[0]!.why, undefined);
 });
 
 Deno.test("both nodes report the same split brain, and discard resolves it", () => {
-  const pair = parted(3, 5);
+  const pair = diverged(3, 5);
   const [alpha, beta] = pair.world.nodes;
   assert.match(operate(pair, 0, "discard")!, /alpha has not detected a split brain/);
   pair.world.setLink(true);
@@ -108,7 +108,7 @@ for (
   ] as const
 ) {
   Deno.test(`${policy} ${healed ? "resolves" : "does not resolve"} a split brain with ${first} and ${second} changed blocks`, () => {
-    const pair = parted(first, second, { afterSplitBrain: policy });
+    const pair = diverged(first, second, { afterSplitBrain: policy });
     pair.world.setLink(true);
     pair.settle(3000);
     const { connection } = pair.world.nodes[1].report!.peers[0]!;
@@ -149,7 +149,7 @@ Deno.test("each split-brain policy discards the Secondary's data exactly when it
 });
 
 Deno.test("a replica with a different lineage keeps its data until an operator discards it", () => {
-  const pair = parted(2, 4);
+  const pair = diverged(2, 4);
   const [alpha, beta] = pair.world.nodes;
   // A forced promotion gives the new Primary a new lineage.
   pair.cluster.lineage = "forced";

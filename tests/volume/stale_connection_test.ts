@@ -11,7 +11,7 @@ Deno.test("a Primary does not reconnect while it writes the metadata of its demo
   let greetings = 0;
   world.onDeliver = (_, message) =>
     greetings += Number("type" in message && message.type === "HELLO");
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(1000);
   assert.deepEqual([greetings, alpha.report!.role], [0, "Primary"]);
   world.diskMay = () => true;
@@ -23,7 +23,7 @@ Deno.test("a connection that arrives during a promotion does not end the new ses
   const pair = Pair.settled();
   const { world, cluster } = pair;
   const [alpha, beta] = world.nodes;
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(100);
   cluster.release(alpha);
   pair.settle(50);

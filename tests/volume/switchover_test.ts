@@ -6,7 +6,7 @@ import { Pair } from "./pair.ts";
 function writeBeforeConnection() {
   const pair = Pair.settled({ timeout: 8000 });
   const [alpha] = pair.world.nodes;
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(100);
   pair.cluster.release(alpha);
   pair.settle(50);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import {
-  adopt,
   HISTORY_LENGTH,
-  shared,
+  sharedWithPeer,
   trackedFrom,
+  withGeneration,
 } from "../../src/volume/history/generations.ts";
 import { decideSync, type SyncSide } from "../../src/volume/history/sync_decision.ts";
 import type { Generations } from "../../src/wire/link_frames.ts";
@@ -77,24 +77,24 @@ Deno.test("the sync decision keeps its invariants for all combinations of genera
 
 Deno.test("the last shared generation is kept through new generations until the peer rejoins", () => {
   const first: Generations = { current: "1", bitmap: "", history: [] };
-  const second = adopt(first, "2");
+  const second = withGeneration(first, "2");
   assert.deepEqual(second, { current: "2", bitmap: "1", history: ["1"] });
-  const third = adopt(second, "3");
+  const third = withGeneration(second, "3");
   assert.equal(third.bitmap, "1");
   assert.deepEqual(third.history, ["2", "1"]);
-  assert.equal(adopt(third, "3"), third);
-  assert.deepEqual(shared(third), { current: "3", bitmap: "", history: ["2", "1"] });
-  assert.equal(shared(first), first);
+  assert.equal(withGeneration(third, "3"), third);
+  assert.deepEqual(sharedWithPeer(third), { current: "3", bitmap: "", history: ["2", "1"] });
+  assert.equal(sharedWithPeer(first), first);
   assert.equal(trackedFrom(third, "9").bitmap, "9");
   let many = first;
-  for (let i = 10; i < 40; i++) many = adopt(many, String(i));
+  for (let i = 10; i < 40; i++) many = withGeneration(many, String(i));
   assert.equal(many.history.length, HISTORY_LENGTH);
 });
 
 Deno.test("a peer that has missed 100 generations is not mistaken for a split brain", () => {
   const old = Array.from({ length: 2 * HISTORY_LENGTH }, (_, i) => `old ${i}`);
   let source: Generations = { current: "left", bitmap: "", history: old.slice(0, HISTORY_LENGTH) };
-  for (let i = 0; i < 100; i++) source = adopt(source, `${i}`);
+  for (let i = 0; i < 100; i++) source = withGeneration(source, `${i}`);
   const side = { dirtyBlocks: 1, inconsistent: false, blank: false };
   // The peer may have the last shared generation, the one before it, or the one after it.
   for (

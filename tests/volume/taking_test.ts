@@ -21,7 +21,7 @@ Deno.test("a replica that is about to take over accepts no resync from the previ
   const pair = apart();
   const [, beta] = pair.world.nodes;
   const epoch = pair.cluster.register.epoch + 1;
-  beta.volume!.order({ type: "mint", generation: "00000000000000ee", epoch });
+  beta.volume!.handleCommand({ type: "mint", generation: "00000000000000ee", epoch });
   pair.world.setLink(true);
   pair.settle(1000, [0]);
   assert.equal(pair.superblock(1).inconsistent, false);
@@ -37,7 +37,7 @@ Deno.test("both a proposed and a chosen failover end the previous Primary's sess
     const [, beta] = pair.world.nodes;
     assert.equal(beta.report!.peers[0]!.connection, "Connected");
     const { epoch, version, generation } = pair.cluster.register;
-    beta.volume!.order(
+    beta.volume!.handleCommand(
       by === "mint" ? { type: "mint", generation: "00000000000000ee", epoch: epoch + 1 } : {
         type: "record",
         epoch: epoch + 1,
@@ -64,7 +64,7 @@ Deno.test("an Inconsistent replica reports that it is unfit to take over", () =>
   assert.equal(pair.superblock(1).inconsistent, true);
   const epoch = pair.cluster.register.epoch + 1;
   const generation = "00000000000000ee";
-  beta.volume!.order({ type: "mint", generation, epoch });
+  beta.volume!.handleCommand({ type: "mint", generation, epoch });
   pair.world.run(20);
   const minted = beta.asks.filter((ask) => ask.type === "minted");
   assert.deepEqual(minted, [{ type: "minted", generation, unfit: true }]);
@@ -117,7 +117,13 @@ Deno.test("an epoch that is resumed under the sole mark keeps the lineage of its
   pair.restart(0);
   pair.world.run(100);
   const record = { generation: generations.current, upToDate };
-  alpha.volume!.order({ type: "promote", epoch, version: 0, lineage: "0123456789abcdef", record });
+  alpha.volume!.handleCommand({
+    type: "promote",
+    epoch,
+    version: 0,
+    lineage: "0123456789abcdef",
+    record,
+  });
   pair.world.run(100);
   assert.equal(alpha.report!.role, "Primary");
   assert.equal(pair.superblock(0).lineage, lineage);

@@ -9,14 +9,14 @@ const Write = RequestKind.Write;
 function verify(pair: Pair, repair: boolean, index = 0): string | null {
   const node = pair.world.nodes[index]!;
   const id = node.asks.length + 1;
-  node.volume!.order({ type: "operate", id, what: repair ? "verify-repair" : "verify" });
+  node.volume!.handleCommand({ type: "operate", id, what: repair ? "verify-repair" : "verify" });
   pair.settle(20);
   const answer = node.asks.find((ask) => ask.type === "operated" && ask.id === id);
   return answer?.type === "operated" ? answer.error : "no answer";
 }
 
 /** Returns an in-sync pair in which these blocks have been corrupted on beta's disk. */
-function spoiled(blocks: readonly number[], options = {}): Pair {
+function corrupted(blocks: readonly number[], options = {}): Pair {
   const pair = Pair.settled({ extents: 4, ...options });
   for (let first = 0; first < 4096; first += 256) pair.world.request(0, Write, first, 200);
   pair.settle(200);
@@ -25,7 +25,7 @@ function spoiled(blocks: readonly number[], options = {}): Pair {
 }
 
 Deno.test("a verification of identical replicas reports no difference and sends no data", () => {
-  const pair = spoiled([]);
+  const pair = corrupted([]);
   let sent = 0;
   pair.world.onDeliver = (_, message) => {
     if (isFrame(message, FrameKind.Resync)) sent++;
@@ -40,16 +40,16 @@ Deno.test("a verification of identical replicas reports no difference and sends 
 });
 
 // Block 230 was never written, so it is zero on alpha.
-const SPOILED = [0, 17, 18, 230, 4095];
+const CORRUPTED = [0, 17, 18, 230, 4095];
 
 Deno.test("a verification without repair marks differing blocks dirty but does not copy them", () => {
-  const pair = spoiled(SPOILED);
+  const pair = corrupted(CORRUPTED);
   const [alpha, beta] = pair.world.nodes;
   assert.equal(verify(pair, false), null);
   pair.settle(3000);
-  assert.equal(alpha.report!.verified!.differing, SPOILED.length);
-  assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, SPOILED.length * 4096);
-  assert.equal(pair.dirtyOnDisk(0), SPOILED.length, "durably");
+  assert.equal(alpha.report!.verified!.differing, CORRUPTED.length);
+  assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, CORRUPTED.length * 4096);
+  assert.equal(pair.dirtyOnDisk(0), CORRUPTED.length, "durably");
   assert.equal(beta.disk.get(17), 4711);
   // The resync of the next session repairs the blocks.
   pair.world.setLink(false);
@@ -57,31 +57,31 @@ Deno.test("a verification without repair marks differing blocks dirty but does n
   pair.world.setLink(true);
   pair.settle(4000);
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
-  for (const block of SPOILED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
+  for (const block of CORRUPTED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
 });
 
 Deno.test("each verification finds the same differences until one of them repairs the blocks", () => {
-  const pair = spoiled(SPOILED);
+  const pair = corrupted(CORRUPTED);
   const [alpha, beta] = pair.world.nodes;
   for (const repair of [false, false, true]) {
     assert.equal(verify(pair, repair), null);
     pair.settle(4000);
     const { differing, repaired } = alpha.report!.verified!;
-    assert.deepEqual([differing, repaired], [SPOILED.length, repair]);
+    assert.deepEqual([differing, repaired], [CORRUPTED.length, repair]);
   }
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
-  for (const block of SPOILED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
+  for (const block of CORRUPTED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
 });
 
 Deno.test("a verification with repair copies the differing blocks while the peer stays in the in-sync set", () => {
-  const pair = spoiled(SPOILED);
+  const pair = corrupted(CORRUPTED);
   const [alpha, beta] = pair.world.nodes;
   const { version } = pair.cluster.register;
   assert.equal(verify(pair, true), null);
   pair.settle(4000);
   const found = { at: 0, differing: 5, repaired: true, unread: 0 };
   assert.deepEqual({ ...alpha.report!.verified!, at: 0 }, found);
-  for (const block of SPOILED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
+  for (const block of CORRUPTED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 0);
   assert.equal(alpha.report!.peers[0]!.connection, "Connected");
   assert.equal(beta.report!.peers[0]!.connection, "Connected");
@@ -93,7 +93,7 @@ Deno.test("a verification with repair copies the differing blocks while the peer
 });
 
 Deno.test("a verification resumes after a lost link and a restart of the Primary's agent", () => {
-  const pair = spoiled([30_000], { extents: 40 });
+  const pair = corrupted([30_000], { extents: 40 });
   let asked = 0;
   pair.world.filter = (_, message) => {
     if (!isFrame(message, FrameKind.Sums)) return true;
@@ -129,7 +129,7 @@ Deno.test("a verification resumes after a lost link and a restart of the Primary
 
 Deno.test("unreadable blocks count as differing on the Secondary, and as unverified on the Primary", () => {
   for (const index of [0, 1]) {
-    const pair = spoiled([]);
+    const pair = corrupted([]);
     const [alpha, beta] = pair.world.nodes;
     const { disk } = pair.world.nodes[index]!;
     disk.readError = 5;
@@ -150,7 +150,7 @@ Deno.test("unreadable blocks count as differing on the Secondary, and as unverif
 });
 
 Deno.test("a verification repairs the Primary's unreadable blocks with the Secondary's data", () => {
-  const pair = spoiled([]);
+  const pair = corrupted([]);
   const [{ disk }, beta] = pair.world.nodes;
   const value = beta.disk.get(17);
   disk.badBlocks.add(17).add(230);
@@ -164,14 +164,14 @@ Deno.test("a verification repairs the Primary's unreadable blocks with the Secon
   pair.settle(4000);
   const { differing, unread } = pair.world.nodes[0].report!.verified!;
   assert.deepEqual([differing, unread], [0, 0]);
-  pair.world.nodes[0].volume!.order({ type: "demote", forced: false });
+  pair.world.nodes[0].volume!.handleCommand({ type: "demote", forced: false });
   pair.settle(100);
   assert.equal(pair.cluster.demoted[0], true, "no internal read blocks the demotion");
 });
 
 Deno.test("a verification rewrites the Secondary's unreadable blocks even without repair", () => {
   for (const cancelled of [false, true]) {
-    const pair = spoiled([]);
+    const pair = corrupted([]);
     const [alpha, beta] = pair.world.nodes;
     const { version } = pair.cluster.register;
     beta.disk.readError = 5;
@@ -184,7 +184,7 @@ Deno.test("a verification rewrites the Secondary's unreadable blocks even withou
     beta.disk.readError = 0;
     if (cancelled) {
       assert.ok(alpha.report!.peers[0]!.outOfSyncBytes > 0);
-      alpha.volume!.order({ type: "operate", id: 99, what: "verify-cancel" });
+      alpha.volume!.handleCommand({ type: "operate", id: 99, what: "verify-cancel" });
       pair.world.filter = () => true;
     }
     pair.settle(4000);
@@ -200,7 +200,7 @@ Deno.test("a peer that leaves the in-sync set during or after a verification is 
   // Breaks when the dirty blocks wait for a new session, which never starts because the peer stays
   // connected.
   for (const finished of [false, true]) {
-    const pair = spoiled(SPOILED);
+    const pair = corrupted(CORRUPTED);
     const [alpha, beta] = pair.world.nodes;
     const { cluster: { register } } = pair;
     pair.world.filter = (_, message) => finished || !isFrame(message, FrameKind.Differs);
@@ -215,13 +215,13 @@ Deno.test("a peer that leaves the in-sync set during or after a verification is 
     pair.settle(4000);
     assert.deepEqual(register.upToDate, ["aaaaaaaa", "bbbbbbbb"]);
     if (finished) {
-      for (const block of SPOILED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
+      for (const block of CORRUPTED) assert.equal(beta.disk.get(block), alpha.disk.get(block));
     }
   }
 });
 
 Deno.test("a verification is refused on a Secondary or without a peer, and starts automatically when it is due", () => {
-  const pair = spoiled([3], { verify: { every: 20_000, repair: true } });
+  const pair = corrupted([3], { verify: { every: 20_000, repair: true } });
   assert.match(verify(pair, false, 1)!, /beta is not Primary\. Run this command on alpha/);
   pair.world.setLink(false);
   pair.settle(50);
@@ -236,7 +236,7 @@ Deno.test("a verification is refused on a Secondary or without a peer, and start
 });
 
 Deno.test("writes continue during a verification, and are never reported as differences", () => {
-  const pair = spoiled([]);
+  const pair = corrupted([]);
   assert.equal(verify(pair, false), null);
   for (let round = 0; round < 60; round++) {
     pair.world.request(0, Write, (round * 67) % 4000, 3);

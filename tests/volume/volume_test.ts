@@ -203,7 +203,7 @@ Deno.test("a clean demotion finishes the requests in progress and leaves no dirt
   const pair = Pair.settled({ volatileCache: true });
   const write = pair.world.request(0, Write, 77);
   const [alpha, beta] = pair.world.nodes;
-  alpha.volume!.order({ type: "demote", forced: false });
+  alpha.volume!.handleCommand({ type: "demote", forced: false });
   const late = pair.world.request(0, Write, 78);
   pair.world.run(100);
   assert.equal(write.answered, 0);
@@ -218,7 +218,7 @@ Deno.test("a clean demotion finishes the requests in progress and leaves no dirt
   pair.settle(1000);
   assert.equal(beta.report!.role, "Primary");
   assert.equal(beta.report!.peers[0]!.outOfSyncBytes, 0);
-  alpha.volume!.order({ type: "close" });
+  alpha.volume!.handleCommand({ type: "close" });
   pair.world.run(50);
   assert.equal(pair.superblock(0).clean, true);
 });
@@ -228,7 +228,7 @@ Deno.test("a forced demotion fails the writes in progress and marks their blocks
   pair.world.filter = (to, message) => to === 0 || !(message instanceof FrameHeader);
   const write = pair.world.request(0, Write, 50, 2);
   pair.world.run(20);
-  pair.world.nodes[0].volume!.order({ type: "demote", forced: true });
+  pair.world.nodes[0].volume!.handleCommand({ type: "demote", forced: true });
   pair.world.run(50);
   assert.equal(write.answered, 108);
   assert.equal(pair.world.nodes[0].report!.role, "Secondary");
@@ -274,7 +274,7 @@ Deno.test("a Primary whose disk fails acknowledges nothing more and reports Disk
   assert.equal(read.answered, null);
   assert.equal(alpha.report!.disk, "Diskless");
   assert.ok(alpha.notes.some((note) => note.rule === "disk-failed"));
-  alpha.volume!.order({ type: "demote", forced: true });
+  alpha.volume!.handleCommand({ type: "demote", forced: true });
   pair.settle(20);
   assert.equal(write.answered, 108);
 });

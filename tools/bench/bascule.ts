@@ -5,7 +5,7 @@ import { createReplica } from "../../src/disk/volume_create.ts";
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type { Config, VolumeConfig } from "../../src/config/types.ts";
 import type { EngineName } from "../../src/os/io/engine.ts";
-import type { VolumeAsk, VolumeReport } from "../../src/volume/types.ts";
+import type { VolumeMessage, VolumeReport } from "../../src/volume/types.ts";
 import { freePort, type Running, Server } from "./processes.ts";
 import type { ServeOptions, ServeOrder } from "./serve.ts";
 
@@ -13,7 +13,7 @@ import type { ServeOptions, ServeOrder } from "./serve.ts";
 export interface PlaneMessage {
   readonly ready?: { readonly engine: string; readonly reason: string };
   readonly report?: VolumeReport;
-  readonly ask?: VolumeAsk;
+  readonly ask?: VolumeMessage;
   readonly fatal?: string;
   /** The value of `performance.now()` when the message was received. */
   readonly at: number;

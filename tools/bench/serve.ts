@@ -6,7 +6,7 @@
  */
 import { VolumeWorker, type VolumeWorkerOptions } from "../../src/dataplane/control/handle.ts";
 import { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
-import type { VolumeOrder } from "../../src/volume/types.ts";
+import type { ReplicaCommand } from "../../src/volume/types.ts";
 
 /** The first line of input, which holds the data plane's options. `key` is in hex. */
 export type ServeOptions = Omit<VolumeWorkerOptions, "keys" | "moduleUrl" | "threads"> & {
@@ -16,7 +16,7 @@ export type ServeOptions = Omit<VolumeWorkerOptions, "keys" | "moduleUrl" | "thr
 
 /** The format of all further lines of input. */
 export interface ServeOrder {
-  readonly order?: VolumeOrder;
+  readonly order?: ReplicaCommand;
   /** Grants an unlimited lease in this epoch. */
   readonly lease?: number;
 }
@@ -55,7 +55,7 @@ async function serve(): Promise<void> {
       continue;
     }
     const { order, lease } = JSON.parse(line) as ServeOrder;
-    if (order !== undefined) worker.order(order);
+    if (order !== undefined) worker.sendCommand(order);
     if (lease !== undefined) worker.lease(lease, Infinity);
   }
   await worker?.close();

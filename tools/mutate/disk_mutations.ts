@@ -11,8 +11,8 @@ export const DISK_MUTATIONS: readonly Mutation[] = [
     test: "tests/volume/late_promotion_test.ts",
     patches: [{
       file: "src/volume/roles/roles.ts",
-      before: "underNewestRecord(context, order)",
-      after: "order",
+      before: "withNewestRecord(context, command)",
+      after: "command",
     }],
   },
   changed(602, "a-changed-disk-is-not-compared", {

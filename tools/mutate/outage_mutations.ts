@@ -34,8 +34,8 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
     world: CALM,
     patches: [{
       file: "src/volume/source/redial.ts",
-      before: "const VAIN = 2;",
-      after: "const VAIN = Infinity;",
+      before: "const MAX_TIMEOUTS = 2;",
+      after: "const MAX_TIMEOUTS = Infinity;",
     }],
   },
   {

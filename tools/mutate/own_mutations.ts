@@ -207,8 +207,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     focus: ["grow", "kill", "fuse", "stopAll"],
     patches: [{
       file: GROWTH,
-      before: "      else superblock.update({ size }, counts);\n",
-      after: "      else counts();\n",
+      before: "      else superblock.update({ size }, committed);\n",
+      after: "      else committed();\n",
     }],
   },
   {

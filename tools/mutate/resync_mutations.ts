@@ -14,11 +14,11 @@ const ROLES = "src/volume/roles/roles.ts";
  * count.
  */
 const WAITS = `        other.offset < end && op.offset < other.offset + other.length &&
-        (writes || other.writes) && meet(op, other)
+        (writes || other.writes) && shareBlock(op, other)
       ) {
         blockers++;`;
 const WAITED_FOR =
-  `op.offset < other.offset + other.length && (writes || other.writes) && meet(op, other)
+  `op.offset < other.offset + other.length && (writes || other.writes) && shareBlock(op, other)
       ) {
         other.blockers--;`;
 
@@ -83,8 +83,8 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: ROLES,
       before:
-        "    context.whenDrained(() => context.flushDisk(() => this.#beginEpoch(order, done)));",
-      after: "    context.whenDrained(() => this.#beginEpoch(order, done));",
+        "    context.whenDrained(() => context.flushDisk(() => this.#beginEpoch(command, done)));",
+      after: "    context.whenDrained(() => this.#beginEpoch(command, done));",
     }],
   },
   {
@@ -125,13 +125,14 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
       file: IN_FLIGHT,
       before: WAITS,
       after: `        other.offset < end && op.offset < other.offset + other.length &&
-        writes && other.writes && meet(op, other)
+        writes && other.writes && shareBlock(op, other)
       ) {
         blockers++;`,
     }, {
       file: IN_FLIGHT,
       before: WAITED_FOR,
-      after: `op.offset < other.offset + other.length && writes && other.writes && meet(op, other)
+      after:
+        `op.offset < other.offset + other.length && writes && other.writes && shareBlock(op, other)
       ) {
         other.blockers--;`,
     }],
@@ -145,13 +146,14 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
       file: IN_FLIGHT,
       before: WAITS,
       after: `        other.offset < end && op.offset < other.offset + other.length &&
-        writes !== other.writes && meet(op, other)
+        writes !== other.writes && shareBlock(op, other)
       ) {
         blockers++;`,
     }, {
       file: IN_FLIGHT,
       before: WAITED_FOR,
-      after: `op.offset < other.offset + other.length && writes !== other.writes && meet(op, other)
+      after:
+        `op.offset < other.offset + other.length && writes !== other.writes && shareBlock(op, other)
       ) {
         other.blockers--;`,
     }],

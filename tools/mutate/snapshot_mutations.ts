@@ -25,7 +25,12 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
     "      slot = table.find(chunk, snapshot.serial);\n",
     "",
   ],
-  ["cut-to-a-syncing-replica", "volume/layer_port.ts", "source.holdsAll ?", "source.streaming ?"],
+  [
+    "cut-to-a-syncing-replica",
+    "volume/layer_port.ts",
+    "source.isPeerInSync ?",
+    "source.streaming ?",
+  ],
   [
     "cut-without-drain",
     "snapshot/gate.ts",
@@ -45,7 +50,7 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
   ["write-before-token-removal", STORE, "if (this.#blocksAll) return chunk;", ""],
   ["full-store-blocks", STORE, 'this.#drop([this.#leastValuable], "the store is full")', "break"],
   ["slow-store-blocks", "snapshot/keeper.ts", "clock - gate.heldSince >= patience", "false"],
-  ["slow-store-crawls", "snapshot/keeper.ts", "this.#arrears > LONGEST_DELAY", "false"],
+  ["slow-store-crawls", "snapshot/keeper.ts", "this.#arrears > MAX_DELAY_MS", "false"],
   [
     "cut-during-a-restore",
     "snapshot/layer.ts",

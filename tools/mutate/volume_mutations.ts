@@ -65,8 +65,8 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       after: "    if (!link.streaming || at ===",
     }, {
       file: JOINING,
-      before: "    if (bitmap.count > 0 || verify.active || verify.underWay > 0) {",
-      after: "    if (verify.active || verify.underWay > 0) {",
+      before: "    if (bitmap.count > 0 || verify.active || verify.inFlight > 0) {",
+      after: "    if (verify.active || verify.inFlight > 0) {",
     }],
   },
   {
@@ -79,7 +79,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       before: `        context.superblock.update({
           generations: message.generations,
           inconsistent: false,`,
-      after: `        this.#say({ type: "JOINED", session, epoch: message.epoch });
+      after: `        this.#sendControl({ type: "JOINED", session, epoch: message.epoch });
         context.superblock.update({
           generations: message.generations,
           inconsistent: false,`,
@@ -250,9 +250,10 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
         `    sole: soleValid ? own.sole!.epoch : context.role === "Secondary" ? own.epoch : null,`,
     }, {
       file: PROMOTION,
-      before: "  const resumes = order.epoch === own.epoch && own.sole?.epoch === order.epoch &&",
+      before:
+        "  const resumes = command.epoch === own.epoch && own.sole?.epoch === command.epoch &&",
       after:
-        "  if (order.epoch === own.epoch) return null;\n  const resumes = order.epoch === own.epoch && own.sole?.epoch === order.epoch &&",
+        "  if (command.epoch === own.epoch) return null;\n  const resumes = command.epoch === own.epoch && own.sole?.epoch === command.epoch &&",
     }],
   },
   {
@@ -279,9 +280,10 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
 `,
     }, {
       file: PROMOTION,
-      before: "  const resumes = order.epoch === own.epoch && own.sole?.epoch === order.epoch &&",
+      before:
+        "  const resumes = command.epoch === own.epoch && own.sole?.epoch === command.epoch &&",
       after:
-        "  if (order.epoch === own.epoch) return null;\n  const resumes = order.epoch === own.epoch && own.sole?.epoch === order.epoch &&",
+        "  if (command.epoch === own.epoch) return null;\n  const resumes = command.epoch === own.epoch && own.sole?.epoch === command.epoch &&",
     }],
   },
   {
@@ -302,8 +304,8 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     world: LATE_IO,
     patches: [{
       file: ROLES,
-      before: "    context.whenDrained(() => this.#leave(false, done));",
-      after: "    this.#leave(false, done);",
+      before: "    context.whenDrained(() => this.#finishDemotion(false, done));",
+      after: "    this.#finishDemotion(false, done);",
     }, {
       file: TARGET,
       before: `        context.whenDrained(() => {

@@ -3,7 +3,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { withoutVolume } from "../../base/phrases.ts";
 import { scheduledSet } from "../../config/constraints/volume_sets.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import type { SnapshotOrder } from "../../volume/layer_types.ts";
+import type { LayerCommand } from "../../volume/layer_types.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { BackupRecordFile } from "./backup_record.ts";
 import { endRun, runsIn } from "./backup_runs.ts";
@@ -20,7 +20,7 @@ export interface CancelParts {
   readonly schedules: readonly BackupSchedule[];
   readonly volumes: {
     report(volume: string): VolumeReport | null;
-    operate(volume: string, order: SnapshotOrder): Promise<string | null>;
+    operate(volume: string, order: LayerCommand): Promise<string | null>;
   };
 }
 

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { HOLD_ENDED } from "../../snapshot/request_hold.ts";
-import type { SnapshotOrder } from "../../volume/layer_types.ts";
+import type { LayerCommand } from "../../volume/layer_types.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 
 /** A hold can expire on a busy machine. */
@@ -17,7 +17,7 @@ export interface SnapshotVolumes {
   /** The block device of a volume. */
   device(volume: string): { readonly path: string | null } | null;
   /** Resolves to null, or to an error that begins with the name of the volume. */
-  operate(volume: string, order: SnapshotOrder): Promise<string | null>;
+  operate(volume: string, order: LayerCommand): Promise<string | null>;
 }
 
 /** A snapshot to take. */
@@ -91,7 +91,7 @@ export async function rollBackTogether(
 export async function orderAll(
   volumes: SnapshotVolumes,
   members: readonly string[],
-  order: SnapshotOrder,
+  order: LayerCommand,
 ): Promise<string | null> {
   const errors = await Promise.all(members.map((volume) => volumes.operate(volume, order)));
   return errors.find((error) => error !== null) ?? null;

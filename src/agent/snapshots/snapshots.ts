@@ -23,7 +23,7 @@ import {
   rollBackTogether,
   type SnapshotVolumes,
 } from "./group_cut.ts";
-import type { VolumeAsk } from "../../volume/types.ts";
+import type { VolumeMessage } from "../../volume/types.ts";
 import { CANCEL_NAME, cancelBackups, cancelLocally, type CancelParts } from "./backup_cancel.ts";
 import { BackupSchedule, type ScheduleParts, type Timing } from "./backup_schedule.ts";
 import { CopyWatch } from "./copy_watch.ts";
@@ -133,7 +133,7 @@ export class Snapshots {
   /** Creates a snapshot for an administrator on the other node. */
   async wanted(
     volume: string,
-    { id, what, name, together }: VolumeAsk & { type: "snapshotWanted" },
+    { id, what, name, together }: VolumeMessage & { type: "snapshotWanted" },
   ): Promise<void> {
     const members = membersOf(volume, together);
     const error = name === CANCEL_NAME

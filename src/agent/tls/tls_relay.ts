@@ -9,7 +9,7 @@
  * @module
  */
 import { startWorker } from "../../os/process/scheduling.ts";
-import { OrderPipe } from "../../dataplane/control/order_pipe.ts";
+import { CommandPipe } from "../../dataplane/control/order_pipe.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
@@ -30,7 +30,7 @@ const CLOSE_TIMEOUT_MS = 2000;
 /** The running Worker, and the pipe that carries its orders. */
 interface Running {
   readonly worker: Worker;
-  readonly pipe: OrderPipe<TlsRelayOrder>;
+  readonly pipe: CommandPipe<TlsRelayOrder>;
   /** Whether the Worker has been given its end of the pipe. */
   connected: boolean;
   readonly loaded: PromiseWithResolvers<void>;
@@ -77,7 +77,7 @@ export class TlsRelay {
     if (this.#running !== null) return this.#running;
     const running: Running = {
       worker: startWorker(this.#moduleUrl, TLS_RELAY),
-      pipe: new OrderPipe((reason) => this.#broken(running, reason)),
+      pipe: new CommandPipe((reason) => this.#broken(running, reason)),
       connected: false,
       loaded: Promise.withResolvers(),
       ended: Promise.withResolvers(),

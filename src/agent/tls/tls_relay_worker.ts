@@ -1,6 +1,6 @@
 /** The Worker that terminates TLS (see `tls_relay.ts`). It blocks only in the kernel. */
 import { errorMessage } from "../../base/errors.ts";
-import { OrderReader } from "../../dataplane/control/messages.ts";
+import { CommandReader } from "../../dataplane/control/messages.ts";
 import { monotonicMs } from "../../os/clock.ts";
 import { EPOLL, Epoll } from "../../os/io/epoll.ts";
 import { ERRNO } from "../../os/errno.ts";
@@ -44,7 +44,7 @@ class Relay {
   readonly #epoll = new Epoll();
   readonly #orders: number;
   readonly #post: (message: TlsRelayMessage) => void;
-  readonly #reader = new OrderReader<TlsRelayOrder>();
+  readonly #reader = new CommandReader<TlsRelayOrder>();
   readonly #received = new Uint8Array(64 * 1024);
   readonly #credentials = new TlsCredentials();
   /** Each connection is listed under both of its descriptors. */

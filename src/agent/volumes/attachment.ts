@@ -1,6 +1,6 @@
 /** The main thread's side of this node's attachment to one shared volume. */
 import type { RelayMessage } from "../../dataplane/attachments/messages.ts";
-import type { RelayOrder, RelayStatus } from "../../attachment/relay_types.ts";
+import type { RelayCommand, RelayStatus } from "../../attachment/relay_types.ts";
 import { tryRemove } from "../../os/best_effort.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
 import type { KernelDevice } from "./kernel_device.ts";
@@ -10,7 +10,7 @@ import { type Assignment, FAULT_TEXTS } from "../../protocol/shared.ts";
 import type { IoSnapshot } from "../../dataplane/memory/io_stats.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import { orAborted } from "../../resource/kinds/volume.ts";
-import { addressesOf, keysOrder, LOOPBACK } from "../../dataplane/control/handle.ts";
+import { addressesOf, keysCommand, LOOPBACK } from "../../dataplane/control/handle.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { grantAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
@@ -117,7 +117,7 @@ export class Attachment {
     if (worker === null || assignment === null) return;
     const replica = this.#volume.replicas.find(({ node }) => node === assignment.primary?.node);
     if (replica !== undefined && withAddress) {
-      worker.send(keysOrder(this.#parts.keys(replica.node)));
+      worker.send(keysCommand(this.#parts.keys(replica.node)));
       const port = replica.node === this.#parts.node && this.#parts.replica?.worker?.ready?.port;
       const addresses = port ? [{ host: LOOPBACK, port }] : addressesOf(replica);
       worker.send({ type: "peer", peer: { node: replica.node, addresses } });
@@ -166,7 +166,7 @@ export class Attachment {
   }
 
   /** Only the newest order is awaited. An earlier one finds that it has been superseded. */
-  #ask(order: RelayOrder): Promise<string> {
+  #ask(order: RelayCommand): Promise<string> {
     this.#pending?.resolve("");
     this.#pending = Promise.withResolvers();
     this.#worker!.send(order);

@@ -9,7 +9,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { readAttribute } from "../../disk/block_device.ts";
-import { BUSY_PATIENCE, openedBy, whenUnused } from "../../disk/device_users.ts";
+import { BUSY_TIMEOUT_MS, openedBy, whenUnused } from "../../disk/device_users.ts";
 import { pause, waitAtMost } from "../../os/process/timers.ts";
 import type { Note } from "../../protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
@@ -234,7 +234,7 @@ export class KernelDevice {
   }
 
   async #attach(): Promise<void> {
-    const end = runningMs() + BUSY_PATIENCE;
+    const end = runningMs() + BUSY_TIMEOUT_MS;
     if (this.#owner() !== "us") this.#close();
     else if (this.#inherited) await this.#reconnect();
     this.#inherited = false;

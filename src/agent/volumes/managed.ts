@@ -1,7 +1,7 @@
 /** What the main thread keeps about one local replica. */
 import { aboutVolume } from "../../base/phrases.ts";
 import type { VolumeConfig } from "../../config/types.ts";
-import type { VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import type { ReplicaCommand, VolumeReport } from "../../volume/types.ts";
 import type { VolumeWorker } from "../../dataplane/control/handle.ts";
 import { KernelDevice } from "./kernel_device.ts";
 import type { VolumesInit } from "./volume_ports.ts";
@@ -23,7 +23,7 @@ export interface ManagedVolume {
   promotion: Waiter<void> | null;
   demotion: Waiter<{ clean: boolean }> | null;
   /** The newest record, which is replayed to a Worker that starts later. */
-  record: Extract<VolumeOrder, { type: "record" }> | null;
+  record: Extract<ReplicaCommand, { type: "record" }> | null;
 }
 
 interface Waiter<T> {

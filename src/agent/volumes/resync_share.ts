@@ -1,14 +1,14 @@
 /** Divides the resync bandwidth of a node evenly among the volumes that are using it. */
-import type { VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import type { ReplicaCommand, VolumeReport } from "../../volume/types.ts";
 
 /** Tracks the volumes that are resyncing or verifying, and sets the rate limit of each. */
 export class ResyncShare {
   readonly #maxRate: number | null;
-  readonly #order: (volume: string, order: VolumeOrder) => void;
+  readonly #order: (volume: string, order: ReplicaCommand) => void;
   readonly #resyncing = new Set<string>();
 
   /** @param most the limit for the whole node in bytes per second, or null for no limit */
-  constructor(most: number | null, order: (volume: string, order: VolumeOrder) => void) {
+  constructor(most: number | null, order: (volume: string, order: ReplicaCommand) => void) {
     this.#maxRate = most;
     this.#order = order;
   }

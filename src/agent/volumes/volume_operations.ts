@@ -1,12 +1,12 @@
 /** Tracks operator commands for local volumes until the data plane replies. */
 import { aboutVolume } from "../../base/phrases.ts";
-import type { SnapshotOrder } from "../../volume/layer_types.ts";
-import type { VolumeAsk, VolumeOperation, VolumeOrder } from "../../volume/types.ts";
+import type { LayerCommand } from "../../volume/layer_types.ts";
+import type { ReplicaCommand, VolumeMessage, VolumeOperation } from "../../volume/types.ts";
 
-/** A `SnapshotOrder` may be given only to a volume that has a snapshot store. */
-export type Operation = VolumeOperation | SnapshotOrder;
+/** A `LayerCommand` may be given only to a volume that has a snapshot store. */
+export type Operation = VolumeOperation | LayerCommand;
 
-type Operated = Extract<VolumeAsk, { type: "operated" }>;
+type Operated = Extract<VolumeMessage, { type: "operated" }>;
 
 interface Waiting {
   readonly volume: string;
@@ -25,7 +25,7 @@ export class VolumeOperations {
   ask(
     volume: string,
     what: Operation,
-    order: (order: VolumeOrder) => void,
+    order: (order: ReplicaCommand) => void,
   ): Promise<string | null> {
     const id = this.#next++;
     return new Promise((resolve) => {

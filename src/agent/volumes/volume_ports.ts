@@ -3,7 +3,7 @@ import type { ClusterEvent } from "../../protocol/events.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
-import type { VolumeAsk, VolumeReport } from "../../volume/types.ts";
+import type { VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import type { AttachmentEvent } from "../../protocol/shared.ts";
 
 /** The callbacks from the volumes to the agent. */
@@ -13,7 +13,7 @@ export interface VolumeEvents {
   /**
    * Handles a request from a volume. `shrink`, `grow` and `minted` are passed to the cluster core.
    */
-  ask(volume: string, ask: VolumeAsk): void;
+  ask(volume: string, ask: VolumeMessage): void;
   /** A relay reports to the cluster core. */
   attachment(event: AttachmentEvent): void;
   /** Writes an event to the process log and the event log. */

@@ -20,7 +20,7 @@ import { formatIp, ipBytes } from "../../base/ip.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { Health } from "../../resource/kind.ts";
 import { EventRateLimiter } from "../../status/event_rate_limit.ts";
-import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import { diskless } from "./diskless_report.ts";
 import { grantAccess } from "./export_access.ts";
 import { ExportSockets, servesAt } from "./export_sockets.ts";
@@ -154,11 +154,11 @@ export class Volumes {
    * Sends an order to a volume's Worker. Without a Worker, the order is dropped, except that a
    * record is kept for later.
    */
-  order(volume: string, order: VolumeOrder): void {
+  order(volume: string, order: ReplicaCommand): void {
     const managed = this.#managed.get(volume);
     if (!managed) return;
     if (order.type === "record") managed.record = order;
-    managed.worker?.order(order);
+    managed.worker?.sendCommand(order);
   }
 
   /**
@@ -227,7 +227,14 @@ export class Volumes {
     managed.isDirect = !managed.config.shared || bare === true;
     return new Promise((resolve, reject) => {
       managed.promotion = { resolve, reject };
-      worker.order({ type: "promote", epoch, version, lineage, record, shared: !managed.isDirect });
+      worker.sendCommand({
+        type: "promote",
+        epoch,
+        version,
+        lineage,
+        record,
+        shared: !managed.isDirect,
+      });
     });
   }
 
@@ -243,7 +250,7 @@ export class Volumes {
     if (!managed || !worker) return { clean: false };
     return await new Promise((resolve, reject) => {
       managed.demotion = { resolve, reject };
-      worker.order({ type: "demote", forced });
+      worker.sendCommand({ type: "demote", forced });
     });
   }
 
@@ -367,7 +374,7 @@ export class Volumes {
     worker.onAsk = (ask) => this.#asked(managed, ask);
     worker.onNote = (note) => this.#logRateLimited(note);
     worker.onFatal = (reason) => this.#failed(managed, reason);
-    if (managed.record) worker.order(managed.record);
+    if (managed.record) worker.sendCommand(managed.record);
   }
 
   /**
@@ -393,7 +400,7 @@ export class Volumes {
     }, delay);
   }
 
-  #asked(managed: ManagedVolume, ask: VolumeAsk): void {
+  #asked(managed: ManagedVolume, ask: VolumeMessage): void {
     if (ask.type === "operated") return this.#operations.answered(ask);
     if (ask.type === "snapshotWanted") return void this.snapshots.wanted(managed.config.name, ask);
     if (ask.type === "promoted") {

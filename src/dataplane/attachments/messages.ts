@@ -1,7 +1,7 @@
 /** The messages between the main thread and the Worker of a relay. */
-import type { WorkerInit, WorkerMessage, WorkerOrder } from "../control/messages.ts";
+import type { WorkerCommand, WorkerInit, WorkerMessage } from "../control/messages.ts";
 import type { AttachmentSettings } from "../../attachment/types.ts";
-import type { RelayNews, RelayOrder, RelayStatus } from "../../attachment/relay_types.ts";
+import type { RelayCommand, RelayNews, RelayStatus } from "../../attachment/relay_types.ts";
 
 /** Everything that the Worker needs. */
 export interface RelayInit extends
@@ -25,9 +25,9 @@ export interface RelayInit extends
  * The commands that go through the socket pair. `peer` and `keys` precede the assignment of that
  * Primary.
  */
-export type RelayWorkerOrder =
-  | RelayOrder
-  | Extract<WorkerOrder, { type: "wake" | "keys" | "peer" | "client" | "end" }>;
+export type RelayWorkerCommand =
+  | RelayCommand
+  | Extract<WorkerCommand, { type: "wake" | "keys" | "peer" | "client" | "end" }>;
 
 /** The messages that the Worker posts to the main thread. */
 export type RelayMessage =

@@ -2,18 +2,18 @@
  * The Worker of a relay. It serves the export of a shared volume, and reaches the Primary by the same
  * kind of link as a replica does, even if the Primary is on the same node.
  */
-import type { RelayInit, RelayMessage, RelayWorkerOrder } from "./messages.ts";
+import type { RelayInit, RelayMessage, RelayWorkerCommand } from "./messages.ts";
 import { exemptFromWriteback } from "../../os/process/scheduling.ts";
 import { type AttachmentSettings, noteAbout } from "../../attachment/types.ts";
 import { type ExportHost, ExportServer } from "../clients/export_server.ts";
 import { LeaseCell } from "../control/lease_cell.ts";
 import { Relay } from "../../attachment/relay.ts";
 import { Replication } from "../peers/replication.ts";
-import { OrderInlet } from "../control/order_inlet.ts";
+import { CommandReceiver } from "../control/order_inlet.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { RelayIo, RelayStatus } from "../../attachment/relay_types.ts";
 import { createEngine } from "../../os/io/create_engine.ts";
-import { DRAIN_PATIENCE, Operations } from "../memory/operations.ts";
+import { DRAIN_TIMEOUT_MS, Operations } from "../memory/operations.ts";
 import { payloadPool } from "../clients/client_memory.ts";
 import { IoStats } from "../memory/io_stats.ts";
 import { NO_HEAD } from "../../wire/replication.ts";
@@ -47,11 +47,11 @@ class RelayPlane {
   readonly #relay: Relay;
   readonly #links: Replication;
   readonly #exports: ExportServer;
-  readonly #orders: OrderInlet<RelayWorkerOrder>;
+  readonly #commands: CommandReceiver<RelayWorkerCommand>;
   #now = boottimeMs();
   #wakeBy = 0;
   #isTimeFresh = false;
-  #keptAt = 0;
+  #housekeepingAt = 0;
   /** The next turn must not wait: buffers were freed, or the relay has left work for other parts. */
   #hasWork = false;
   #status: RelayStatus | null = null;
@@ -74,20 +74,22 @@ class RelayPlane {
       ...volume,
       replicated: false,
     });
-    this.#orders = new OrderInlet(engine, operations, init.orders, {
-      order: (order) => this.#ordered(order),
-      closed: () => this.#ordered({ type: "end" }),
+    this.#commands = new CommandReceiver(engine, operations, init.orders, {
+      handleCommand: (command) => this.#handleCommand(command),
+      closed: () => this.#handleCommand({ type: "end" }),
     });
-    this.#orders.receive();
+    this.#commands.receive();
   }
 
   turn(): void {
-    this.#wakeBy = this.#hasWork ? 0 : Math.min(this.#relay.dueAt, this.#keptAt + HOUSEKEEPING);
+    this.#wakeBy = this.#hasWork
+      ? 0
+      : Math.min(this.#relay.dueAt, this.#housekeepingAt + HOUSEKEEPING);
     this.#isTimeFresh = false;
     this.#base.engine.wait(Math.max(0, this.#wakeBy - this.#now), this.#completed);
     this.#refresh();
-    if (this.#now >= this.#keptAt + HOUSEKEEPING) {
-      this.#keptAt = this.#now;
+    if (this.#now >= this.#housekeepingAt + HOUSEKEEPING) {
+      this.#housekeepingAt = this.#now;
       this.#links.tick();
       this.#exports.tick(false);
     }
@@ -95,22 +97,22 @@ class RelayPlane {
     if (this.#hasWork) {
       this.#hasWork = false;
       this.#links.bufferFree();
-      this.#exports.memory.free();
+      this.#exports.memory.wakeWaiters();
     }
     this.#exports.turn();
     this.#relay.turn();
     this.#links.flush();
     this.#report();
-    this.#base.stats.giveSign();
+    this.#base.stats.countIteration();
   }
 
   end(): void {
     const { engine, operations, pool } = this.#base;
     this.#exports.close();
     this.#links.close();
-    this.#orders.close();
+    this.#commands.close();
     // If operations are still outstanding, leak the memory, because the kernel may write to it.
-    if (engine.destroy(DRAIN_PATIENCE, operations.discard) > 0) return;
+    if (engine.destroy(DRAIN_TIMEOUT_MS, operations.discard) > 0) return;
     for (const part of [this.#exports, this.#links, pool]) part.free();
   }
 
@@ -134,20 +136,20 @@ class RelayPlane {
     if (!isSame) this.#post({ type: "status", status: this.#status = status });
   }
 
-  #ordered(order: RelayWorkerOrder): void {
-    switch (order.type) {
+  #handleCommand(command: RelayWorkerCommand): void {
+    switch (command.type) {
       case "wake":
         return this.#relay.tick(this.#now, this.#lease.read());
       case "keys":
-        return this.#links.useKeys(order.active, order.keys);
+        return this.#links.useKeys(command.active, command.keys);
       case "peer":
-        return this.#links.usePeer(PRIMARY, order.peer);
+        return this.#links.usePeer(PRIMARY, command.peer);
       case "client":
-        return this.#exports.adopt(order.client);
+        return this.#exports.adopt(command.client);
       case "end":
         return void (this.isOver = true);
       default:
-        this.#relay.order(order);
+        this.#relay.handleCommand(command);
     }
   }
 
@@ -166,7 +168,7 @@ class RelayPlane {
       answer: (request, errno) => this.#exports.answer(request, errno),
       offer: (size) => {
         this.#hasWork = true;
-        if (size === null) return this.#exports.leave();
+        if (size === null) return this.#exports.stopServing();
         this.#exports.resize(size);
         this.#exports.serve();
       },
@@ -203,7 +205,7 @@ class RelayPlane {
       allocation: (offset, length, extents, most) =>
         allocationOf(null, offset, length, extents, most, 0),
       zeroesFast: () => false,
-      lend: () => -1,
+      sendfileSource: () => -1,
       serving: (entry) => this.#post({ type: "serving", export: entry }),
       note: (level: Note["level"], rule, text) => this.#note(level, rule, text),
       tellPeer: () => {},

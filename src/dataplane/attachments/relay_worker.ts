@@ -1,9 +1,9 @@
 /** The Worker of a relay, as the main thread sees it. */
 import { Thread } from "../control/thread.ts";
-import type { RelayInit, RelayMessage, RelayWorkerOrder } from "./messages.ts";
+import type { RelayInit, RelayMessage, RelayWorkerCommand } from "./messages.ts";
 import { IoStats } from "../memory/io_stats.ts";
 import { LeaseCell } from "../control/lease_cell.ts";
-import { OrderPipe } from "../control/order_pipe.ts";
+import { CommandPipe } from "../control/order_pipe.ts";
 import type { ClusterConfig, VolumeConfig } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { attachmentSettings } from "../../attachment/types.ts";
@@ -11,7 +11,7 @@ import { exportInit } from "../control/handle.ts";
 import type { PassedClient } from "../control/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { every } from "../../os/process/periodic.ts";
-import { Silence } from "../../volume/silence.ts";
+import { StallTimer } from "../../volume/silence.ts";
 
 /** The interval between two checks of the Worker, in milliseconds. An idle one wakes as often. */
 const CHECK_INTERVAL = 1000;
@@ -22,7 +22,7 @@ const LOADING_TIME = 30_000;
 export class RelayWorker {
   readonly stats = new IoStats();
   readonly #lease = new LeaseCell();
-  readonly #pipe: OrderPipe<RelayWorkerOrder>;
+  readonly #pipe: CommandPipe<RelayWorkerCommand>;
   readonly #ended = Promise.withResolvers<void>();
   #isOver = false;
 
@@ -48,7 +48,7 @@ export class RelayWorker {
       }
       hear(message);
     };
-    this.#pipe = new OrderPipe(fail);
+    this.#pipe = new CommandPipe(fail);
     thread.post({
       type: "relay",
       settings,
@@ -66,17 +66,17 @@ export class RelayWorker {
 
   /** The main thread keeps renewing the lease of a hung relay, so all instances would wait for it. */
   #watch(limit: number, hangs: (reason: string) => void): () => void {
-    const silence = new Silence(CHECK_INTERVAL);
+    const silence = new StallTimer(CHECK_INTERVAL);
     return every(CHECK_INTERVAL, () => {
-      const { signs } = this.stats;
-      const silentFor = silence.look(boottimeMs(), true, signs);
+      const { iterations: signs } = this.stats;
+      const silentFor = silence.sample(boottimeMs(), true, signs);
       if (silentFor < limit + (signs === 0 ? LOADING_TIME : 0)) return;
       hangs(`the I/O thread has not responded for ${Math.round(silentFor / 1000)} s`);
     });
   }
 
   /** Commands are executed in sequence. */
-  send(order: RelayWorkerOrder): void {
+  send(order: RelayWorkerCommand): void {
     this.#pipe.send(order);
   }
 

@@ -65,9 +65,9 @@ export class AttachmentServer {
   }
 
   /** See `VolumeIo.renew`. */
-  renew(request: number): number {
-    return this.admission.renew(request, (buffer) => {
-      this.#pool.lose(buffer);
+  replaceBuffer(request: number): number {
+    return this.admission.replaceBuffer(request, (buffer) => {
+      this.#pool.writeOff(buffer);
       return this.#pool.acquire(this.#pool.size(buffer));
     });
   }

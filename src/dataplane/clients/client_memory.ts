@@ -31,9 +31,9 @@ const ALL_OWN_BYTES = 256 << 20;
 const BUDGET = 64 << 20;
 /** The memory reserved for replication and resync. */
 const REPLICATION_BYTES = 32 << 20;
-const LARGEST_BUFFER = 32 << 20;
+const MAX_BUFFER_BYTES = 32 << 20;
 /** The maximum number of bytes that one client may borrow, unless a single request is larger. */
-const MOST_BORROWED = 16 << 20;
+const MAX_BORROWED = 16 << 20;
 /** Reads may exceed the budget by this much while timed-out writes occupy it. */
 const READ_BYTES = 8 << 20;
 
@@ -48,8 +48,8 @@ function ownBytes(clients: number): number {
  */
 export function payloadPool(clients: number, extraBytes = 0): BufferPool {
   const bytes = BUDGET + REPLICATION_BYTES + clients * ownBytes(clients) + extraBytes;
-  const range = Math.ceil(2 * bytes / LARGEST_BUFFER) * LARGEST_BUFFER;
-  return new BufferPool(range, LARGEST_BUFFER, bytes);
+  const range = Math.ceil(2 * bytes / MAX_BUFFER_BYTES) * MAX_BUFFER_BYTES;
+  return new BufferPool(range, MAX_BUFFER_BYTES, bytes);
 }
 
 /**
@@ -60,8 +60,8 @@ class Loans {
   readonly waiting: RequestOwner[] = [];
 }
 
-function isGreedy({ borrowed }: ClientShare, size: number): boolean {
-  return borrowed > 0 && borrowed + size > MOST_BORROWED;
+function exceedsBorrowLimit({ borrowed }: ClientShare, size: number): boolean {
+  return borrowed > 0 && borrowed + size > MAX_BORROWED;
 }
 
 /**
@@ -72,7 +72,7 @@ export class ClientMemory {
   readonly own: number;
   readonly #pool: BufferPool;
   /** The limit for all clients together, including their private memory. */
-  readonly #most: number;
+  readonly #maxBytes: number;
   /** Tells a waiting connection to retry. */
   readonly #wake: (connection: RequestOwner) => void;
   readonly #reads = new Loans();
@@ -89,12 +89,12 @@ export class ClientMemory {
   constructor(pool: BufferPool, clients: number, wake: (connection: RequestOwner) => void) {
     this.#pool = pool;
     this.own = ownBytes(clients);
-    this.#most = BUDGET + clients * this.own;
+    this.#maxBytes = BUDGET + clients * this.own;
     this.#wake = wake;
   }
 
   /** Whether a client that holds no buffers is waiting to borrow one. */
-  get crowded(): boolean {
+  get isContended(): boolean {
     return [...this.#reads.waiting, ...this.#others.waiting].some(({ share: { own, borrowed } }) =>
       own + borrowed === 0
     );
@@ -113,9 +113,9 @@ export class ClientMemory {
       slot.borrowed = false;
       return buffer;
     }
-    if (this.#stuck && this.#overdue + size > this.#mostOf(kind)) return NEVER;
+    if (this.#stuck && this.#overdue + size > this.#budgetFor(kind)) return NEVER;
     // The client has borrowed its maximum, so some of its own requests must finish first.
-    if (isGreedy(share, size)) return LATER;
+    if (exceedsBorrowLimit(share, size)) return LATER;
     const loans = reads ? this.#reads : this.#others;
     buffer = this.#mayBorrow(connection, kind, size) ? this.#pool.acquire(length) : -1;
     if (buffer < 0) {
@@ -133,32 +133,32 @@ export class ClientMemory {
    * available, or depends only on this client or on the volume. If it depends on how fast other
    * clients send, the WRITE is received in parts.
    */
-  lends(connection: RequestOwner, length: number): boolean {
+  shouldBorrow(connection: RequestOwner, length: number): boolean {
     const size = pieceSize(length);
-    return isGreedy(connection.share, size) || this.#overdue > 0 ||
+    return exceedsBorrowLimit(connection.share, size) || this.#overdue > 0 ||
       this.#mayBorrow(connection, RequestKind.Write, size);
   }
 
   /** Frees the buffer of a request, if it has one. */
   release(slot: RequestSlot): void {
     if (slot.buffer < 0) return;
-    this.#giveBack(slot);
+    this.#uncharge(slot);
     this.#pool.release(slot.buffer);
     slot.buffer = -1;
   }
 
   /** Removes a connection from the wait queues, and wakes the next one. */
-  waitsNoMore(connection: RequestOwner): void {
+  stopWaiting(connection: RequestOwner): void {
     for (const { waiting } of [this.#reads, this.#others]) {
       const at = waiting.indexOf(connection);
       if (at < 0) continue;
       waiting.splice(at, 1);
-      this.free();
+      this.wakeWaiters();
     }
   }
 
   /** Wakes the first connection in each wait queue, because memory may have become free. */
-  free(): void {
+  wakeWaiters(): void {
     // This runs after every request, so it must not allocate.
     if (this.#reads.waiting.length > 0) this.#wake(this.#reads.waiting[0]!);
     if (this.#others.waiting.length > 0) this.#wake(this.#others.waiting[0]!);
@@ -168,9 +168,9 @@ export class ClientMemory {
    * Replaces the buffer of a request, because the kernel may never return it. Returns -1 if none is
    * free.
    */
-  renew(slot: RequestSlot): number {
+  replaceBuffer(slot: RequestSlot): number {
     const length = this.#pool.size(slot.buffer);
-    this.#pool.lose(slot.buffer);
+    this.#pool.writeOff(slot.buffer);
     const buffer = this.#pool.acquire(length);
     if (buffer < 0) return buffer;
     this.#pool.release(slot.buffer);
@@ -179,7 +179,7 @@ export class ClientMemory {
   }
 
   /** Records that a request has timed out while waiting for a buffer. */
-  inVain(): void {
+  recordTimeout(): void {
     this.#stuck = this.#overdue > 0;
   }
 
@@ -188,10 +188,10 @@ export class ClientMemory {
    */
   overdue(slot: RequestSlot): void {
     if (slot.buffer < 0) return;
-    this.#giveBack(slot);
+    this.#uncharge(slot);
     this.#overdue += this.#pool.size(slot.buffer);
     // Waiting reads may now exceed the budget by `READ_BYTES`.
-    this.free();
+    this.wakeWaiters();
   }
 
   /** Frees the buffer of a timed-out request that the volume has finally finished. */
@@ -202,7 +202,7 @@ export class ClientMemory {
     this.#pool.release(buffer);
   }
 
-  #mostOf(kind: RequestKind): number {
+  #budgetFor(kind: RequestKind): number {
     return BUDGET + (kind === RequestKind.Read && this.#overdue > 0 ? READ_BYTES : 0);
   }
 
@@ -210,11 +210,12 @@ export class ClientMemory {
     const loans = kind === RequestKind.Read ? this.#reads : this.#others;
     const first = loans.waiting[0];
     return (first === undefined || first === connection) && loans.borrowed + size <= BUDGET / 2 &&
-      this.#reads.borrowed + this.#others.borrowed + this.#overdue + size <= this.#mostOf(kind) &&
-      this.#pool.used + size <= this.#most;
+      this.#reads.borrowed + this.#others.borrowed + this.#overdue + size <=
+        this.#budgetFor(kind) &&
+      this.#pool.used + size <= this.#maxBytes;
   }
 
-  #giveBack({ connection: { share }, buffer, kind, borrowed }: RequestSlot): void {
+  #uncharge({ connection: { share }, buffer, kind, borrowed }: RequestSlot): void {
     const size = this.#pool.size(buffer);
     if (!borrowed) {
       share.own -= size;

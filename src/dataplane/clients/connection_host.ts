@@ -51,7 +51,7 @@ export interface ConnectionHost extends SocketHost {
   /** Whether the export belongs to this volume, and not to another one on the same socket. */
   serves(entry: NbdExport): boolean;
   /** Schedules a call of the connection's `turn` at the end of this iteration of the event loop. */
-  touch(connection: RequestOwner): void;
+  schedule(connection: RequestOwner): void;
   /** Passes a request to the volume. */
   submit(slot: RequestSlot, offset: number, length: number, fua: boolean): void;
   /**
@@ -60,7 +60,7 @@ export interface ConnectionHost extends SocketHost {
    */
   overdue(slot: RequestSlot): void;
   /** See `ExportHost.lend`. */
-  lend(offset: number, length: number): number;
+  sendfileSource(offset: number, length: number): number;
   /** See `ExportHost.zeroesFast`. */
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean;
   /** Starts TLS on `fd`. Returns the descriptor that carries the plaintext. */

@@ -98,7 +98,7 @@ export class ExportListener implements Completion {
   completed(_what: number, result: number): void {
     this.#accepting = false;
     if (result >= 0) {
-      if (this.#mayCome(result)) this.#host.admit(result);
+      if (this.#isAllowed(result)) this.#host.admit(result);
       else this.#host.engine.close(result);
       if (this.#fd >= 0) this.#accept();
     } else if (this.#fd >= 0 && result === -ERRNO.ECANCELED) {
@@ -115,10 +115,10 @@ export class ExportListener implements Completion {
     this.#host.engine.accept(this.#fd, this.#host.operations.begin(this, ACCEPT));
   }
 
-  #mayCome(fd: number): boolean {
+  #isAllowed(fd: number): boolean {
     if (this.#fd < 0) return false;
     const { tcp } = this.#settings;
-    if (tcp !== null) return this.#mayComeByTcp(fd, tcp);
+    if (tcp !== null) return this.#isAllowedOverTcp(fd, tcp);
     setSendBuffer(fd, UNIX_SEND_BYTES);
     return true;
   }
@@ -126,7 +126,7 @@ export class ExportListener implements Completion {
   /**
    * Checks a TCP client against the allow list. Returns false too if it has already disconnected.
    */
-  #mayComeByTcp(fd: number, { allow }: TcpExportInit): boolean {
+  #isAllowedOverTcp(fd: number, { allow }: TcpExportInit): boolean {
     try {
       tuneTcp(fd, { keepalive: KEEPALIVE, userTimeout: USER_TIMEOUT });
       const { host } = peerEndpoint(fd)!;

@@ -28,16 +28,16 @@ import { CONNECTION_BYTES, NbdConnection } from "./nbd_connection.ts";
 import { NetworkClients, type NetworkHost } from "./network_clients.ts";
 import { EXTENT_WORDS } from "./reply_sender.ts";
 import {
-  lateError,
   RequestNumbers,
   type RequestOwner,
   type RequestSlot,
   SlotState,
+  timeoutError,
 } from "./requests.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** While the disk is slow but making progress, `freeze_limit` is multiplied by this factor. */
-const SLOW_PATIENCE = 10;
+const SLOW_DISK_FACTOR = 10;
 
 /** The parts of the data plane that the export server uses. */
 export interface ExportHost extends NetworkHost {
@@ -70,7 +70,7 @@ export interface ExportHost extends NetworkHost {
    * Returns a descriptor from which this range can be sent with sendfile(2), or -1 if it must be
    * read. The cached pages may still change until the client has received them.
    */
-  lend(offset: number, length: number): number;
+  sendfileSource(offset: number, length: number): number;
   /** Reports that the export has started or changed its size or, with null, that it has stopped. */
   serving(entry: NbdExport | null): void;
   /** Hands a client and its descriptor over to the Worker of another volume. */
@@ -116,7 +116,7 @@ export class ExportServer implements ConnectionHost {
   readonly #connections: (NbdConnection | null)[];
   readonly network: NetworkClients;
   /** The connections that are scheduled for a call of `turn`, in order. */
-  readonly #touched: RequestOwner[] = [];
+  readonly #scheduled: RequestOwner[] = [];
   readonly memory: ClientMemory;
   readonly #numbers = new RequestNumbers();
   /** `freeze_limit`, formatted for messages. */
@@ -137,7 +137,7 @@ export class ExportServer implements ConnectionHost {
     this.pool = host.pool;
     this.stats = host.stats;
     this.#limit = `${settings.freezeLimit / 1000} s`;
-    this.memory = new ClientMemory(host.pool, settings.connections, (one) => this.touch(one));
+    this.memory = new ClientMemory(host.pool, settings.connections, (one) => this.schedule(one));
     this.network = new NetworkClients(host);
     this.#connections = new Array(settings.connections).fill(null);
     this.#slab = Slab.allocate(settings.connections * CONNECTION_BYTES);
@@ -222,7 +222,7 @@ export class ExportServer implements ConnectionHost {
    * Stops serving. Removes the socket, and disconnects each client once its requests in progress
    * are answered.
    */
-  leave(): void {
+  stopServing(): void {
     if (!this.#serving) return;
     const { shared } = this.#settings;
     if (shared) this.share([...this.#exports.list()].filter((entry) => !this.serves(entry)));
@@ -248,19 +248,19 @@ export class ExportServer implements ConnectionHost {
 
   /** Closes all connections immediately. */
   close(): void {
-    this.leave();
+    this.stopServing();
     for (const connection of this.#connections) connection?.close(null);
   }
 
   /** Takes over a client whose handshake was performed elsewhere. */
   adopt(client: PassedClient): void {
-    const index = this.#serving ? this.#place() : -1;
+    const index = this.#serving ? this.#freeIndex() : -1;
     if (index < 0) return closeQuietly(client.fd);
     const bytes = (text: string) => Uint8Array.fromBase64(text);
     const negotiated = negotiatedWith(this.#own, client.style, client.contexts);
     const connection = this.#connect(client.fd, index);
     connection.patient = client.patient === true;
-    connection.goOn(negotiated, bytes(client.reply), bytes(client.rest));
+    connection.startTransmission(negotiated, bytes(client.reply), bytes(client.rest));
   }
 
   /**
@@ -295,20 +295,20 @@ export class ExportServer implements ConnectionHost {
   began(request: number): void {
     const slot = this.#numbers.at(request);
     if (slot === null) return;
-    slot.movedAt = this.stats.running;
+    slot.progressAt = this.stats.running;
     if (slot.begun || slot.state !== SlotState.Submitted) return;
     slot.begun = true;
     this.stats.started(slot.kind, slot.since);
   }
 
   /** See `VolumeIo.renew`. */
-  renew(request: number): number {
-    return this.memory.renew(this.#numbers.at(request)!);
+  replaceBuffer(request: number): number {
+    return this.memory.replaceBuffer(this.#numbers.at(request)!);
   }
 
   /** Sends replies and resumes waiting connections. Called in each iteration of the event loop. */
   turn(): void {
-    for (let next = this.#touched.shift(); next; next = this.#touched.shift()) next.turn();
+    for (let next = this.#scheduled.shift(); next; next = this.#scheduled.shift()) next.turn();
     this.network.turn(this.stats.running, this.#serving);
   }
 
@@ -327,10 +327,13 @@ export class ExportServer implements ConnectionHost {
     if (this.#frozenAt !== null && this.stats.running - this.#frozenAt >= freezeLimit) {
       this.#refuse(NBD_ERROR.EIO);
     }
-    const patience = slow ? SLOW_PATIENCE * freezeLimit : freezeLimit;
+    const timeout = slow ? SLOW_DISK_FACTOR * freezeLimit : freezeLimit;
     for (const connection of this.#connections) {
       // A full disk does not recover by itself, so even the kernel device then gets errors.
-      connection?.tick(this.memory.crowded, connection.patient && !this.full ? Infinity : patience);
+      connection?.tick(
+        this.memory.isContended,
+        connection.patient && !this.full ? Infinity : timeout,
+      );
     }
   }
 
@@ -340,8 +343,8 @@ export class ExportServer implements ConnectionHost {
     return entry.name === this.#own.name;
   }
 
-  touch(connection: RequestOwner): void {
-    if (!this.#touched.includes(connection)) this.#touched.push(connection);
+  schedule(connection: RequestOwner): void {
+    if (!this.#scheduled.includes(connection)) this.#scheduled.push(connection);
   }
 
   submit(slot: RequestSlot, offset: number, length: number, fua: boolean): void {
@@ -353,7 +356,7 @@ export class ExportServer implements ConnectionHost {
     this.#overdue++;
     this.memory.overdue(slot);
     if (this.#overdue > 1 || this.#refusal !== NBD_ERROR.OK) return;
-    const full = lateError(slot.kind, this.full) === NBD_ERROR.ENOSPC;
+    const full = timeoutError(slot.kind, this.full) === NBD_ERROR.ENOSPC;
     const why = full ? "the disk is full" : "the disk or the other replica is not responding";
     const text =
       `a request waited for ${this.#limit} (freeze_limit), because ${why}. It fails with an ` +
@@ -373,10 +376,10 @@ export class ExportServer implements ConnectionHost {
       : this.#host.allocation(offset, length, extents, most);
   }
 
-  lend(offset: number, length: number): number {
+  sendfileSource(offset: number, length: number): number {
     // With sendfile(2), a reply could include a later write that is not replicated yet and would be
     // lost in a failover. Replicated volumes therefore always read the data.
-    return this.#settings.replicated ? -1 : this.#host.lend(offset, length);
+    return this.#settings.replicated ? -1 : this.#host.sendfileSource(offset, length);
   }
 
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean {
@@ -413,8 +416,8 @@ export class ExportServer implements ConnectionHost {
     this.#connections[connection.index] = null;
     this.stats.clients = this.clients;
     this.network.remove(connection);
-    const at = this.#touched.indexOf(connection);
-    if (at >= 0) this.#touched.splice(at, 1);
+    const at = this.#scheduled.indexOf(connection);
+    if (at >= 0) this.#scheduled.splice(at, 1);
   }
 
   #refuse(error: NbdError): void {
@@ -438,13 +441,13 @@ export class ExportServer implements ConnectionHost {
   }
 
   #admit(fd: number): void {
-    const index = this.#place();
+    const index = this.#freeIndex();
     if (index < 0) this.engine.close(fd);
     else this.#connect(fd, index).start();
   }
 
   /** Returns a free connection index. If there is none, logs a warning and returns -1. */
-  #place(): number {
+  #freeIndex(): number {
     const index = this.#connections.indexOf(null);
     const { address, connections } = this.#settings;
     const full = `refused a client, because ${address} is at its limit of ${connections} clients`;

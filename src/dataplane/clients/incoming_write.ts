@@ -20,7 +20,7 @@ export interface WriteHost extends RequestOwner {
    * Records that the pending request has found no buffer. Returns true if it has now been failed,
    * because it has timed out or waiting is pointless.
    */
-  waits(kind: RequestKind, inVain: boolean): boolean;
+  waits(kind: RequestKind, isHopeless: boolean): boolean;
   /** Frees a request slot and its buffer. */
   release(slot: RequestSlot): void;
 }
@@ -49,7 +49,7 @@ export class IncomingWrite {
   /** The length of the first part of a WRITE, which may be all of it. */
   firstPart({ offset, length }: NbdRequest): number {
     const { memory } = this.#server;
-    const isWhole = length <= memory.own || memory.lends(this.#host, length);
+    const isWhole = length <= memory.own || memory.shouldBorrow(this.#host, length);
     return isWhole ? length : partOf(offset, length, memory.own);
   }
 
@@ -101,10 +101,10 @@ export class IncomingWrite {
    */
   partWritten(slot: RequestSlot, errno: number): void {
     const { memory, stats } = this.#server;
-    this.#server.touch(this.#host);
+    this.#server.schedule(this.#host);
     if (errno === 0) {
       memory.release(slot);
-      slot.goOn(memory.own);
+      slot.nextPart(memory.own);
       slot.state = SlotState.Receiving;
       return;
     }

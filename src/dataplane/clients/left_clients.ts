@@ -12,27 +12,27 @@ import type { ConnectionEnds } from "../../os/net/sockets.ts";
 import { sendTickleAck } from "../../os/net/tickle_ack.ts";
 
 /** The interval for checking whether this node holds the address yet, in milliseconds. */
-const LOOK = 100;
+const POLL_INTERVAL_MS = 100;
 /**
  * When to send tickle ACKs, in milliseconds after the address has appeared. They are repeated
  * because packets get lost and ARP caches are updated late. Linux answers at most twice a second.
  */
-const PROMPT_AT = [0, 600, 1800, 5000, 15_000] as const;
+const TICKLE_AT = [0, 600, 1800, 5000, 15_000] as const;
 
 /**
  * The clients of the previous Primary, which get tickle ACKs once this node holds their server
  * address.
  */
-export class LeftClients {
+export class OrphanedClients {
   #clients: readonly ConnectionEnds[] = [];
-  readonly #prompt: (client: ConnectionEnds) => boolean;
+  readonly #tickle: (client: ConnectionEnds) => boolean;
   /** The number of rounds of tickle ACKs sent so far. */
   #round = 0;
   #next = 0;
 
   /** `prompt` sends a tickle ACK, and returns false if this node does not hold the address. */
-  constructor(prompt = sendTickleAck) {
-    this.#prompt = prompt;
+  constructor(tickle = sendTickleAck) {
+    this.#tickle = tickle;
   }
 
   /** Whether tickle ACKs remain to be sent. */
@@ -62,13 +62,13 @@ export class LeftClients {
     if (this.#clients.length === 0 || now < this.#next) return;
     const clients = this.#clients;
     this.#clients = [];
-    const here = clients.filter(this.#prompt);
-    this.#next = now + LOOK;
+    const here = clients.filter(this.#tickle);
+    this.#next = now + POLL_INTERVAL_MS;
     if (here.length === 0) {
       this.#clients = clients;
       return;
     }
-    const [before, after] = PROMPT_AT.slice(this.#round++);
+    const [before, after] = TICKLE_AT.slice(this.#round++);
     if (after === undefined) return;
     this.#clients = clients;
     this.#next = now + after - before!;

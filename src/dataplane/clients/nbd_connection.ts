@@ -20,30 +20,30 @@ import { RequestKind } from "../../volume/types.ts";
 import { NEVER } from "./client_memory.ts";
 import type { ConnectionHost } from "./connection_host.ts";
 import { IncomingWrite } from "./incoming_write.ts";
-import { LONGEST_RECORD, ReplySender, senderBytes, type SendOwner } from "./reply_sender.ts";
+import { MAX_RECORD_BYTES, ReplySender, senderBytes, type SendOwner } from "./reply_sender.ts";
 import { RECEIVE_BYTES, type ReceiveOwner, RequestReceiver } from "./request_receiver.ts";
 import {
   ClientShare,
-  lateError,
   partOf,
   type RequestOwner,
-  RequestPlaces,
   type RequestSlot,
+  RequestSlots,
   SlotState,
+  timeoutError,
   volumeRequest,
 } from "./requests.ts";
 
 /** The maximum number of concurrent requests of one client. */
 export const CONNECTION_SLOTS = 128;
 /** The time limit for the handshake, including TLS, in milliseconds. */
-const HANDSHAKE_PATIENCE = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** How long a graceful close waits for the client to disconnect, in milliseconds. */
-const FAREWELL_PATIENCE = 2000;
+const LINGER_TIMEOUT_MS = 2000;
 /**
  * A client that reads no reply for this many milliseconds is disconnected if other clients are
  * waiting for memory.
  */
-const CROWDED_PATIENCE = 20_000;
+const SLOW_READER_TIMEOUT_MS = 20_000;
 
 /** The space that each connection needs in the server's slab. */
 export const CONNECTION_BYTES = RECEIVE_BYTES + senderBytes(CONNECTION_SLOTS);
@@ -59,23 +59,23 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   #session: NbdSession;
   readonly #receiver: RequestReceiver;
   readonly #replies: ReplySender;
-  readonly #places = new RequestPlaces(this, CONNECTION_SLOTS);
+  readonly #slots = new RequestSlots(this, CONNECTION_SLOTS);
   readonly #incoming: IncomingWrite;
   /** Long requests whose next part must be submitted. */
-  readonly #parted: RequestSlot[] = [];
+  readonly #betweenParts: RequestSlot[] = [];
   /** Since when the next request has been waiting for a slot or a buffer, or Infinity. */
   #waitingSince = Infinity;
   /** How long a request may wait for a slot, a buffer or the volume, in milliseconds. */
-  #patience = Infinity;
+  #timeout = Infinity;
   /** Whether the connection accepts no more requests, and closes after its last reply. */
-  #leaving = false;
+  #draining = false;
   /** Whether the client has requested the disconnection. */
-  #goodbye = false;
+  #clientQuit = false;
   /**
    * Whether all replies have been sent, and input is discarded until the client closes the
    * connection.
    */
-  #farewell = false;
+  #lingering = false;
   #closed = false;
   /** Whether STARTTLS was accepted, so that TLS starts once the reply has been sent. */
   #tlsDue = false;
@@ -106,12 +106,12 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   /** Starts in the transmission phase, after a handshake that was performed elsewhere. */
-  goOn(negotiated: NbdNegotiated, reply: Uint8Array, rest: Uint8Array): void {
+  startTransmission(negotiated: NbdNegotiated, reply: Uint8Array, rest: Uint8Array): void {
     this.#session = NbdSession.established(this.#server.exports, this, negotiated);
     this.established(negotiated, reply);
     this.#receiver.rest = rest;
     this.#receiver.consume(this.#session);
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   /** Applies the new size of the export. */
@@ -130,18 +130,18 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (!this.#replies.handshake(bytes)) {
       return this.close("the client does not read the replies to its options");
     }
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   startTls(): void {
     this.#tlsDue = true;
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   established(negotiated: NbdNegotiated, reply: Uint8Array): boolean {
     if (!this.#server.serves(negotiated.export)) {
       this.#passing = { negotiated, reply };
-      this.#server.touch(this);
+      this.#server.schedule(this);
       return false;
     }
     this.#replies.style = negotiated.style;
@@ -165,14 +165,14 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     let reply = REPLY_BYTES;
     let file = -1;
     if (type === NBD_CMD.READ) {
-      file = this.#server.lend(offset, length);
+      file = this.#server.sendfileSource(offset, length);
       if (file < 0 && this.#replies.sendsChunks(flags)) part = partOf(offset, length, memory.own);
       read = file < 0 ? part : gateBytes;
     } else if (type === NBD_CMD.CACHE) {
       read = part = partOf(offset, length, memory.own);
     } else if (type === NBD_CMD.BLOCK_STATUS) {
       read = Math.min(length, gateBytes);
-      reply = this.#session.negotiated!.contexts.length * LONGEST_RECORD;
+      reply = this.#session.negotiated!.contexts.length * MAX_RECORD_BYTES;
     }
     const kind = volumeRequest(type, keep);
     const slot = this.#acquireSlot(request, kind, read, reply);
@@ -201,7 +201,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   writeReady(index: number): void {
-    const slot = this.#places.all[index]!;
+    const slot = this.#slots.all[index]!;
     const refusal = this.patient ? NBD_ERROR.OK : this.#server.refusal;
     if (refusal !== NBD_ERROR.OK) {
       if (slot.isLast) this.#replies.reply(slot, refusal);
@@ -217,14 +217,14 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     // The next request must not inherit the waiting time of the rejected one.
     this.#waitingSince = Infinity;
     this.#replies.reply(request, error);
-    this.#server.touch(this);
+    this.#server.schedule(this);
     return true;
   }
 
   finish(): void {
-    this.#leaving = true;
-    this.#goodbye = true;
-    this.#server.touch(this);
+    this.#draining = true;
+    this.#clientQuit = true;
+    this.#server.schedule(this);
   }
 
   drop(reason: string): void {
@@ -243,7 +243,9 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
       this.stop(false);
       return this.release(slot);
     }
-    if (slot.type === NBD_CMD.CACHE && errno === 0 && !slot.isLast) return this.#goOnLater(slot);
+    if (slot.type === NBD_CMD.CACHE && errno === 0 && !slot.isLast) {
+      return this.#queueNextPart(slot);
+    }
     if (this.#incoming.has(slot)) return this.#incoming.partWritten(slot, errno);
     const bytes = slot.type === NBD_CMD.BLOCK_STATUS ? 0 : slot.length;
     // Only the first part of a READ is timed, because later parts also wait for the client.
@@ -258,38 +260,38 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
       this.#replies.status(slot, this.#session.negotiated!.contexts);
     } else this.#replies.reply(slot, nbdError(errno, slot.flags));
     this.release(slot);
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   /** Fails all waiting and future requests with this error. OK resumes normal service. */
   refuse(error: NbdError): void {
     if (this.#closed || this.patient) return;
-    if (!this.#leaving) this.#session.refuse(error);
+    if (!this.#draining) this.#session.refuse(error);
     if (error !== NBD_ERROR.OK) this.#expire(Infinity, error);
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   /**
    * Enforces the timeouts. `crowded` means that other clients are waiting for memory, and `limit`
    * is the request timeout in milliseconds.
    */
-  tick(crowded: boolean, limit: number): void {
+  tick(isContended: boolean, limit: number): void {
     const now = this.#server.stats.running;
-    this.#patience = limit;
+    this.#timeout = limit;
     this.#expire(now - limit);
     if (this.#closed) return;
     // A wait that the client causes by not reading its replies does not count towards the timeout.
     if (this.#replies.sends > 0 && this.#session.paused) this.#waitingSince = now;
-    if (now - this.#waitingSince >= limit) this.#server.touch(this);
+    if (now - this.#waitingSince >= limit) this.#server.schedule(this);
     const since = now - this.#phaseSince;
-    if (this.#farewell && since >= FAREWELL_PATIENCE) return this.close(null);
-    const patience = this.#leaving ? FAREWELL_PATIENCE : HANDSHAKE_PATIENCE;
-    if (this.negotiating && since >= patience) {
-      return this.close(`the handshake took more than ${patience / 1000} s`);
+    if (this.#lingering && since >= LINGER_TIMEOUT_MS) return this.close(null);
+    const timeout = this.#draining ? LINGER_TIMEOUT_MS : HANDSHAKE_TIMEOUT_MS;
+    if (this.negotiating && since >= timeout) {
+      return this.close(`the handshake took more than ${timeout / 1000} s`);
     }
-    if (!crowded || this.patient) return;
+    if (!isContended || this.patient) return;
     const { sends, since: sending } = this.#replies;
-    if (sends > 0 && now - sending >= CROWDED_PATIENCE) {
+    if (sends > 0 && now - sending >= SLOW_READER_TIMEOUT_MS) {
       this.close("the client does not read its replies, and other clients need the memory");
     }
   }
@@ -298,8 +300,8 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
    * Sends the collected replies and resumes waiting requests. Called after `ConnectionHost.touch`.
    */
   turn(): void {
-    if (this.#parted.length > 0) this.#goOnWithParts();
-    if (this.#closed) return this.#settle();
+    if (this.#betweenParts.length > 0) this.#submitNextParts();
+    if (this.#closed) return this.#finishIfIdle();
     this.#replies.flush();
     if (this.#tlsDue || this.#passing !== null) this.#handOver();
     // Drop the queued requests of a client that has disconnected. It may have resent them on a new
@@ -307,13 +309,13 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     if (this.#session.paused && hasHungUp(this.#replies.fd)) this.close(null);
     else if (this.#session.paused) {
       if (this.#session.resume()) {
-        this.#server.memory.waitsNoMore(this);
+        this.#server.memory.stopWaiting(this);
         this.#receiver.consume(this.#session);
       }
       this.#replies.flush();
     }
     this.#receive();
-    this.#settle();
+    this.#finishIfIdle();
   }
 
   /**
@@ -321,12 +323,12 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
    * On a `shared` socket, a client in its handshake stays, because it may select another volume.
    */
   stop(shared: boolean): void {
-    if (this.#leaving || shared && this.negotiating) return;
+    if (this.#draining || shared && this.negotiating) return;
     this.#session.shutdown();
-    this.#server.memory.waitsNoMore(this);
-    this.#leaving = true;
+    this.#server.memory.stopWaiting(this);
+    this.#draining = true;
     this.#phaseSince = this.#server.stats.running;
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   /** Closes the connection immediately. Requests in progress finish without a reply. */
@@ -335,8 +337,8 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#closed = true;
     if (reason !== null) this.#server.dropped(this, reason);
     this.#replies.close();
-    this.#server.memory.waitsNoMore(this);
-    this.#server.touch(this);
+    this.#server.memory.stopWaiting(this);
+    this.#server.schedule(this);
   }
 
   /** Closes the connection with a TCP reset, which also reaches a client that is not reading. */
@@ -346,14 +348,14 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   dataSent(index: number): void {
-    const slot = this.#places.all[index]!;
+    const slot = this.#slots.all[index]!;
     if (slot.isLast) this.release(slot);
-    else this.#goOnLater(slot);
+    else this.#queueNextPart(slot);
   }
 
   sent(failed: boolean): void {
     if (failed) this.close(null);
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   /** Whether the connection has not reached the transmission phase yet. */
@@ -380,22 +382,24 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     this.#replies.fd = this.#server.beginTls(fd);
     const { exports, limits } = this.#server;
     this.#session = NbdSession.overTls(exports, limits, this, this.#session.clientFlags);
-    if (this.#leaving) this.#session.shutdown();
+    if (this.#draining) this.#session.shutdown();
   }
 
   #receive(): void {
     if (this.#closed || this.#receiver.busy) return;
-    if (!this.#farewell && (this.#session.paused || this.#session.closed)) return;
-    this.#receiver.receive(this.#replies.fd, this.#session, !this.#farewell);
+    if (!this.#lingering && (this.#session.paused || this.#session.closed)) return;
+    this.#receiver.receive(this.#replies.fd, this.#session, !this.#lingering);
   }
 
   received(result: number): void {
-    if (this.#farewell && result > 0) return this.#server.touch(this);
-    if (this.#closed || this.#session.closed && !this.#farewell) return this.#server.touch(this);
+    if (this.#lingering && result > 0) return this.#server.schedule(this);
+    if (this.#closed || this.#session.closed && !this.#lingering) {
+      return this.#server.schedule(this);
+    }
     // The client has disconnected, so there is no point in waiting for its requests.
     if (result <= 0) return this.close(null);
     if (!this.#receiver.handle(this.#session, result)) this.close("the client left during a write");
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
   /**
@@ -409,33 +413,33 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
     reply = REPLY_BYTES,
   ): RequestSlot | null {
     if (!this.#replies.hasRoom(reply)) return null;
-    const { next } = this.#places;
+    const { next } = this.#slots;
     const buffer = next && bytes > 0 ? this.#server.memory.acquire(next, kind, bytes) : -1;
     if (next === undefined || bytes > 0 && buffer < 0) {
       this.waits(kind, buffer === NEVER);
       return null;
     }
     this.#waitingSince = Infinity;
-    const slot = this.#places.acquire();
+    const slot = this.#slots.acquire();
     slot.fill(request, kind, buffer, reply);
     this.#replies.reserved += reply;
     return slot;
   }
 
-  waits(kind: RequestKind, inVain: boolean): boolean {
+  waits(kind: RequestKind, isHopeless: boolean): boolean {
     const now = this.#server.stats.running;
     this.#waitingSince = Math.min(this.#waitingSince, now);
-    if (!inVain && now - this.#waitingSince < this.#patience) return false;
+    if (!isHopeless && now - this.#waitingSince < this.#timeout) return false;
     this.#waitingSince = Infinity;
-    this.#server.memory.inVain();
-    this.#session.refuseOffered(lateError(kind, this.#server.full));
+    this.#server.memory.recordTimeout();
+    this.#session.refuseOffered(timeoutError(kind, this.#server.full));
     return true;
   }
 
   #submit(slot: RequestSlot, offset: number, length: number): void {
     const { now, running } = this.#server.stats;
     slot.state = SlotState.Submitted;
-    slot.movedAt = running;
+    slot.progressAt = running;
     if (slot.progress === 0) slot.since = now;
     this.#server.submit(slot, offset, length, (slot.flags & NBD_CMD_FLAG.FUA) !== 0);
   }
@@ -445,19 +449,19 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
    * results are discarded, and the client gets fresh slots in their place.
    */
   #expire(since: number, error?: NbdError): void {
-    for (const slot of this.#places.all) {
-      if (slot.state !== SlotState.Submitted || slot.movedAt > since) continue;
+    for (const slot of this.#slots.all) {
+      if (slot.state !== SlotState.Submitted || slot.progressAt > since) continue;
       // Send no error to a client that the server is disconnecting. It will resend the request to
       // the next Primary.
-      if (!this.#closed && (this.#goodbye || !this.#leaving)) {
+      if (!this.#closed && (this.#clientQuit || !this.#draining)) {
         this.#server.stats.answered(slot.kind, slot.since, 0, true);
-        const answer = error ?? lateError(slot.kind, this.#server.full);
+        const answer = error ?? timeoutError(slot.kind, this.#server.full);
         if (this.#incoming.has(slot)) this.#incoming.fail(answer);
         else this.#replies.reply(slot, answer);
       }
       slot.state = SlotState.Overdue;
       this.#server.overdue(slot);
-      this.#places.leave(slot);
+      this.#slots.replace(slot);
       this.#forget(slot);
     }
   }
@@ -465,7 +469,7 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   release(slot: RequestSlot): void {
     this.#incoming.end(slot);
     this.#server.memory.release(slot);
-    this.#places.vacate(slot);
+    this.#slots.release(slot);
     this.#forget(slot);
   }
 
@@ -473,28 +477,28 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   #forget(slot: RequestSlot): void {
     this.#replies.reserved -= slot.reserved;
     slot.reserved = 0;
-    this.#server.touch(this);
+    this.#server.schedule(this);
   }
 
-  #goOnLater(slot: RequestSlot): void {
-    slot.state = SlotState.Parted;
-    this.#parted.push(slot);
-    this.#server.touch(this);
+  #queueNextPart(slot: RequestSlot): void {
+    slot.state = SlotState.BetweenParts;
+    this.#betweenParts.push(slot);
+    this.#server.schedule(this);
   }
 
   /**
    * Submits the next parts of long requests. This is deferred, because the volume must not be
    * entered while it answers.
    */
-  #goOnWithParts(): void {
-    for (let slot = this.#parted.pop(); slot !== undefined; slot = this.#parted.pop()) {
+  #submitNextParts(): void {
+    for (let slot = this.#betweenParts.pop(); slot !== undefined; slot = this.#betweenParts.pop()) {
       const refusal = this.patient ? NBD_ERROR.OK : this.#server.refusal;
       if (this.#closed || refusal !== NBD_ERROR.OK) {
         if (!this.#closed) this.#replies.reply(slot, refusal);
         this.release(slot);
         continue;
       }
-      slot.goOn(this.#server.memory.own);
+      slot.nextPart(this.#server.memory.own);
       this.#submit(slot, slot.offset + slot.progress, slot.part);
     }
   }
@@ -503,13 +507,13 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
    * Advances a graceful close, and notifies the server once a closed connection has nothing
    * outstanding.
    */
-  #settle(): void {
+  #finishIfIdle(): void {
     // Test the cheap conditions first, because `idle` scans all slots.
-    const mayEnd = this.#leaving && !this.#closed && this.#replies.sends === 0;
-    if (mayEnd && this.#places.idle) this.#endOfService();
+    const mayEnd = this.#draining && !this.#closed && this.#replies.sends === 0;
+    if (mayEnd && this.#slots.idle) this.#endOfService();
     if (!this.#closed || this.#receiver.busy || this.#replies.sends > 0) return;
     this.#incoming.abandon();
-    if (this.#places.inUse === 0) this.#server.removed(this);
+    if (this.#slots.inUse === 0) this.#server.removed(this);
   }
 
   /**
@@ -518,9 +522,9 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
    * first.
    */
   #endOfService(): void {
-    if (this.#farewell || this.negotiating) return;
-    if (this.#goodbye) return this.close(null);
-    this.#farewell = true;
+    if (this.#lingering || this.negotiating) return;
+    if (this.#clientQuit) return this.close(null);
+    this.#lingering = true;
     this.#phaseSince = this.#server.stats.running;
     endSending(this.#replies.fd);
     this.#receive();

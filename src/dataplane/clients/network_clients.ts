@@ -9,15 +9,15 @@
  */
 import { listAddresses } from "../../os/net/netlink.ts";
 import { type ConnectionEnds, connectionEnds } from "../../os/net/sockets.ts";
-import { LeftClients } from "./left_clients.ts";
+import { OrphanedClients } from "./left_clients.ts";
 import type { NbdConnection } from "./nbd_connection.ts";
 import type { Rule } from "../../journal/rules.ts";
 
 /** A connection that has not closed gracefully within this many milliseconds is reset. */
-const PATIENCE = 1000;
+const CLOSE_TIMEOUT_MS = 1000;
 
 /** The maximum number of clients reported to the peer. More would not fit into one message. */
-const MOST_TOLD = 256;
+const MAX_REPORTED = 256;
 
 /** The callbacks to the data plane. */
 export interface NetworkHost {
@@ -34,7 +34,7 @@ export class NetworkClients {
   /** Whether a short timeout is running, so that the event loop must not sleep for long. */
   isWaiting = false;
   readonly #host: NetworkHost;
-  readonly #left: LeftClients;
+  readonly #orphans: OrphanedClients;
   readonly #isHere: (address: string) => boolean;
   /** Whether the list of clients must be sent to the peer again. */
   #changed = false;
@@ -46,9 +46,9 @@ export class NetworkClients {
   #vacating: { readonly host: string; readonly by: number } | null = null;
 
   /** `isHere` tests whether this node currently holds an IP address. */
-  constructor(host: NetworkHost, left = new LeftClients(), isHere = hasAddress) {
+  constructor(host: NetworkHost, left = new OrphanedClients(), isHere = hasAddress) {
     this.#host = host;
-    this.#left = left;
+    this.#orphans = left;
     this.#isHere = isHere;
   }
 
@@ -69,30 +69,30 @@ export class NetworkClients {
     if (ends === undefined) return;
     this.#ends.delete(connection);
     this.#changed = true;
-    if (!this.#isHere(ends.local.host)) this.#left.add(ends);
+    if (!this.#isHere(ends.local.host)) this.#orphans.add(ends);
   }
 
   /** Sends the list of clients again, because the peer has reconnected. */
-  tellAnew(): void {
+  resendToPeer(): void {
     this.#changed = true;
   }
 
   /** Stores the list of clients that the Primary has sent. */
   learn(clients: readonly ConnectionEnds[]): void {
-    this.#left.learn(clients);
+    this.#orphans.learn(clients);
   }
 
   /** Called in each iteration of the event loop. */
   turn(now: number, serving: boolean): void {
-    if (this.#vacating !== null) this.#goOnVacating(now);
+    if (this.#vacating !== null) this.#continueVacating(now);
     if (this.#changed) {
       this.#changed = false;
-      this.#host.tellPeer([...this.#ends.values()].slice(-MOST_TOLD));
+      this.#host.tellPeer([...this.#ends.values()].slice(-MAX_REPORTED));
     }
-    this.isWaiting = this.#vacating !== null || serving && this.#left.isWaiting;
+    this.isWaiting = this.#vacating !== null || serving && this.#orphans.isWaiting;
     if (!serving) return;
     try {
-      this.#left.turn(now);
+      this.#orphans.turn(now);
     } catch (error) {
       const text =
         "cannot reset the connections that clients had to the previous active node, so " +
@@ -105,14 +105,14 @@ export class NetworkClients {
    * Starts disconnecting the clients of this address. `NetworkHost.vacated` reports the completion.
    */
   vacate(host: string, now: number): void {
-    this.#vacating = { host, by: now + PATIENCE };
+    this.#vacating = { host, by: now + CLOSE_TIMEOUT_MS };
     for (const connection of this.#at(host)) {
       if (connection.negotiating) connection.close(null);
       else connection.stop(false);
     }
   }
 
-  #goOnVacating(now: number): void {
+  #continueVacating(now: number): void {
     const { host, by } = this.#vacating!;
     const left = this.#at(host);
     if (left.length > 0 && now < by) return;

@@ -21,7 +21,7 @@ import type { RequestSlot } from "./requests.ts";
 /** The maximum number of extents per metadata context in a BLOCK_STATUS reply. */
 const STATUS_EXTENTS = 256;
 /** The size of the largest record in the send ring, which is a BLOCK_STATUS chunk. */
-export const LONGEST_RECORD = blockStatusBytes(STATUS_EXTENTS);
+export const MAX_RECORD_BYTES = blockStatusBytes(STATUS_EXTENTS);
 const RING_BYTES = 32 * 1024;
 /** The length of `SocketHost.extents`, which holds a length and flags for each extent. */
 export const EXTENT_WORDS = 2 * STATUS_EXTENTS;
@@ -38,7 +38,7 @@ export function senderBytes(slots: number): number {
  * The base codes of send operations. The number of bytes to free is added to `Ring`, and the slot
  * index to `Data`.
  */
-const enum What {
+const enum SendCode {
   Ring = 0,
   Data = 1 << 20,
 }
@@ -85,14 +85,14 @@ export class ReplySender implements Completion {
 
   /** Whether this many more bytes can be reserved in the ring. */
   hasRoom(bytes: number): boolean {
-    return this.#ring.hasRoom(this.reserved + bytes, LONGEST_RECORD);
+    return this.#ring.hasRoom(this.reserved + bytes, MAX_RECORD_BYTES);
   }
 
   /** Queues handshake data. Returns false if the ring is full because the client is not reading. */
   handshake(bytes: Uint8Array): boolean {
-    for (let at = 0; at < bytes.length; at += LONGEST_RECORD) {
-      const piece = bytes.subarray(at, at + LONGEST_RECORD);
-      if (!this.#ring.hasRoom(piece.length, LONGEST_RECORD)) return false;
+    for (let at = 0; at < bytes.length; at += MAX_RECORD_BYTES) {
+      const piece = bytes.subarray(at, at + MAX_RECORD_BYTES);
+      if (!this.#ring.hasRoom(piece.length, MAX_RECORD_BYTES)) return false;
       const offset = this.#ring.reserve(piece.length);
       this.#slab.bytes.set(piece, offset);
       this.#ring.commit(piece.length);
@@ -115,7 +115,7 @@ export class ReplySender implements Completion {
     for (const [index, { id, name }] of wanted.entries()) {
       const count = this.#server.status(name, slot.offset, slot.length, extents, most);
       const done = index === wanted.length - 1;
-      const at = this.#ring.reserve(LONGEST_RECORD);
+      const at = this.#ring.reserve(MAX_RECORD_BYTES);
       const { view } = this.#slab;
       this.#ring.commit(
         encodeBlockStatusChunk(view, at, slot, id, extents, count, done, style),
@@ -135,7 +135,7 @@ export class ReplySender implements Completion {
     const { progress, part } = slot;
     const header = encodeReadHeader(this.#slab.view, at, slot, this.style, progress, part);
     this.#begin();
-    const tag = operations.begin(this, What.Data + slot.index);
+    const tag = operations.begin(this, SendCode.Data + slot.index);
     if (slot.file >= 0) {
       const { file, offset, length } = slot;
       return engine.sendFile(this.fd, this.#slab, at, header, file, offset, length, tag);
@@ -158,8 +158,8 @@ export class ReplySender implements Completion {
   completed(what: number, result: number): void {
     this.sends--;
     this.since = this.#server.stats.running;
-    if (what >= What.Data) this.#owner.dataSent(what - What.Data);
-    else this.#ring.release(what - What.Ring);
+    if (what >= SendCode.Data) this.#owner.dataSent(what - SendCode.Data);
+    else this.#ring.release(what - SendCode.Ring);
     this.#owner.sent(result < 0);
   }
 
@@ -171,7 +171,7 @@ export class ReplySender implements Completion {
     // Drop queued replies after the close, because the descriptor number may have been reused.
     if (this.fd < 0) return;
     this.#begin();
-    const tag = this.#server.operations.begin(this, What.Ring + freed);
+    const tag = this.#server.operations.begin(this, SendCode.Ring + freed);
     this.#server.engine.send(this.fd, slab, offset, length, tag);
   };
 }

@@ -16,7 +16,7 @@ const DIRECT_BYTES = 8 * 1024;
  */
 const PAYLOAD_PIECE = 4 << 20;
 
-const enum What {
+const enum ReceiveCode {
   Requests,
   Payload,
 }
@@ -75,14 +75,14 @@ export class RequestReceiver implements Completion {
     const { engine, operations, pool } = this.#server;
     const wanted = Math.min(session.wanted, PAYLOAD_PIECE);
     if (wanted >= DIRECT_BYTES && straight) {
-      const tag = operations.begin(this, What.Payload);
+      const tag = operations.begin(this, ReceiveCode.Payload);
       this.#payload = wanted;
       const { wantedAt, readAheadBytes: behind } = session;
       // Receive the header of the next request in the same system call.
       const more = wanted === session.wanted ? behind : 0;
       engine.recvTwo(fd, pool.slab, wantedAt, wanted, this.#slab, this.#base, more, tag);
     } else {
-      const tag = operations.begin(this, What.Requests);
+      const tag = operations.begin(this, ReceiveCode.Requests);
       // A long payload is usually followed by another. Read only the header, so that the next
       // payload needs no copy.
       const most = this.#payload > 0 && wanted === 0 ? session.readAheadBytes : RECEIVE_BYTES;
@@ -92,7 +92,7 @@ export class RequestReceiver implements Completion {
 
   completed(what: number, result: number): void {
     this.busy = false;
-    if (what === What.Requests) this.#payload = 0;
+    if (what === ReceiveCode.Requests) this.#payload = 0;
     this.#owner.received(result);
   }
 

@@ -10,7 +10,7 @@ export const enum SlotState {
   /** The volume is executing the request. */
   Submitted,
   /** One part of a long READ or CACHE is finished, and the next has not been submitted yet. */
-  Parted,
+  BetweenParts,
   /** The request has timed out, but the volume is still executing it. */
   Overdue,
   /** The data of a READ is being sent. */
@@ -68,7 +68,7 @@ export class RequestSlot {
   /** When the request was first submitted to the volume, in milliseconds. */
   since = 0;
   /** When the request last made progress, in milliseconds. Its timeout counts from then. */
-  movedAt = 0;
+  progressAt = 0;
   /** Whether the volume has started executing the request. */
   begun = false;
 
@@ -103,21 +103,21 @@ export class RequestSlot {
   }
 
   /** Advances to the next part, of at most `most` bytes. */
-  goOn(most: number): void {
+  nextPart(maxBytes: number): void {
     this.progress += this.part;
-    this.part = partOf(this.offset + this.progress, this.length - this.progress, most);
+    this.part = partOf(this.offset + this.progress, this.length - this.progress, maxBytes);
   }
 }
 
 /**
  * The length of the first part when a range is split into aligned parts of at most `most` bytes.
  */
-export function partOf(offset: number, length: number, most: number): number {
-  return Math.min(length, most - offset % PART_UNIT);
+export function partOf(offset: number, length: number, maxBytes: number): number {
+  return Math.min(length, maxBytes - offset % PART_UNIT);
 }
 
 /** The request slots of one connection. */
-export class RequestPlaces {
+export class RequestSlots {
   readonly #slots: RequestSlot[];
   readonly #free: RequestSlot[];
 
@@ -152,13 +152,13 @@ export class RequestPlaces {
   }
 
   /** Returns a slot to the free list. */
-  vacate(slot: RequestSlot): void {
+  release(slot: RequestSlot): void {
     slot.state = SlotState.Free;
     this.#free.push(slot);
   }
 
   /** Replaces the slot of a timed-out request, which the volume still uses, with a new free one. */
-  leave({ connection, index }: RequestSlot): void {
+  replace({ connection, index }: RequestSlot): void {
     this.#slots[index] = new RequestSlot(connection, index);
     this.#free.push(this.#slots[index]!);
   }
@@ -198,7 +198,7 @@ export class RequestNumbers {
  * The error for a request that has timed out: ENOSPC for a write to a `full` disk, and otherwise
  * EIO.
  */
-export function lateError(kind: RequestKind, full: boolean): NbdError {
+export function timeoutError(kind: RequestKind, full: boolean): NbdError {
   const needsRoom = kind !== RequestKind.Read && kind !== RequestKind.Flush;
   return full && needsRoom ? NBD_ERROR.ENOSPC : NBD_ERROR.EIO;
 }

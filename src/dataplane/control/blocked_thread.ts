@@ -1,18 +1,18 @@
 /** Reports a hung disk on behalf of an I/O thread that the kernel has blocked in a write. */
-import { LONG_SILENCE } from "../../volume/hung_disk.ts";
-import { Silence } from "../../volume/silence.ts";
+import { UNRESPONSIVE_MS } from "../../volume/hung_disk.ts";
+import { StallTimer } from "../../volume/silence.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 
 /** Runs on the main thread, and passes on the reports of one I/O thread. */
 export class BlockedThread {
-  readonly #silence: Silence;
+  readonly #silence: StallTimer;
   readonly #pass: (report: VolumeReport) => void;
   #report: VolumeReport | null = null;
   #isBlocked = false;
 
   /** @param interval the milliseconds between two calls of `check` */
   constructor(interval: number, pass: (report: VolumeReport) => void) {
-    this.#silence = new Silence(2 * interval);
+    this.#silence = new StallTimer(2 * interval);
     this.#pass = pass;
   }
 
@@ -24,7 +24,7 @@ export class BlockedThread {
 
   /** `activity` is a counter that changes whenever the thread runs. */
   check(now: number, activity: number): void {
-    const isBlocked = this.#silence.look(now, this.#report !== null, activity) >= LONG_SILENCE;
+    const isBlocked = this.#silence.sample(now, this.#report !== null, activity) >= UNRESPONSIVE_MS;
     if (isBlocked === this.#isBlocked) return;
     this.#isBlocked = isBlocked;
     this.onReport(this.#report!);

@@ -6,7 +6,7 @@ import type { DiskJob, DiskResult } from "./messages.ts";
 import { Thread } from "./thread.ts";
 
 /** Another Worker starts if jobs are waiting and none has begun for this many milliseconds. */
-const PATIENCE = 1000;
+const STALL_TIMEOUT_MS = 1000;
 /** Additional Workers end if no job has begun for this many milliseconds. */
 const SURPLUS = 30_000;
 
@@ -56,7 +56,7 @@ export class DiskJobs {
     }
     clearTimeout(this.#timer);
     this.#timer = this.#waiting.length > 0
-      ? setTimeout(() => this.#reinforce(), PATIENCE)
+      ? setTimeout(() => this.#reinforce(), STALL_TIMEOUT_MS)
       : setTimeout(() => this.#idle.splice(1).forEach((thread) => thread.end()), SURPLUS);
   }
 

@@ -34,18 +34,18 @@ import { closeInBackground, openInBackground } from "../../os/disk/background_op
 import type { EngineName } from "../../os/io/engine.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { every } from "../../os/process/periodic.ts";
-import { Silence } from "../../volume/silence.ts";
-import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import { StallTimer } from "../../volume/silence.ts";
+import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import { LeaseCell } from "./lease_cell.ts";
 import type {
   ExportInit,
   PassedClient,
+  WorkerCommand,
   WorkerInit,
   WorkerMessage,
-  WorkerOrder,
   WorkerReady,
 } from "./messages.ts";
-import { OrderPipe } from "./order_pipe.ts";
+import { CommandPipe } from "./order_pipe.ts";
 import type { SharedThreads } from "./shared_threads.ts";
 import { startOwnThread } from "./thread.ts";
 import { attachmentSettings, type AttachmentStatus } from "../../attachment/types.ts";
@@ -80,11 +80,11 @@ export interface VolumeWorkerOptions {
 export const LOOPBACK = "127.0.0.1";
 
 /** The interval for checking that the Worker's thread is running, in milliseconds. */
-const LOOK = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /** How long `vacate` waits for the Worker, in milliseconds. The address is then removed anyway. */
-const VACATE_PATIENCE = 2000;
+const VACATE_TIMEOUT_MS = 2000;
 /** How long `close` waits for the Worker before abandoning it, in milliseconds. */
-const CLOSE_PATIENCE = 10_000;
+const CLOSE_TIMEOUT_MS = 10_000;
 /** The kernel may still hold the snapshot store for an agent that was killed. */
 const STORE_RETRIES = 100;
 
@@ -96,7 +96,7 @@ export class VolumeWorker {
   /** Called when the state of the volume changes. */
   onReport: (report: VolumeReport) => void = () => {};
   /** Called with the volume's requests to the cluster and its replies to commands. */
-  onAsk: (ask: VolumeAsk) => void = () => {};
+  onAsk: (ask: VolumeMessage) => void = () => {};
   /** Called with each event to log. */
   onNote: (note: Note) => void = () => {};
   /** Called when the Worker has failed to start or cannot continue. It has then been ended. */
@@ -120,22 +120,22 @@ export class VolumeWorker {
   attachments: readonly AttachmentStatus[] = [];
 
   readonly #abandon: () => void;
-  readonly #pipe: OrderPipe;
+  readonly #pipe: CommandPipe;
   readonly #lease = new LeaseCell();
   readonly #stats = new IoStats();
   readonly #ended = Promise.withResolvers<void>();
-  readonly #silence = new Silence(2 * LOOK);
-  readonly #blocked = new BlockedThread(LOOK, (report) => this.onReport(report));
+  readonly #stallTimer = new StallTimer(2 * CHECK_INTERVAL_MS);
+  readonly #blocked = new BlockedThread(CHECK_INTERVAL_MS, (report) => this.onReport(report));
   readonly #stall: StallWatch | undefined;
   /**
    * How long the Worker's thread may be blocked in the kernel before it is abandoned, in
    * milliseconds.
    */
-  readonly #patience: number;
-  readonly #stopLooking = every(LOOK, () => this.#look());
+  readonly #blockedTimeout: number;
+  readonly #stopChecking = every(CHECK_INTERVAL_MS, () => this.#checkThread());
   /** Whether this replica is a Primary whose peer is up to date and could take over. */
   #replaceable = false;
-  #over = false;
+  #hasEnded = false;
   #isClosing = false;
   readonly #store: string | undefined;
   #vacated = () => {};
@@ -146,10 +146,10 @@ export class VolumeWorker {
   }
 
   private constructor(options: VolumeWorkerOptions) {
-    this.#pipe = new OrderPipe((reason) =>
+    this.#pipe = new CommandPipe((reason) =>
       this.#fatal(`the I/O thread is not responding: ${reason}`)
     );
-    this.#patience = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
+    this.#blockedTimeout = options.volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT;
     const init = workerInit(options, this.#pipe.workerEnd, this.#lease.buffer, this.#stats.buffer);
     this.#store = init.store;
     this.#stall = init.sharing && new StallWatch(init.sharing, {
@@ -168,32 +168,32 @@ export class VolumeWorker {
 
   /** Gives the Worker a descriptor of a listening socket that several volumes share. */
   listen(fd: number): void {
-    if (this.#over) closeQuietly(fd);
+    if (this.#hasEnded) closeQuietly(fd);
     else this.#pipe.send({ type: "listen", fd });
   }
 
   /** Tells the Worker which exports the shared socket offers. */
   exports(exports: readonly NbdExport[]): void {
-    if (!this.#over) this.#pipe.send({ type: "exports", exports });
+    if (!this.#hasEnded) this.#pipe.send({ type: "exports", exports });
   }
 
   /** Replaces the cluster keys. Removing a key closes the replication links. */
   useKeys(keys: ClusterKeys): void {
-    if (!this.#over) this.#pipe.send(keysOrder(keys));
+    if (!this.#hasEnded) this.#pipe.send(keysCommand(keys));
   }
 
   /** Applies a change of the other replica's node or addresses. */
   usePeer(replica: ReplicaConfig): void {
     const { node } = replica;
-    this.order({ type: "peer", node });
-    if (!this.#over) {
+    this.sendCommand({ type: "peer", node });
+    if (!this.#hasEnded) {
       this.#pipe.send({ type: "peer", peer: { node, addresses: addressesOf(replica) } });
     }
   }
 
   /** Hands over a client that has already completed its handshake. */
   adopt(client: PassedClient): void {
-    if (this.#over) closeQuietly(client.fd);
+    if (this.#hasEnded) closeQuietly(client.fd);
     else this.#pipe.send({ type: "client", client });
   }
 
@@ -202,33 +202,33 @@ export class VolumeWorker {
    * gone. No client is accepted until `occupy` is called.
    */
   async vacate(host: string): Promise<void> {
-    if (this.#over) return;
+    if (this.#hasEnded) return;
     this.#pipe.send({ type: "vacate", host });
     const patience = new AbortController();
     await Promise.race([
       new Promise<void>((resolve) => this.#vacated = resolve),
       this.#ended.promise,
-      pause(VACATE_PATIENCE, patience.signal),
+      pause(VACATE_TIMEOUT_MS, patience.signal),
     ]);
     patience.abort();
   }
 
   /** Tells a shared volume whom to admit. */
   roster(roster: Roster): void {
-    if (!this.#over) this.#pipe.send({ type: "roster", roster });
+    if (!this.#hasEnded) this.#pipe.send({ type: "roster", roster });
   }
 
   /** Resumes accepting clients after `vacate`. */
   occupy(): void {
-    if (!this.#over) this.#pipe.send({ type: "occupy" });
+    if (!this.#hasEnded) this.#pipe.send({ type: "occupy" });
   }
 
   /**
    * Sends a command to the volume. Commands are executed in order, and replies arrive through
    * `onAsk`.
    */
-  order(order: VolumeOrder): void {
-    if (!this.#over) this.#pipe.send({ type: "order", order });
+  sendCommand(order: ReplicaCommand): void {
+    if (!this.#hasEnded) this.#pipe.send({ type: "order", order });
   }
 
   /**
@@ -236,7 +236,7 @@ export class VolumeWorker {
    * includes suspends, or Infinity for a sole replica.
    */
   lease(epoch: number, until: number): void {
-    if (this.#over) return;
+    if (this.#hasEnded) return;
     if (this.#lease.write(epoch, until, boottimeMs())) this.#pipe.send({ type: "wake" });
   }
 
@@ -245,11 +245,11 @@ export class VolumeWorker {
    * demoted by force. After a timeout, calls `onFatal` and resolves.
    */
   async close(): Promise<void> {
-    if (this.#over) return;
+    if (this.#hasEnded) return;
     this.#isClosing = true;
     this.#pipe.send({ type: "end" });
     const cancel = afterRunning(
-      CLOSE_PATIENCE,
+      CLOSE_TIMEOUT_MS,
       () => this.#fatal("the I/O thread cannot stop, because the disk is not responding"),
     );
     await this.#ended.promise;
@@ -259,14 +259,14 @@ export class VolumeWorker {
   /** The Worker does not open the store itself, because it must serve even if that never returns. */
   async #passStore(path: string): Promise<void> {
     const store = await openInBackground(path, STORE_RETRIES);
-    if (!this.#over && !this.#isClosing) this.#pipe.send({ type: "store", store });
+    if (!this.#hasEnded && !this.#isClosing) this.#pipe.send({ type: "store", store });
     else if ("fd" in store) await closeInBackground(store.fd);
   }
 
   #message(message: WorkerMessage): void {
     if (message.type === "pass") return this.onPass(message.client);
     if (message.type === "tls") return this.onTls(message.fd, message.plain);
-    if (this.#over) return;
+    if (this.#hasEnded) return;
     switch (message.type) {
       case "ready":
         this.ready = message.ready;
@@ -299,24 +299,24 @@ export class VolumeWorker {
    * Checks that the Worker's thread is running. A buffered write to a hung disk can block the whole
    * thread, which then cannot detect the hang itself.
    */
-  #look(): void {
-    this.#stall?.check(this.#stats.signs);
-    this.#blocked.check(boottimeMs(), this.#stats.signs);
-    const still = this.#silence.look(boottimeMs(), this.#replaceable, this.#stats.signs);
-    if (still >= this.#patience) {
+  #checkThread(): void {
+    this.#stall?.check(this.#stats.iterations);
+    this.#blocked.check(boottimeMs(), this.#stats.iterations);
+    const still = this.#stallTimer.sample(boottimeMs(), this.#replaceable, this.#stats.iterations);
+    if (still >= this.#blockedTimeout) {
       this.#fatal("the I/O thread is blocked in the kernel, probably because the disk hangs");
     }
   }
 
   #fatal(reason: string): void {
-    if (this.#over) return;
+    if (this.#hasEnded) return;
     this.#end();
     this.onFatal(reason);
   }
 
   #end(): void {
-    this.#over = true;
-    this.#stopLooking();
+    this.#hasEnded = true;
+    this.#stopChecking();
     // Expire the lease, so that a blocked thread serves nothing if it resumes later.
     this.#lease.write(this.#lease.read().epoch, 0, 0);
     this.#abandon();
@@ -403,7 +403,7 @@ export function exportInit(volume: VolumeConfig, shared: boolean): ExportInit {
 }
 
 /** The command that gives a Worker these keys. */
-export function keysOrder({ active, keys }: ClusterKeys): WorkerOrder & { type: "keys" } {
+export function keysCommand({ active, keys }: ClusterKeys): WorkerCommand & { type: "keys" } {
   const texts = Object.fromEntries([...keys].map(([id, key]) => [id, key.toHex()]));
   return { type: "keys", active, keys: texts };
 }

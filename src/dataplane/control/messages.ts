@@ -2,7 +2,7 @@
  * The messages between the main thread and a volume's Worker.
  *
  * The Worker receives one {@linkcode WorkerInit} through `postMessage`. It then receives
- * {@linkcode WorkerOrder}s as length-prefixed JSON through a socket pair, because a Worker that is
+ * {@linkcode WorkerCommand}s as length-prefixed JSON through a socket pair, because a Worker that is
  * blocked in the kernel cannot receive messages. It sends {@linkcode WorkerMessage}s through
  * `postMessage`, which does not need its event loop.
  *
@@ -20,7 +20,7 @@ import type {
 import type { HeaderStyle, NbdExport } from "../../nbd/mod.ts";
 import type { OpenedDisk } from "../../os/disk/background_open.ts";
 import type { EngineName } from "../../os/io/engine.ts";
-import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import type { DiskRelease, LockedReplica } from "../../disk/replica_disk.ts";
 import type { AttachmentSettings, AttachmentStatus } from "../../attachment/types.ts";
 import type { Roster } from "../../protocol/shared.ts";
@@ -141,8 +141,8 @@ export interface PassedClient {
 }
 
 /** The commands that go through the socket pair. `wake` only signals that the lease has changed. */
-export type WorkerOrder =
-  | { readonly type: "order"; readonly order: VolumeOrder }
+export type WorkerCommand =
+  | { readonly type: "order"; readonly order: ReplicaCommand }
   | { readonly type: "wake" }
   | { readonly type: "roster"; readonly roster: Roster }
   /** The snapshot store, which the Worker closes. */
@@ -185,7 +185,7 @@ export interface WorkerReady {
 export type WorkerMessage =
   | { readonly type: "ready"; readonly ready: WorkerReady }
   | { readonly type: "report"; readonly report: VolumeReport }
-  | { readonly type: "ask"; readonly ask: VolumeAsk }
+  | { readonly type: "ask"; readonly ask: VolumeMessage }
   | { readonly type: "note"; readonly note: Note }
   /** The export has started or changed its size or, with null, has stopped. */
   | { readonly type: "serving"; readonly export: NbdExport | null }
@@ -238,13 +238,13 @@ export interface SharedMessage {
 export const LOADED = "loaded";
 
 /** The maximum size of a command's JSON, which is far larger than any real command. */
-export const MAX_ORDER_BYTES = 1 << 20;
+export const MAX_COMMAND_BYTES = 1 << 20;
 
 /** Encodes a command for the socket pair: a 4-byte big-endian length, followed by JSON. */
-export function encodeOrder(order: unknown): Uint8Array<ArrayBuffer> {
-  const json = new TextEncoder().encode(JSON.stringify(order));
-  if (json.length > MAX_ORDER_BYTES) {
-    throw new RangeError(`a command of ${json.length} bytes is longer than ${MAX_ORDER_BYTES}`);
+export function encodeCommand(command: unknown): Uint8Array<ArrayBuffer> {
+  const json = new TextEncoder().encode(JSON.stringify(command));
+  if (json.length > MAX_COMMAND_BYTES) {
+    throw new RangeError(`a command of ${json.length} bytes is longer than ${MAX_COMMAND_BYTES}`);
   }
   const bytes = new Uint8Array(4 + json.length);
   new DataView(bytes.buffer).setUint32(0, json.length);
@@ -253,11 +253,11 @@ export function encodeOrder(order: unknown): Uint8Array<ArrayBuffer> {
 }
 
 /** Reassembles commands from the byte stream of the socket pair. */
-export class OrderReader<Order = WorkerOrder> {
+export class CommandReader<Command = WorkerCommand> {
   #pending = new Uint8Array(0);
 
   /** Appends a copy of the received bytes, and calls `handle` for each complete command. */
-  push(bytes: Uint8Array, handle: (order: Order) => void): void {
+  push(bytes: Uint8Array, handle: (command: Command) => void): void {
     const joined = new Uint8Array(this.#pending.length + bytes.length);
     joined.set(this.#pending);
     joined.set(bytes, this.#pending.length);
@@ -265,11 +265,11 @@ export class OrderReader<Order = WorkerOrder> {
     let at = 0;
     while (joined.length - at >= 4) {
       const length = view.getUint32(at);
-      if (length > MAX_ORDER_BYTES) throw new Error(`invalid command length ${length}`);
+      if (length > MAX_COMMAND_BYTES) throw new Error(`invalid command length ${length}`);
       if (joined.length - at < 4 + length) break;
       const json = new TextDecoder().decode(joined.subarray(at + 4, at + 4 + length));
       at += 4 + length;
-      handle(JSON.parse(json) as Order);
+      handle(JSON.parse(json) as Command);
     }
     this.#pending = joined.slice(at);
   }

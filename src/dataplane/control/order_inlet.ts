@@ -2,28 +2,33 @@
 import type { Completion, Operations } from "../memory/operations.ts";
 import type { Engine } from "../../os/io/engine.ts";
 import { Slab } from "../../os/memory.ts";
-import { OrderReader, type WorkerOrder } from "./messages.ts";
+import { CommandReader, type WorkerCommand } from "./messages.ts";
 
 const RECEIVE_BYTES = 64 * 1024;
 
-export interface OrderHandler<Order> {
+export interface CommandHandler<Command> {
   /** Called for each command, in the order in which they were sent. */
-  order(order: Order): void;
+  handleCommand(command: Command): void;
   /** Called when the main thread has closed its end. */
   closed(): void;
 }
 
-export class OrderInlet<Order = WorkerOrder> implements Completion {
+export class CommandReceiver<Command = WorkerCommand> implements Completion {
   readonly #engine: Engine;
   readonly #operations: Operations;
   readonly #fd: number;
-  readonly #handler: OrderHandler<Order>;
+  readonly #handler: CommandHandler<Command>;
   readonly #slab = Slab.allocate(RECEIVE_BYTES);
-  readonly #reader = new OrderReader<Order>();
+  readonly #reader = new CommandReader<Command>();
   #open = true;
 
   /** Takes ownership of the descriptor. */
-  constructor(engine: Engine, operations: Operations, fd: number, handler: OrderHandler<Order>) {
+  constructor(
+    engine: Engine,
+    operations: Operations,
+    fd: number,
+    handler: CommandHandler<Command>,
+  ) {
     this.#engine = engine;
     this.#operations = operations;
     this.#fd = fd;
@@ -44,7 +49,7 @@ export class OrderInlet<Order = WorkerOrder> implements Completion {
       return this.#handler.closed();
     }
     const bytes = this.#slab.bytes.subarray(0, result);
-    this.#reader.push(bytes, (order) => this.#handler.order(order));
+    this.#reader.push(bytes, (command) => this.#handler.handleCommand(command));
     if (this.#open) this.receive();
   }
 

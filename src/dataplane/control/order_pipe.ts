@@ -2,7 +2,7 @@
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { closeQuietly, libc, negErrno } from "../../os/libc.ts";
 import { setNonblocking, socketPair } from "../../os/net/sockets.ts";
-import { encodeOrder, type WorkerOrder } from "./messages.ts";
+import { encodeCommand, type WorkerCommand } from "./messages.ts";
 
 const MSG_NOSIGNAL = 0x4000;
 
@@ -15,7 +15,7 @@ const BACKLOG_BYTES = 8 << 20;
  * Sends commands without blocking, and queues those that the socket cannot take. A Worker that is
  * stuck on its disk therefore cannot stop the main thread's heartbeats.
  */
-export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
+export class CommandPipe<Command extends { readonly type: string } = WorkerCommand> {
   /** Descriptor for the Worker, which closes it. */
   readonly workerEnd: number;
   readonly #end: number;
@@ -38,11 +38,11 @@ export class OrderPipe<Order extends { readonly type: string } = WorkerOrder> {
   /**
    * Queues a command. It is silently dropped if the Worker has ended, which is reported separately.
    */
-  send(order: Order): void {
+  send(command: Command): void {
     if (this.#closed) return;
     // The queued commands will wake the Worker anyway.
-    if (order.type === "wake" && this.#waiting.length > 0) return;
-    const bytes = encodeOrder(order);
+    if (command.type === "wake" && this.#waiting.length > 0) return;
+    const bytes = encodeCommand(command);
     this.#backlog += bytes.length;
     if (this.#backlog > BACKLOG_BYTES) {
       return this.#fail(`it has not read ${this.#backlog} bytes of commands`);

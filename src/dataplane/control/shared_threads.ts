@@ -17,7 +17,7 @@ import { Thread } from "./thread.ts";
 /** Up to this many volumes always have a thread each, which is the fastest arrangement. */
 const FEW_VOLUMES = 4;
 /** The most threads for one kind of volumes, however many processors the machine has. */
-const MOST_THREADS = 8;
+const MAX_THREADS = 8;
 
 interface Tenant {
   readonly init: WorkerInit;
@@ -40,7 +40,7 @@ export function threadsFor(volumes: readonly VolumeConfig[]): SharedThreads | un
   const names = volumes.filter(({ ownThread, snapshots }) => !ownThread && !snapshots).map((
     { name },
   ) => name);
-  const count = Math.min(navigator.hardwareConcurrency, MOST_THREADS);
+  const count = Math.min(navigator.hardwareConcurrency, MAX_THREADS);
   if (names.length <= Math.max(count, FEW_VOLUMES) || !canShareThreads()) return undefined;
   return new SharedThreads(names, count);
 }

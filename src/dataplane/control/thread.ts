@@ -8,17 +8,17 @@ import { LOADED, type WorkerInit, type WorkerMessage } from "./messages.ts";
 export type Crash = Extract<WorkerMessage, { type: "fatal" }>;
 
 /** One Worker, which receives `Order`s and posts `Message`s. */
-export class Thread<Order, Message> {
+export class Thread<Command, Message> {
   onMessage: (message: Message | Crash) => void = () => {};
   readonly #worker: Worker;
-  #unsent: Order[] | null = [];
+  #unsent: Command[] | null = [];
 
   /** The module must call `serveDataPlane` in a Worker. */
   constructor(name: string, moduleUrl = Deno.mainModule) {
     this.#worker = startWorker(moduleUrl, name);
     this.#worker.onmessage = ({ data }) => {
       if (data !== LOADED) return this.onMessage(data);
-      for (const order of this.#unsent!) this.#worker.postMessage(order);
+      for (const command of this.#unsent!) this.#worker.postMessage(command);
       this.#unsent = null;
     };
     this.#worker.onerror = (event) => {
@@ -33,13 +33,13 @@ export class Thread<Order, Message> {
   }
 
   /** Sends a command, now or as soon as the Worker is loaded. */
-  post(order: Order): void {
-    if (this.#unsent === null) this.#worker.postMessage(order);
-    else this.#unsent.push(order);
+  post(command: Command): void {
+    if (this.#unsent === null) this.#worker.postMessage(command);
+    else this.#unsent.push(command);
   }
 
   /** Ends the Worker. Returns the commands that were never sent to it. */
-  end(): Order[] {
+  end(): Command[] {
     this.#worker.terminate();
     return this.#unsent?.splice(0) ?? [];
   }

@@ -30,14 +30,14 @@ export class BufferPool {
   /** For each page, the order of the buffer that begins there, or INNER. */
   readonly #order: Int8Array;
   /** For each page, the reference count of the buffer that begins there. 0 means free. */
-  readonly #holders: Int32Array;
+  readonly #references: Int32Array;
   /** Doubly linked free lists, one for each order. */
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #heads: Int32Array;
   #used = 0;
   /** The buffers that were written off, because a hung disk may never return them. */
-  readonly #lost = new Set<number>();
+  readonly #writtenOff = new Set<number>();
 
   /**
    * @param capacity the size of the slab, a multiple of `largest`
@@ -55,7 +55,7 @@ export class BufferPool {
     this.slab = Slab.allocate(capacity);
     this.views = new Views(this.slab.bytes);
     this.#order = new Int8Array(pages).fill(INNER);
-    this.#holders = new Int32Array(pages);
+    this.#references = new Int32Array(pages);
     // Links are written before they are read. Untouched, most of these arrays takes no memory.
     this.#next = new Int32Array(pages);
     this.#previous = new Int32Array(pages);
@@ -75,10 +75,10 @@ export class BufferPool {
   /**
    * Writes off a buffer that may never be released, so that it no longer counts towards the limit.
    */
-  lose(handle: number): void {
+  writeOff(handle: number): void {
     this.#check(handle);
-    if (this.#lost.has(handle)) return;
-    this.#lost.add(handle);
+    if (this.#writtenOff.has(handle)) return;
+    this.#writtenOff.add(handle);
     this.#used -= this.size(handle);
     this.onFree();
   }
@@ -102,7 +102,7 @@ export class BufferPool {
       this.#push(page + (1 << found), found);
     }
     this.#order[page] = order;
-    this.#holders[page] = 1;
+    this.#references[page] = 1;
     this.#used += PIECE_BYTES << order;
     return page;
   }
@@ -110,20 +110,22 @@ export class BufferPool {
   /** Adds a reference to a buffer. */
   retain(handle: number): void {
     this.#check(handle);
-    this.#holders[handle]!++;
+    this.#references[handle]!++;
   }
 
   /** Drops a reference, and frees the buffer if it was the last one. */
   release(handle: number): void {
     this.#check(handle);
-    const holders = --this.#holders[handle]!;
+    const holders = --this.#references[handle]!;
     if (holders > 0) return;
     let page = handle;
     let order = this.#order[handle]!;
-    if (this.#lost.size === 0 || !this.#lost.delete(handle)) this.#used -= PIECE_BYTES << order;
+    if (this.#writtenOff.size === 0 || !this.#writtenOff.delete(handle)) {
+      this.#used -= PIECE_BYTES << order;
+    }
     while (order < this.#top) {
       const buddy = page ^ (1 << order);
-      if (this.#holders[buddy] !== 0 || this.#order[buddy] !== order) break;
+      if (this.#references[buddy] !== 0 || this.#order[buddy] !== order) break;
       this.#unlink(buddy, order);
       this.#order[Math.max(page, buddy)] = INNER;
       page = Math.min(page, buddy);
@@ -153,7 +155,7 @@ export class BufferPool {
 
   /** The reference count of a buffer. */
   holders(handle: number): number {
-    return this.#holders[handle] ?? 0;
+    return this.#references[handle] ?? 0;
   }
 
   /** Frees the slab. The kernel must no longer be using any buffer. */
@@ -162,7 +164,7 @@ export class BufferPool {
   }
 
   #check(handle: number): void {
-    if (!(this.#holders[handle]! > 0)) throw new Error(`buffer ${handle} is not in use`);
+    if (!(this.#references[handle]! > 0)) throw new Error(`buffer ${handle} is not in use`);
   }
 
   #push(page: number, order: number): void {

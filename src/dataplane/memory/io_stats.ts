@@ -41,11 +41,11 @@ const WORDS_PER_PHASE = BUCKETS + 1;
 const WORDS_PER_KIND = COUNTERS + IO_PHASES.length * WORDS_PER_PHASE;
 const WORDS = IO_KINDS.length * WORDS_PER_KIND + 2;
 const CLIENTS = WORDS - 1;
-const SIGNS = WORDS - 2;
+const ITERATIONS = WORDS - 2;
 /** The number of frames that can be timed concurrently. It must be a power of two. */
 const FRAMES = 4096;
 /** A turn that is late by more than these milliseconds follows a pause of the thread. */
-const LONGEST_DELAY = 250;
+const MAX_DELAY_MS = 250;
 
 /** A copy of the statistics of one volume. */
 export interface IoSnapshot {
@@ -131,7 +131,7 @@ export class IoStats {
 
   /** Sets both clocks after a wait that should have ended by `dueAt`. */
   woke(now: number, dueAt: number): void {
-    this.running += Math.min(now, Math.max(dueAt, this.now) + LONGEST_DELAY) - this.now;
+    this.running += Math.min(now, Math.max(dueAt, this.now) + MAX_DELAY_MS) - this.now;
     this.now = now;
   }
 
@@ -139,13 +139,13 @@ export class IoStats {
    * Counts an iteration of the Worker's event loop, which shows the main thread that it is not
    * blocked.
    */
-  giveSign(): void {
-    this.#words[SIGNS]! += 1;
+  countIteration(): void {
+    this.#words[ITERATIONS]! += 1;
   }
 
   /** The number of iterations of the Worker's event loop. */
-  get signs(): number {
-    return this.#words[SIGNS]!;
+  get iterations(): number {
+    return this.#words[ITERATIONS]!;
   }
 
   set clients(count: number) {
@@ -156,7 +156,7 @@ export class IoStats {
   snapshot(): IoSnapshot {
     // The counters only increase, so their sum shows whether an idle volume's last result still holds.
     let sum = 0;
-    for (let at = 0; at < SIGNS; at++) sum += this.#words[at]!;
+    for (let at = 0; at < ITERATIONS; at++) sum += this.#words[at]!;
     if (this.#last?.sum !== sum || !Number.isSafeInteger(sum)) {
       const kinds = IO_KINDS.map((kind) => [kind, this.#kind(KIND[kind])]);
       this.#last = { sum, requests: Object.fromEntries(kinds) };
@@ -168,7 +168,7 @@ export class IoStats {
     const at = kind * WORDS_PER_KIND;
     const byPhase = <Value>(read: (at: number) => Value) =>
       Object.fromEntries(
-        IO_PHASES.map((phase) => [phase, read(placeOf(kind, PHASE[phase]))]),
+        IO_PHASES.map((phase) => [phase, read(histogramIndex(kind, PHASE[phase]))]),
       ) as Record<IoPhase, Value>;
     return {
       requests: this.#words[at]!,
@@ -188,7 +188,7 @@ export class IoStats {
     // Cap the latency at 2^31 microseconds, about 36 minutes, so that it fits a 32-bit integer.
     const microseconds = Math.min((this.now - since) * 1000, 0x7fffffff) | 0;
     const bucket = Math.min(32 - Math.clz32(microseconds), BUCKETS - 1);
-    const at = placeOf(kind, phase);
+    const at = histogramIndex(kind, phase);
     this.#words[at + bucket]! += 1;
     this.#words[at + BUCKETS]! += microseconds;
   }
@@ -210,7 +210,7 @@ export function quantile(histogram: readonly number[], share: number): number | 
 }
 
 /** The index of the first word of a histogram. */
-function placeOf(kind: number, phase: number): number {
+function histogramIndex(kind: number, phase: number): number {
   return kind * WORDS_PER_KIND + COUNTERS + phase * WORDS_PER_PHASE;
 }
 

@@ -65,4 +65,4 @@ export class Operations {
 }
 
 /** A data plane that has stopped waits this many milliseconds for its pending operations. */
-export const DRAIN_PATIENCE = 2000;
+export const DRAIN_TIMEOUT_MS = 2000;

@@ -8,7 +8,7 @@ import { encodeInetSockaddr, tcpSocket, type TcpTuning } from "../../os/net/sock
  * A probe is cancelled after this many milliseconds, because a new one reacts faster than the
  * kernel's exponential backoff.
  */
-const PATIENCE = 1000;
+const TIMEOUT_MS = 1000;
 
 /** Probes several addresses in parallel, and reports the first that is reachable. */
 export class PathProbe {
@@ -42,7 +42,7 @@ export class PathProbe {
 
   /** Cancels a probe that has timed out. Called periodically. */
   tick(now: number): void {
-    if (now - this.#since >= PATIENCE) this.stop();
+    if (now - this.#since >= TIMEOUT_MS) this.stop();
   }
 
   /** Cancels the probe without calling its callback. */

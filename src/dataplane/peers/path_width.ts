@@ -18,17 +18,17 @@ const BLIND_ROUNDS = 3600;
 /**
  * Sends short and long ICMP echo requests to one address. Each `tick`, once a second, is one round.
  */
-export class PathWidth {
+export class MtuProbe {
   readonly #host: string;
   #socket: EchoSocket | null = null;
-  #longest = 0;
+  #mtu = 0;
   #round = 0;
   #stalls = 0;
   #missed = 0;
   /** Whether any echo request has been answered. */
   #heard = false;
   /** Whether the path is believed to drop long packets. */
-  narrow = false;
+  hasMismatch = false;
 
   constructor(host: string) {
     this.#host = host;
@@ -38,7 +38,7 @@ export class PathWidth {
   get text(): string {
     const problem = this.#heard ? "MTU mismatch" : "probable MTU mismatch";
     return `${problem}: small packets reach ${this.#host}, but packets of ` +
-      `${this.#longest} bytes do not. Set the same MTU on all network interfaces and switches ` +
+      `${this.#mtu} bytes do not. Set the same MTU on all network interfaces and switches ` +
       "on the path";
   }
 
@@ -46,9 +46,9 @@ export class PathWidth {
    * Counts a stalled connection whose path MTU was `longest`, and starts probing if that is not
    * running yet.
    */
-  ask(longest: number): void {
+  handleStall(mtu: number): void {
     this.#stalls++;
-    if (this.#socket !== null || longest === 0) return;
+    if (this.#socket !== null || mtu === 0) return;
     try {
       this.#socket = new EchoSocket(
         familyOf(this.#host),
@@ -58,7 +58,7 @@ export class PathWidth {
       // The process is not permitted to send ICMP, so the path cannot be probed.
       return;
     }
-    this.#longest = longest;
+    this.#mtu = mtu;
     this.#round = 0;
     this.#stalls = 1;
     this.#missed = 0;
@@ -70,7 +70,7 @@ export class PathWidth {
   tick(): boolean {
     const socket = this.#socket;
     if (socket === null) return false;
-    const before = this.narrow;
+    const before = this.hasMismatch;
     const answers = [false, false];
     for (let one = socket.receive(); one !== undefined; one = socket.receive()) {
       answers[one % 2] = true;
@@ -78,14 +78,14 @@ export class PathWidth {
     const [short, long] = answers;
     this.#heard ||= short! || long!;
     if (short && !long) this.#missed++;
-    this.narrow ||= this.#heard ? this.#missed >= MISSES : this.#stalls >= STALLS;
+    this.hasMismatch ||= this.#heard ? this.#missed >= MISSES : this.#stalls >= STALLS;
     this.#round++;
-    const rounds = !this.narrow ? ROUNDS : this.#heard ? Infinity : BLIND_ROUNDS;
+    const rounds = !this.hasMismatch ? ROUNDS : this.#heard ? Infinity : BLIND_ROUNDS;
     if (long || this.#round > rounds) {
-      this.narrow = false;
+      this.hasMismatch = false;
       this.close();
     } else this.#send(socket);
-    return this.narrow !== before;
+    return this.hasMismatch !== before;
   }
 
   /** Stops probing. */
@@ -98,6 +98,6 @@ export class PathWidth {
     socket.send(this.#host, 2 * this.#round);
     // If the kernel rejects the packet as too long, it knows the real path MTU, and TCP adapts by
     // itself.
-    if (!socket.send(this.#host, 2 * this.#round + 1, this.#longest)) this.#missed = 0;
+    if (!socket.send(this.#host, 2 * this.#round + 1, this.#mtu)) this.#missed = 0;
   }
 }

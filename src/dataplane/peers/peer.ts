@@ -2,7 +2,7 @@
 import type { ReplicationAddress } from "../../config/types.ts";
 import type { PeerAddress } from "../control/messages.ts";
 import type { PathProbe } from "./path_probe.ts";
-import { PathWidth } from "./path_width.ts";
+import { MtuProbe } from "./path_width.ts";
 import { PeerPaths } from "./peer_paths.ts";
 import type { ReplicaLink } from "./replica_link.ts";
 
@@ -14,11 +14,11 @@ export interface Peer {
   /** Whether the volume has requested a connection that has not been started yet. */
   wanted: boolean;
   /** Whether one address has failed, and the next one must be tried. */
-  another: boolean;
+  triesNextAddress: boolean;
   readonly probe: PathProbe;
   probedAt: number;
   /** The MTU probe of each address. */
-  widths: ReadonlyMap<ReplicationAddress, PathWidth>;
+  mtuProbes: ReadonlyMap<ReplicationAddress, MtuProbe>;
   /**
    * The reason for a lost connection, until `attend` reports it. The volume must not be entered
    * from its own calls.
@@ -36,10 +36,10 @@ export function createPeer({ node, addresses }: PeerAddress, probe: PathProbe, n
     paths: new PeerPaths(addresses),
     link: null,
     wanted: false,
-    another: false,
+    triesNextAddress: false,
     probe,
     probedAt: now,
-    widths: widthsOf(addresses),
+    mtuProbes: createMtuProbes(addresses),
     lost: null,
     openedAt: 0,
     reasons: new Set(),
@@ -48,19 +48,19 @@ export function createPeer({ node, addresses }: PeerAddress, probe: PathProbe, n
 
 /** Changes the name or the addresses of a peer. An open link is kept if the name is unchanged. */
 export function movePeer(peer: Peer, { node, addresses }: PeerAddress): void {
-  if (peer.another || peer.link !== null && !(peer.link.open && peer.node === node)) {
+  if (peer.triesNextAddress || peer.link !== null && !(peer.link.open && peer.node === node)) {
     peer.link?.close();
     peer.link = null;
-    peer.another = false;
+    peer.triesNextAddress = false;
     peer.lost = "the node or address of the other replica changed in the configuration";
   }
   peer.probe.stop();
-  for (const width of peer.widths.values()) width.close();
+  for (const mtuProbe of peer.mtuProbes.values()) mtuProbe.close();
   peer.node = node;
   peer.paths = new PeerPaths(addresses, peer.paths.current);
-  peer.widths = widthsOf(addresses);
+  peer.mtuProbes = createMtuProbes(addresses);
 }
 
-function widthsOf(addresses: readonly ReplicationAddress[]): Peer["widths"] {
-  return new Map(addresses.map((address) => [address, new PathWidth(address.host)]));
+function createMtuProbes(addresses: readonly ReplicationAddress[]): Peer["mtuProbes"] {
+  return new Map(addresses.map((address) => [address, new MtuProbe(address.host)]));
 }

@@ -2,28 +2,28 @@
 import type { ReplicationAddress } from "../../config/types.ts";
 
 /** After a failure, an address is tried last for this many milliseconds. */
-const TROUBLE = 20_000;
+const FAILURE_PENALTY_MS = 20_000;
 /**
  * While a fallback address is in use, the preferred one is probed at this interval, in
  * milliseconds. The interval doubles with each stall on that address, because it may accept
  * connections but drop long packets.
  */
 const PAUSE = 5000;
-const LONGEST_PAUSE = 600_000;
+const MAX_PAUSE = 600_000;
 /** The stall count of an address is reset after this many milliseconds without a stall. */
-const FORGOTTEN = 3_600_000;
+const STALL_EXPIRY_MS = 3_600_000;
 
 /** The addresses of one peer, with their recent failures. */
 export class PeerPaths {
   readonly #addresses: readonly ReplicationAddress[];
   /** For each address, the time of its last failure in milliseconds. */
-  readonly #trouble: number[];
+  readonly #failedAt: number[];
   /**
    * For each address, the number of stalled connections. `#stalledAt` has the time of the last one.
    */
   readonly #stalls: number[];
   readonly #stalledAt: number[];
-  #left: number[] = [];
+  #untried: number[] = [];
   #current: number;
 
   /**
@@ -33,7 +33,7 @@ export class PeerPaths {
     const at = addresses.findIndex(({ host, port }) => host === used?.host && port === used.port);
     this.#current = Math.max(0, at);
     this.#addresses = addresses;
-    this.#trouble = addresses.map(() => -Infinity);
+    this.#failedAt = addresses.map(() => -Infinity);
     this.#stalls = addresses.map(() => 0);
     this.#stalledAt = addresses.map(() => -Infinity);
   }
@@ -65,13 +65,13 @@ export class PeerPaths {
 
   /** The interval between probes of the preferred address, in milliseconds. */
   get pause(): number {
-    return Math.min(PAUSE * 2 ** Math.max(0, this.#stalls[0]! - 1), LONGEST_PAUSE);
+    return Math.min(PAUSE * 2 ** Math.max(0, this.#stalls[0]! - 1), MAX_PAUSE);
   }
 
   /** Starts a round of connection attempts, in which addresses with a recent failure come last. */
   begin(now: number): void {
-    const late = (index: number) => now - this.#trouble[index]! < TROUBLE ? 1 : 0;
-    this.#left = this.#addresses.map((_, index) => index).sort((a, b) =>
+    const late = (index: number) => now - this.#failedAt[index]! < FAILURE_PENALTY_MS ? 1 : 0;
+    this.#untried = this.#addresses.map((_, index) => index).sort((a, b) =>
       late(a) - late(b) || a - b
     );
   }
@@ -81,7 +81,7 @@ export class PeerPaths {
    * been tried.
    */
   next(): ReplicationAddress | null {
-    const index = this.#left.shift();
+    const index = this.#untried.shift();
     if (index === undefined) return null;
     this.#current = index;
     return this.current;
@@ -89,25 +89,25 @@ export class PeerPaths {
 
   /** Whether the round has addresses that have not been tried. */
   get hasNext(): boolean {
-    return this.#left.length > 0;
+    return this.#untried.length > 0;
   }
 
   /** Records a failure of the current address. */
-  troubled(now: number): void {
-    this.#trouble[this.#current] = now;
+  recordFailure(now: number): void {
+    this.#failedAt[this.#current] = now;
   }
 
   /** Records that the connection on the current address has stalled. */
-  stoodStill(now: number): void {
+  recordStall(now: number): void {
     const index = this.#current;
-    if (now - this.#stalledAt[index]! > FORGOTTEN) this.#stalls[index] = 0;
+    if (now - this.#stalledAt[index]! > STALL_EXPIRY_MS) this.#stalls[index] = 0;
     this.#stalls[index]!++;
     this.#stalledAt[index] = now;
-    this.troubled(now);
+    this.recordFailure(now);
   }
 
   /** Forgets the last failure of an address that has proved to be reachable. */
-  answers(address: ReplicationAddress): void {
-    this.#trouble[this.#addresses.indexOf(address)] = -Infinity;
+  markReachable(address: ReplicationAddress): void {
+    this.#failedAt[this.#addresses.indexOf(address)] = -Infinity;
   }
 }

@@ -39,7 +39,7 @@ const STALLED = 3;
 /** The space that each link needs in the slab. */
 export const LINK_BYTES = 2 * RECEIVE_BYTES + RING_BYTES;
 
-const enum What {
+const enum OperationCode {
   Connect,
   Receive,
   ReceivePayload,
@@ -129,7 +129,7 @@ export class ReplicaLink implements Completion {
     this.#base = base;
     this.#sender = new FrameSender(host, fd, slab, base + RECEIVE_BYTES, RING_BYTES, (result) => {
       if (result < 0) this.#fail(`cannot send: ${host.errorText(result)}`);
-      this.#settle();
+      this.#finishIfClosed();
     });
     this.#phase = this.initiator ? Phase.Connecting : Phase.Challenge;
   }
@@ -137,7 +137,7 @@ export class ReplicaLink implements Completion {
   /** Connects to this socket address. */
   connect(sockaddr: Uint8Array): void {
     this.#operations++;
-    const tag = this.#host.operations.begin(this, What.Connect);
+    const tag = this.#host.operations.begin(this, OperationCode.Connect);
     this.#host.engine.connect(this.#fd, sockaddr, tag);
   }
 
@@ -173,7 +173,7 @@ export class ReplicaLink implements Completion {
   }
 
   /** The path MTU that the kernel assumes, in bytes. */
-  get longestPacket(): number {
+  get mtu(): number {
     return pathMtu(this.#fd);
   }
 
@@ -195,7 +195,7 @@ export class ReplicaLink implements Completion {
   /** Tries again to get a buffer for the waiting payload. */
   retry(): void {
     if (this.#phase !== Phase.Starved) return;
-    if (this.#provide()) {
+    if (this.#acquireBuffer()) {
       this.#parse();
       this.#unseal();
     }
@@ -208,14 +208,14 @@ export class ReplicaLink implements Completion {
     this.#phase = Phase.Closed;
     this.#sender.close();
     this.#host.engine.close(this.#fd);
-    this.#settle();
+    this.#finishIfClosed();
   }
 
   completed(what: number, result: number): void {
     this.#operations--;
-    if (what === What.Connect) this.#connected(result);
+    if (what === OperationCode.Connect) this.#connected(result);
     else this.#received(what, result);
-    this.#settle();
+    this.#finishIfClosed();
   }
 
   #connected(result: number): void {
@@ -232,17 +232,17 @@ export class ReplicaLink implements Completion {
     const { engine, operations, pool } = this.#host;
     const left = this.#header.length - this.#got;
     if (this.#opener !== null) {
-      const tag = operations.begin(this, What.Receive);
+      const tag = operations.begin(this, OperationCode.Receive);
       const at = this.#sealed + this.#sealedEnd;
       engine.recv(this.#fd, this.#slab, at, RECEIVE_BYTES - this.#sealedEnd, tag);
     } else if (this.#phase === Phase.Payload && left >= DIRECT_BYTES) {
-      const tag = operations.begin(this, What.ReceivePayload);
+      const tag = operations.begin(this, OperationCode.ReceivePayload);
       const to = pool.offset(this.#buffer) + this.#got;
       // Receive the header of the next frame in the same system call.
       const more = REPLICATION_HEADER_BYTES;
       engine.recvTwo(this.#fd, pool.slab, to, left, this.#slab, this.#base, more, tag);
     } else {
-      const tag = operations.begin(this, What.Receive);
+      const tag = operations.begin(this, OperationCode.Receive);
       const at = this.#base + this.#end;
       // A long payload is usually followed by another. Read only the header, so that the next
       // payload needs no copy.
@@ -256,7 +256,7 @@ export class ReplicaLink implements Completion {
     if (this.#phase === Phase.Closed) return;
     if (result < 0) return this.#fail(`cannot receive: ${this.#host.errorText(result)}`);
     if (result === 0) return this.#fail("the peer closed the connection");
-    this.#payloads = what === What.ReceivePayload;
+    this.#payloads = what === OperationCode.ReceivePayload;
     if (this.#payloads) {
       const left = this.#header.length - this.#got;
       if (result < left) return this.#fail("the peer closed the connection during a message");
@@ -410,7 +410,7 @@ export class ReplicaLink implements Completion {
   /** Continues once everything before a frame's payload has been received. */
   #headComplete(): boolean {
     this.#got = 0;
-    if (carriesData(this.#header.kind)) return this.#provide();
+    if (carriesData(this.#header.kind)) return this.#acquireBuffer();
     this.#phase = Phase.Header;
     if (!this.#check(NO_HEAD)) return false;
     this.#deliver(-1);
@@ -421,7 +421,7 @@ export class ReplicaLink implements Completion {
    * Acquires a buffer for the payload. If none is free, the link stops receiving, which makes the
    * peer wait.
    */
-  #provide(): boolean {
+  #acquireBuffer(): boolean {
     this.#buffer = this.#host.pool.acquire(this.#header.length);
     this.#phase = this.#buffer < 0 ? Phase.Starved : Phase.Payload;
     if (this.#buffer < 0) this.#host.starved(this);
@@ -472,7 +472,7 @@ export class ReplicaLink implements Completion {
     this.listener.failed(this, why, wasOpen);
   }
 
-  #settle(): void {
+  #finishIfClosed(): void {
     if (this.#phase !== Phase.Closed || this.#operations > 0 || this.#sender.busy) return;
     if (this.#gone) return;
     this.#gone = true;

@@ -24,7 +24,7 @@ const MAX_LINKS = 16;
 /** The number of link slots that are kept free for new connections. */
 const SPARE_LINKS = 4;
 /** The time limit for connecting and authenticating, in milliseconds. */
-const CHALLENGE_PATIENCE = 5000;
+const HANDSHAKE_TIMEOUT_MS = 5000;
 /**
  * The TCP segment size for a path that drops long packets. It fits the minimum IPv6 MTU of 1280
  * bytes (RFC 8200).
@@ -34,7 +34,7 @@ const SHORT_SEGMENT = 1220;
  * A connection that lasts this many milliseconds counts as stable, so its loss is logged even if
  * the reason is not new.
  */
-const CALM = 10_000;
+const STABLE_AFTER_MS = 10_000;
 
 /** All links of one volume. */
 export class Replication implements Completion, ReplicationHost {
@@ -128,11 +128,11 @@ export class Replication implements Completion, ReplicationHost {
   hangUp(peer: number): void {
     const entry = this.#peers[peer]!;
     entry.wanted = false;
-    entry.another = false;
+    entry.triesNextAddress = false;
     entry.lost = null;
     // The volume closes a link that does not respond, so prefer another address for the next
     // attempt.
-    if (entry.link?.open && entry.link.initiator) this.#stoodStill(entry, entry.link);
+    if (entry.link?.open && entry.link.initiator) this.#handleStall(entry, entry.link);
     entry.link?.close();
     entry.link = null;
   }
@@ -155,12 +155,12 @@ export class Replication implements Completion, ReplicationHost {
   }
 
   /** Adds any detected MTU mismatch to a volume's report. */
-  described(report: VolumeReport): VolumeReport {
+  withPathProblems(report: VolumeReport): VolumeReport {
     if (report.role !== "Primary") return report;
     const peers = report.peers.map((peer, index) => {
-      const { paths, widths } = this.#peers[index]!;
-      const width = widths.get(paths.current)!;
-      return width.narrow ? { ...peer, path: width.text } : peer;
+      const { paths, mtuProbes } = this.#peers[index]!;
+      const mtuProbe = mtuProbes.get(paths.current)!;
+      return mtuProbe.hasMismatch ? { ...peer, path: mtuProbe.text } : peer;
     });
     return { ...report, peers };
   }
@@ -194,7 +194,7 @@ export class Replication implements Completion, ReplicationHost {
         this.#events.disconnected(peer, why);
       }
       if (entry.wanted) entry.paths.begin(now);
-      if (entry.wanted || entry.another) this.#connect(peer, entry);
+      if (entry.wanted || entry.triesNextAddress) this.#connect(peer, entry);
     }
   }
 
@@ -206,7 +206,7 @@ export class Replication implements Completion, ReplicationHost {
   /** Probes for better addresses and retries failed accepts. Called periodically. */
   tick(): void {
     for (const entry of this.#peers) {
-      this.#measure(entry);
+      this.#runMtuProbes(entry);
       const { link, paths, probe, probedAt } = entry;
       if (probe.running) probe.tick(this.#now);
       else if (link === null || !link.open || !link.initiator) continue;
@@ -229,7 +229,7 @@ export class Replication implements Completion, ReplicationHost {
     for (const entry of this.#peers) {
       entry.wanted = false;
       entry.probe.stop();
-      for (const width of entry.widths.values()) width.close();
+      for (const mtuProbe of entry.mtuProbes.values()) mtuProbe.close();
     }
     for (const link of this.#links) link?.close();
   }
@@ -267,7 +267,7 @@ export class Replication implements Completion, ReplicationHost {
       }
       return this.#events.connected(link.peer, link.version);
     }
-    entry.another = false;
+    entry.triesNextAddress = false;
     entry.wanted = false;
     entry.lost = null;
     entry.link?.close();
@@ -283,7 +283,7 @@ export class Replication implements Completion, ReplicationHost {
     entry.link = null;
     const { node, paths } = entry;
     // A peer without a disk is redialled every second, so warn only once about each reason.
-    if (this.#now - entry.openedAt >= CALM) entry.reasons.clear();
+    if (this.#now - entry.openedAt >= STABLE_AFTER_MS) entry.reasons.clear();
     const level = wasOpen && !entry.reasons.has(why) ? "warning" : "debug";
     if (wasOpen) entry.reasons.add(why);
     const text = link.initiator
@@ -291,8 +291,8 @@ export class Replication implements Completion, ReplicationHost {
       : `the replication link from ${node} is down: ${why}`;
     this.#events.note(level, "link-lost", text, node);
     // If the peer closed the connection itself, the address is reachable and is not penalized.
-    if (link.initiator && (!wasOpen || why.includes("ETIMEDOUT"))) paths.troubled(this.#now);
-    if (link.initiator && !wasOpen && paths.hasNext) entry.another = true;
+    if (link.initiator && (!wasOpen || why.includes("ETIMEDOUT"))) paths.recordFailure(this.#now);
+    if (link.initiator && !wasOpen && paths.hasNext) entry.triesNextAddress = true;
     else entry.lost = why;
   }
 
@@ -331,15 +331,15 @@ export class Replication implements Completion, ReplicationHost {
       // The other end has already closed the connection.
       return this.engine.close(fd);
     }
-    this.#make(index, fd, -1, CHALLENGE_PATIENCE).begin();
-    this.#keepRoom();
+    this.#make(index, fd, -1, HANDSHAKE_TIMEOUT_MS).begin();
+    this.#keepSlotsFree();
   }
 
   /**
    * Closes the oldest unauthenticated connection when slots run short, so that idle connections
    * cannot lock the peer out.
    */
-  #keepRoom(): void {
+  #keepSlotsFree(): void {
     if (this.#links.filter((link) => link === null).length >= SPARE_LINKS) return;
     const unproven = this.#links.filter((link) => link !== null && !link.initiator && !link.open);
     const [oldest] = unproven.sort((one, other) => one!.deadline - other!.deadline);
@@ -351,23 +351,23 @@ export class Replication implements Completion, ReplicationHost {
     // Try again in a later iteration, when closing links have freed their slots.
     if (index < 0) return;
     entry.wanted = false;
-    entry.another = false;
+    entry.triesNextAddress = false;
     const address = entry.paths.next()!;
     // Divide the time so that all addresses are tried within the volume's timeout.
-    const patience = Math.min(
-      CHALLENGE_PATIENCE,
+    const timeout = Math.min(
+      HANDSHAKE_TIMEOUT_MS,
       entry.paths.count > 1 ? this.#settings.timeout / (entry.paths.count + 1) : Infinity,
     );
     try {
       const sockaddr = encodeInetSockaddr(address.host, address.port);
-      const short = entry.widths.get(address)!.narrow && { segment: SHORT_SEGMENT };
+      const short = entry.mtuProbes.get(address)!.hasMismatch && { segment: SHORT_SEGMENT };
       const socket = tcpSocket(sockaddr, { ...this.#tuning(), ...short });
-      const link = this.#make(index, socket, peer, patience);
+      const link = this.#make(index, socket, peer, timeout);
       entry.link = link;
       link.connect(sockaddr);
     } catch (error) {
-      entry.paths.troubled(this.#now);
-      if (entry.paths.hasNext) entry.another = true;
+      entry.paths.recordFailure(this.#now);
+      if (entry.paths.hasNext) entry.triesNextAddress = true;
       else entry.lost = errorMessage(error);
     }
   }
@@ -384,8 +384,8 @@ export class Replication implements Completion, ReplicationHost {
       if (entry.link !== link || !link.open || (stalled && !link.stalled)) return;
       // An address that has just stalled may do so again although it accepts connections, so the
       // others stay preferred.
-      if (!stalled || address !== paths.current) paths.answers(address);
-      if (stalled) this.#stoodStill(entry, link);
+      if (!stalled || address !== paths.current) paths.markReachable(address);
+      if (stalled) this.#handleStall(entry, link);
       entry.link = null;
       link.close();
       const place = `${address.host}:${address.port}`;
@@ -397,22 +397,24 @@ export class Replication implements Completion, ReplicationHost {
   }
 
   /** Records a stall of the current address, and checks the path for an MTU mismatch. */
-  #stoodStill(entry: Peer, link: ReplicaLink): void {
-    entry.paths.stoodStill(this.#now);
+  #handleStall(entry: Peer, link: ReplicaLink): void {
+    entry.paths.recordStall(this.#now);
     // If the peer is still sending, the cause is probably its disk and not the network.
     if (!link.isMute(this.#settings.timeout / 2)) return;
-    entry.widths.get(entry.paths.current)!.ask(link.longestPacket);
+    entry.mtuProbes.get(entry.paths.current)!.handleStall(link.mtu);
   }
 
   /**
    * Runs the MTU probes. If the verdict for the current address changes, reconnects with the
    * matching segment size.
    */
-  #measure(entry: Peer): void {
-    for (const [address, width] of entry.widths) {
-      if (!width.tick()) continue;
-      const text = width.narrow ? width.text : `full-size packets reach ${address.host} again`;
-      this.#events.note(width.narrow ? "warning" : "info", "link-width", text, entry.node);
+  #runMtuProbes(entry: Peer): void {
+    for (const [address, mtuProbe] of entry.mtuProbes) {
+      if (!mtuProbe.tick()) continue;
+      const text = mtuProbe.hasMismatch
+        ? mtuProbe.text
+        : `full-size packets reach ${address.host} again`;
+      this.#events.note(mtuProbe.hasMismatch ? "warning" : "info", "link-width", text, entry.node);
       if (address !== entry.paths.current || !entry.link?.open || !entry.link.initiator) continue;
       entry.link.close();
       entry.link = null;
@@ -420,8 +422,8 @@ export class Replication implements Completion, ReplicationHost {
     }
   }
 
-  #make(index: number, fd: number, peer: number, patience: number): ReplicaLink {
-    const deadline = this.#now + patience;
+  #make(index: number, fd: number, peer: number, timeout: number): ReplicaLink {
+    const deadline = this.#now + timeout;
     const link = new ReplicaLink(this, index, fd, this.#slab, index * LINK_BYTES, peer, deadline);
     this.#links[index] = link;
     return link;

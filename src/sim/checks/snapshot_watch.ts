@@ -58,14 +58,14 @@ export class SnapshotWatch implements SnapshotObserver {
     if (opening.store === null) return watch.open({ ...opening, open });
     const orders = new Map<number, Order>();
     const io = tapped(opening.io, {
-      ask: (ask) => {
+      sendToCluster: (ask) => {
         const order = ask.type === "operated" && ask.error === null && orders.get(ask.id);
         if (order) order.ended = this.#world.now;
       },
     });
     const pending = { store: 0, disk: 0 };
     const volume = watch.open({ ...opening, open, io, store: counted(opening.store, pending) });
-    tap(volume, "order", (order) => {
+    tap(volume, "handleCommand", (order) => {
       if (order.type !== "snapshot" || order.what !== "cut") return;
       const times = { began: this.#world.now, ended: Infinity };
       orders.set(order.id, times);

@@ -86,7 +86,7 @@ export class StoreWatch {
       init,
       (io) => this.#openVolume(io),
     );
-    tap(layer, "order", (order) => {
+    tap(layer, "handleCommand", (order) => {
       if (order.type === "snapshot" && order.what === "cut") this.#cut(order.label.id);
     });
     tap(layer, "control", (_, message) => message.type === "CUT" && this.#cut(message.label.id));

@@ -1,6 +1,6 @@
 /** The production relay on a simulated machine, with the resource that opens and closes it. */
 import type { Action } from "../../resource/runner/runner_types.ts";
-import type { RelayNews, RelayOrder } from "../../attachment/relay_types.ts";
+import type { RelayCommand, RelayNews } from "../../attachment/relay_types.ts";
 import { End, type EndHolder, type Packet } from "../hardware/stream.ts";
 import type { Abort, Result, SimulatedResource } from "./simulated_resource.ts";
 import type { PlaneHost } from "./plane_host.ts";
@@ -54,8 +54,8 @@ export class AttachmentShell implements EndHolder, SimulatedResource {
   }
 
   /** Passes an order to the relay's thread. */
-  order(order: RelayOrder): void {
-    this.#after(BETWEEN_THREADS, () => this.turn(() => this.#relay.order(order)));
+  order(order: RelayCommand): void {
+    this.#after(BETWEEN_THREADS, () => this.turn(() => this.#relay.handleCommand(order)));
   }
 
   /** Sets the lease of the group, as shared memory does. */

@@ -4,12 +4,12 @@
  */
 import type { Note } from "../../protocol/messages.ts";
 import { DEFAULT_DISK_TIMEOUT } from "../../config/types.ts";
-import { Silence } from "../../volume/silence.ts";
+import { StallTimer } from "../../volume/silence.ts";
 import {
+  type ReplicaCommand,
   RequestKind,
-  type VolumeAsk,
   type VolumeIo,
-  type VolumeOrder,
+  type VolumeMessage,
   type VolumeReport,
 } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
@@ -52,7 +52,7 @@ export class DataPlane implements VolumeIo, Listener {
   /** The numbers of disk operations that have started and completed. */
   #begun = 0;
   #ended = 0;
-  readonly #silence: Silence;
+  readonly #silence: StallTimer;
   readonly #late: SeededRandom;
   readonly #heldUp: DataFrame[] = [];
 
@@ -62,7 +62,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.machine = machine;
     this.#disk = disk;
     this.attachments = shell.config.shared && new AdmissionPlane(this, shell.config);
-    this.#silence = new Silence(machine.world.options.deadtime / 10);
+    this.#silence = new StallTimer(machine.world.options.deadtime / 10);
   }
 
   /** Opens the volume, on its thread. */
@@ -124,10 +124,10 @@ export class DataPlane implements VolumeIo, Listener {
   }
 
   /** Handles a command from the main thread. */
-  order(order: VolumeOrder): void {
+  order(order: ReplicaCommand): void {
     if (order.type === "demote" || order.type === "close") this.serving = false;
     if (order.type === "promote") this.machine.world.replicas.promoting(this);
-    this.#volume.order(order);
+    this.#volume.handleCommand(order);
   }
 
   /** Submits a client's request. It must be called on the volume's thread. */
@@ -181,8 +181,8 @@ export class DataPlane implements VolumeIo, Listener {
     world.schedule.after(wait, () => {
       if (this.#over || machine.agent !== this.#shell.agent) return;
       if (world.now >= machine.worker.heldUntil) {
-        const silence = () => this.#silence.look(machine.now, this.awaitsDisk, this.#ended);
-        this.turn(() => this.#volume.silent(silence()));
+        const silence = () => this.#silence.sample(machine.now, this.awaitsDisk, this.#ended);
+        this.turn(() => this.#volume.reportDiskStall(silence()));
       }
       this.#tickLater();
     });
@@ -244,7 +244,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#operate(tag, this.#disk.beginMetadata(offset, bytes), "write", flushes);
   }
 
-  room(size: number, metadata: number): string | null {
+  ensureSpace(size: number, metadata: number): string | null {
     this.#disk.lengthen(size / BLOCK, metadata);
     return null;
   }
@@ -404,7 +404,7 @@ export class DataPlane implements VolumeIo, Listener {
   readonly release = this.#buffers.release;
   readonly copy = this.#buffers.copy;
 
-  renew(request: number): number {
+  replaceBuffer(request: number): number {
     const entry = this.#requests.get(request)!;
     const { length } = this.#buffers.held(entry.buffer);
     this.release(entry.buffer);
@@ -423,7 +423,7 @@ export class DataPlane implements VolumeIo, Listener {
     entry.request.answered(errno, values);
   }
 
-  ask(ask: VolumeAsk): void {
+  sendToCluster(ask: VolumeMessage): void {
     this.machine.effect();
     if (ask.type === "promoted") {
       this.serving = true;

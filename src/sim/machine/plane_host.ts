@@ -1,7 +1,7 @@
 /** The interface that a simulated data plane needs: its machine, its peer and its observers. */
 import type { VolumeConfig } from "../../config/types.ts";
 import type { StoreIo } from "../../snapshot/types.ts";
-import type { VolumeAsk, VolumeInit, VolumeIo, VolumeReport } from "../../volume/types.ts";
+import type { VolumeInit, VolumeIo, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import type { Volume } from "../../volume/volume.ts";
 import type { Disk } from "../hardware/disk.ts";
 import type { Endpoint } from "../hardware/network.ts";
@@ -106,7 +106,7 @@ export interface MainThread {
   /** Runs an action on the main thread after the delay of a message. */
   post(action: () => void): void;
   /** Handles a request or a command result from the volume. It must be called through `post`. */
-  asked(ask: VolumeAsk): void;
+  asked(ask: VolumeMessage): void;
   /** The volume's state changed. */
   reported(report: VolumeReport): void;
 }

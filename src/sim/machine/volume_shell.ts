@@ -5,8 +5,8 @@
 import type { GroupRecord, VolumeRecord } from "../../protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
-import { foreignReplica } from "../../volume/history/belonging.ts";
-import type { VolumeAsk, VolumeOrder, VolumeReport } from "../../volume/types.ts";
+import { foreignReplicaError } from "../../volume/history/belonging.ts";
+import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
 import type { Disk } from "../hardware/disk.ts";
 import { DataPlane } from "./data_plane.ts";
@@ -35,7 +35,7 @@ export class VolumeShell implements MainThread {
   #demotion: ((clean: boolean) => void) | null = null;
   #closed: (() => void) | null = null;
   /** The newest group record, which is delivered when the volume opens. */
-  #record: VolumeOrder | null = null;
+  #record: ReplicaCommand | null = null;
   #ordersUntil = 0;
   #messagesUntil = 0;
 
@@ -59,7 +59,9 @@ export class VolumeShell implements MainThread {
         const found = newestSuperblock(this.#disk.metadata).superblock!;
         const peers = this.config.replicas.map(({ node }) => node);
         // A disk that belongs to another replica stays unopened until an administrator fixes it.
-        if (foreignReplica(found, { name: this.config.name, node: machine.name, peers }) !== null) {
+        if (
+          foreignReplicaError(found, { name: this.config.name, node: machine.name, peers }) !== null
+        ) {
           return;
         }
         plane.open();
@@ -71,7 +73,7 @@ export class VolumeShell implements MainThread {
   }
 
   /** Sends a command to the volume's thread. */
-  order(order: VolumeOrder): void {
+  order(order: ReplicaCommand): void {
     if (order.type === "record") this.#record = order;
     this.#later("orders", () => this.plane?.turn(() => this.plane!.order(order)));
   }
@@ -149,7 +151,7 @@ export class VolumeShell implements MainThread {
     });
   }
 
-  asked(ask: VolumeAsk): void {
+  asked(ask: VolumeMessage): void {
     switch (ask.type) {
       case "promoted":
         this.#promotion?.resolve();

@@ -18,7 +18,7 @@ import { FrameKind } from "../../wire/link_frames.ts";
 import { FLAG_COMPARE } from "../../wire/replication.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { Pace } from "../pace.ts";
+import type { ResyncThrottle } from "../pace.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { WalkProgress } from "../types.ts";
@@ -35,15 +35,15 @@ export interface WalkHost {
 export abstract class BlockWalk {
   protected readonly context: VolumeContext;
   protected readonly table: OpTable;
-  protected readonly pace: Pace;
+  protected readonly pace: ResyncThrottle;
   readonly #host: WalkHost;
   readonly #kind: OpKind.Resync | OpKind.Verify;
   #active = false;
-  #underWay = 0;
+  #inFlight = 0;
   /** Whether the next batch is waiting for a free buffer. */
   #starved = false;
   /** Numbers the passes, so that a batch left over from an earlier pass is recognized. */
-  #run = 0;
+  #pass = 0;
   #progressAt = 0;
   /** The number of blocks in this pass, of which `done` are finished. */
   protected total = 0;
@@ -52,7 +52,7 @@ export abstract class BlockWalk {
   constructor(
     context: VolumeContext,
     table: OpTable,
-    pace: Pace,
+    pace: ResyncThrottle,
     host: WalkHost,
     kind: OpKind.Resync | OpKind.Verify,
   ) {
@@ -69,8 +69,8 @@ export abstract class BlockWalk {
   }
 
   /** The number of batches in progress. */
-  get underWay(): number {
-    return this.#underWay;
+  get inFlight(): number {
+    return this.#inFlight;
   }
 
   get progress(): WalkProgress {
@@ -92,15 +92,15 @@ export abstract class BlockWalk {
   /** Starts as many batches as the rate limit allows. */
   tick(): void {
     if (!this.#active) return;
-    const waits = this.#underWay === 0 && !this.#starved && !this.pace.allows(this.context.now);
+    const waits = this.#inFlight === 0 && !this.#starved && !this.pace.allows(this.context.now);
     if (waits || !this.context.serving) this.#progressAt = this.context.running;
-    this.pump();
+    this.startBatches();
   }
 
   /** Resumes after a buffer has become available. */
   bufferFree(): void {
     this.#starved = false;
-    this.pump();
+    this.startBatches();
   }
 
   /** Reads the blocks of a batch, once no overlapping write is in progress. */
@@ -149,7 +149,7 @@ export abstract class BlockWalk {
     } else {
       return false;
     }
-    this.pump();
+    this.startBatches();
     return true;
   }
 
@@ -162,7 +162,7 @@ export abstract class BlockWalk {
   /** Drops all batches at the end of a demotion. No I/O may be outstanding. */
   abandon(): void {
     this.halt();
-    this.#underWay = 0;
+    this.#inFlight = 0;
     for (const op of this.table.ops) {
       if (op.kind !== this.#kind || op.state === OpState.Free || op.buffer < 0) continue;
       this.context.io.release(op.buffer);
@@ -171,9 +171,9 @@ export abstract class BlockWalk {
   }
 
   /** Whether there are blocks for another batch. */
-  protected abstract more(): boolean;
+  protected abstract hasMoreBlocks(): boolean;
   /** Returns the blocks of the next batch, at most `most` of them. */
-  protected abstract next(most: number): Runs;
+  protected abstract nextBatch(maxBlocks: number): Runs;
   /** Called when a local read of the batch has failed. */
   protected abstract unreadable(op: Op, errno: number): void;
   /** Called with the checksums when the batch has been read from the local disk. */
@@ -189,12 +189,12 @@ export abstract class BlockWalk {
    * Called when no further batch can be started for now, so that the subclass can check whether it
    * has finished.
    */
-  protected abstract settle(): void;
+  protected abstract checkCompletion(): void;
 
   /** Starts a pass over `total` blocks. */
-  protected go(total: number): void {
+  protected beginPass(total: number): void {
     this.#active = true;
-    this.#run++;
+    this.#pass++;
     this.#progressAt = this.context.running;
     this.total = total;
     this.done = 0;
@@ -208,12 +208,12 @@ export abstract class BlockWalk {
   }
 
   /** Starts as many batches as the rate limit and the free buffers allow. */
-  protected pump(): void {
+  protected startBatches(): void {
     const { now, io } = this.context;
-    while (this.#active && !this.#starved && this.more() && this.pace.allows(now)) {
-      const { blocks: most, window } = this.pace.step;
-      if (this.#underWay >= window) break;
-      const buffer = io.acquire(most * BLOCK_BYTES);
+    while (this.#active && !this.#starved && this.hasMoreBlocks() && this.pace.allows(now)) {
+      const { blocks: maxBlocks, window } = this.pace.batchLimits;
+      if (this.#inFlight >= window) break;
+      const buffer = io.acquire(maxBlocks * BLOCK_BYTES);
       if (buffer < 0) {
         this.#starved = true;
         return;
@@ -223,23 +223,28 @@ export abstract class BlockWalk {
         io.release(buffer);
         break;
       }
-      this.#begin(op, this.next(most), buffer);
+      this.#begin(op, this.nextBatch(maxBlocks), buffer);
     }
-    this.settle();
+    this.checkCompletion();
   }
 
   /**
    * Sends the checksums for the peer to compare. With `only`, the peer must not modify its disk.
    */
-  protected ask(op: Op, sums: BlockSums, only: boolean): void {
+  protected sendChecksums(op: Op, sums: BlockSums, compareOnly: boolean): void {
     op.sums = sums;
-    this.#host.sendFrame(op, FrameKind.Sums, only ? FLAG_COMPARE : 0, encodeSums(op.runs, sums));
+    this.#host.sendFrame(
+      op,
+      FrameKind.Sums,
+      compareOnly ? FLAG_COMPARE : 0,
+      encodeSums(op.runs, sums),
+    );
   }
 
   /** Sends the blocks of a batch for which `picks` is 1. */
   protected send(op: Op, picks: Uint8Array): void {
     op.sums = null;
-    op.runs = pick(op.runs, picks);
+    op.runs = selectBlocks(op.runs, picks);
     op.blocks = blocksOf(op.runs);
     this.context.io.gather(op.buffer, picks);
     this.#host.sendFrame(op, FrameKind.Resync, 0, encodeRuns(op.runs));
@@ -251,25 +256,25 @@ export abstract class BlockWalk {
   protected end(op: Op): void {
     if (op.buffer >= 0) this.context.io.release(op.buffer);
     op.buffer = -1;
-    this.#underWay--;
+    this.#inFlight--;
     this.table.leave(op, (one) => this.#host.unblocked(one));
     this.table.free(op);
   }
 
   #isCurrent(op: Op): boolean {
-    return this.#active && op.asOf === this.#run;
+    return this.#active && op.asOf === this.#pass;
   }
 
   #begin(op: Op, runs: Runs, buffer: number): void {
     const last = runs.length - 2;
-    op.whole = runs;
+    op.batch = runs;
     op.runs = runs;
     op.blocks = blocksOf(runs);
     op.offset = runs[0]! * BLOCK_BYTES;
     op.length = (runs[last]! + runs[last + 1]! - runs[0]!) * BLOCK_BYTES;
     op.buffer = buffer;
-    op.asOf = this.#run;
-    this.#underWay++;
+    op.asOf = this.#pass;
+    this.#inFlight++;
     this.pace.started(op.blocks * BLOCK_BYTES);
     if (this.table.enter(op)) this.start(op);
   }
@@ -300,7 +305,7 @@ export abstract class BlockWalk {
 }
 
 /** The runs of those blocks for which `picks` is 1. */
-export function pick(runs: Runs, picks: Uint8Array): Runs {
+export function selectBlocks(runs: Runs, picks: Uint8Array): Runs {
   const picked: number[] = [];
   let n = 0;
   for (let i = 0; i < runs.length; i += 2) {

@@ -14,7 +14,7 @@
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { Pace } from "../pace.ts";
+import type { ResyncThrottle } from "../pace.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import type { WalkProgress } from "../types.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";
@@ -26,12 +26,12 @@ import { BlockWalk, type WalkHost } from "./block_walk.ts";
  */
 const CHECKPOINT_BLOCKS = 2048;
 /** If a smaller fraction of the blocks is equal, comparing checksums costs more than it saves. */
-const WORTH_ASKING = 0.02;
+const MIN_EQUAL_FRACTION = 0.02;
 /** While blocks are sent without a comparison, one in this many batches is compared as a sample. */
 const SAMPLE_EVERY = 8;
 const SAMPLE_BLOCKS = 16;
 /** If more blocks than this are unreadable, the disk is considered failed. */
-const MOST_UNREADABLE = 256;
+const MAX_UNREADABLE = 256;
 /** The interval at which unreadable blocks are retried, in milliseconds. */
 const RETRY_EVERY = 10_000;
 
@@ -52,13 +52,13 @@ export class Resync extends BlockWalk {
   #copied: number[] = [];
   #copiedBlocks = 0;
   /** The blocks that the running checkpoint covers, or null if no checkpoint is running. */
-  #checked: number[] | null = null;
+  #checkpoint: number[] | null = null;
   /** A moving average of the fraction of equal blocks, or null before the first comparison. */
   #equal: number | null = null;
   /** Batches since the last sample. */
-  #unasked = 0;
+  #sinceSample = 0;
   /** Blocks to read one at a time, because reading their batch failed. */
-  #singly: number[] = [];
+  #singleReads: number[] = [];
   /** Dirty blocks that the local disk cannot read. */
   readonly #unreadable = new Set<number>();
   /**
@@ -66,7 +66,7 @@ export class Resync extends BlockWalk {
    */
   #stuckAt: number | null = null;
 
-  constructor(context: VolumeContext, table: OpTable, pace: Pace, host: ResyncHost) {
+  constructor(context: VolumeContext, table: OpTable, pace: ResyncThrottle, host: ResyncHost) {
     super(context, table, pace, host, OpKind.Resync);
     this.#host = host;
   }
@@ -77,14 +77,14 @@ export class Resync extends BlockWalk {
     this.#cursor = 0;
     this.#copied = [];
     this.#copiedBlocks = 0;
-    this.#checked = null;
+    this.#checkpoint = null;
     this.#equal = null;
-    this.#unasked = 0;
-    this.#singly = [];
+    this.#sinceSample = 0;
+    this.#singleReads = [];
     this.#unreadable.clear();
     this.#stuckAt = null;
-    this.go(this.context.bitmap.count);
-    this.pump();
+    this.beginPass(this.context.bitmap.count);
+    this.startBatches();
   }
 
   /** Whether only unreadable blocks remain to be copied. */
@@ -107,11 +107,11 @@ export class Resync extends BlockWalk {
     const { now } = this.context;
     // A failing read can take seconds. Count the interval from the end of a round, so that clients
     // can use the disk in between.
-    const busy = this.#singly.length > 0 || this.underWay > 0;
+    const busy = this.#singleReads.length > 0 || this.inFlight > 0;
     if (this.stuck && busy) this.#stuckAt = now;
     else if (this.stuck && now - this.#stuckAt! >= RETRY_EVERY) {
       this.#stuckAt = now;
-      this.#singly = [...this.#unreadable];
+      this.#singleReads = [...this.#unreadable];
     }
     super.tick();
   }
@@ -120,22 +120,22 @@ export class Resync extends BlockWalk {
   stop(): void {
     this.halt();
     this.#copied = [];
-    this.#checked = null;
+    this.#checkpoint = null;
   }
 
   /** Handles FLUSHED for a checkpoint by clearing the dirty bits of the blocks that it covers. */
   checkpointed(op: Op): void {
     if (op.peer !== PeerState.Sent) return;
     this.table.free(op);
-    const checked = this.#checked;
-    this.#checked = null;
+    const checked = this.#checkpoint;
+    this.#checkpoint = null;
     if (checked !== null) {
       for (let i = 0; i < checked.length; i += 2) {
         this.context.bitmap.clear(checked[i]!, checked[i + 1]!);
       }
       this.context.bitmapWriter.flush(() => {});
     }
-    this.pump();
+    this.startBatches();
   }
 
   override lost(op: Op): void {
@@ -148,17 +148,17 @@ export class Resync extends BlockWalk {
     super.abandon();
   }
 
-  protected more(): boolean {
+  protected hasMoreBlocks(): boolean {
     // Wait for the first sample, which shows whether comparing checksums is worthwhile.
-    if (this.#equal === null && this.underWay > 0) return false;
-    return this.#singly.length > 0 || this.#nextBlock() >= 0;
+    if (this.#equal === null && this.inFlight > 0) return false;
+    return this.#singleReads.length > 0 || this.#nextBlock() >= 0;
   }
 
-  protected next(most: number): Runs {
-    const single = this.#singly.shift();
+  protected nextBatch(maxBlocks: number): Runs {
+    const single = this.#singleReads.shift();
     if (single !== undefined) return [single, 1];
     const runs: number[] = [];
-    for (let left = this.#samples() ? SAMPLE_BLOCKS : most; left > 0;) {
+    for (let left = this.#takeSampleTurn() ? SAMPLE_BLOCKS : maxBlocks; left > 0;) {
       const first = this.#nextBlock();
       if (first < 0) break;
       const blocks = this.#runLength(first, left);
@@ -175,28 +175,28 @@ export class Resync extends BlockWalk {
     if (op.blocks > 1) {
       // The error does not identify the bad block, so read each block of the batch separately.
       for (let i = 0; i < op.runs.length; i += 2) {
-        for (let n = 0; n < op.runs[i + 1]!; n++) this.#singly.push(op.runs[i]! + n);
+        for (let n = 0; n < op.runs[i + 1]!; n++) this.#singleReads.push(op.runs[i]! + n);
       }
     } else if (this.#unreadable.has(op.runs[0]!)) {
       // This block has already been reported.
-    } else if (this.#unreadable.size < MOST_UNREADABLE) {
+    } else if (this.#unreadable.size < MAX_UNREADABLE) {
       this.#unreadable.add(op.runs[0]!);
       const text = `${context.node} cannot read block ${op.runs[0]}, so that block remains out ` +
         `of sync on ${context.peerNode}`;
-      context.note("error", "read-error", text, { block: op.runs[0]!, errno });
+      context.logEvent("error", "read-error", text, { block: op.runs[0]!, errno });
     } else {
       this.end(op);
-      return context.fail(`${what}, after ${MOST_UNREADABLE} other unreadable blocks`, errno, true);
+      return context.fail(`${what}, after ${MAX_UNREADABLE} other unreadable blocks`, errno, true);
     }
     this.end(op);
-    this.pump();
+    this.startBatches();
   }
 
   protected read(op: Op, sums: BlockSums): void {
     if (op.blocks === 1) this.#unreadable.delete(op.runs[0]!);
     // A small batch is always compared, because it is either a sample or cheap to compare.
-    const ask = op.blocks <= SAMPLE_BLOCKS || !this.#differing || sums.zeroes.includes(1);
-    if (ask) this.ask(op, sums, false);
+    const compares = op.blocks <= SAMPLE_BLOCKS || !this.#differing || sums.zeroes.includes(1);
+    if (compares) this.sendChecksums(op, sums, false);
     else this.send(op, new Uint8Array(op.blocks).fill(1));
   }
 
@@ -215,9 +215,9 @@ export class Resync extends BlockWalk {
     this.#finishBatch(op);
   }
 
-  protected settle(): void {
-    if (!this.active || this.#checked !== null) return;
-    const last = this.underWay === 0 && !this.more();
+  protected checkCompletion(): void {
+    if (!this.active || this.#checkpoint !== null) return;
+    const last = this.inFlight === 0 && !this.hasMoreBlocks();
     if (!last && this.#copiedBlocks < CHECKPOINT_BLOCKS) return;
     if (this.#copied.length === 0) {
       if (last) this.#finish();
@@ -225,7 +225,7 @@ export class Resync extends BlockWalk {
     }
     const op = this.table.acquire(OpKind.Checkpoint, -1, 0, 0);
     if (op === null) return;
-    this.#checked = this.#copied;
+    this.#checkpoint = this.#copied;
     this.#copied = [];
     this.#copiedBlocks = 0;
     op.state = OpState.Running;
@@ -237,20 +237,20 @@ export class Resync extends BlockWalk {
   get #differing(): boolean {
     // The peer would preserve every equal block that is rewritten, and could lose its snapshots.
     if (this.context.io.layer?.peerMayHaveSnapshots()) return false;
-    return this.#equal !== null && this.#equal < WORTH_ASKING;
+    return this.#equal !== null && this.#equal < MIN_EQUAL_FRACTION;
   }
 
   /** Decides whether the next batch is a small sample. */
-  #samples(): boolean {
+  #takeSampleTurn(): boolean {
     if (this.#equal === null) return true;
-    if (!this.#differing || ++this.#unasked < SAMPLE_EVERY) return false;
-    this.#unasked = 0;
+    if (!this.#differing || ++this.#sinceSample < SAMPLE_EVERY) return false;
+    this.#sinceSample = 0;
     return true;
   }
 
   #finishBatch(op: Op): void {
-    for (const one of op.whole) this.#copied.push(one);
-    for (let i = 1; i < op.whole.length; i += 2) this.#copiedBlocks += op.whole[i]!;
+    for (const one of op.batch) this.#copied.push(one);
+    for (let i = 1; i < op.batch.length; i += 2) this.#copiedBlocks += op.batch[i]!;
     this.end(op);
   }
 
@@ -266,11 +266,11 @@ export class Resync extends BlockWalk {
       this.#cursor = 0;
       this.#stuckAt = null;
       this.total = this.done + bitmap.count;
-      this.pump();
+      this.startBatches();
       return;
     }
     if (bitmap.count > 0) {
-      this.#stick();
+      this.#reportStuck();
       return;
     }
     this.halt();
@@ -279,7 +279,7 @@ export class Resync extends BlockWalk {
   }
 
   /** Reports once that the resync cannot finish because only unreadable blocks remain. */
-  #stick(): void {
+  #reportStuck(): void {
     if (this.#stuckAt !== null) return;
     const { context } = this;
     this.#stuckAt = context.now;
@@ -288,7 +288,7 @@ export class Resync extends BlockWalk {
     const text = `the resync cannot finish, because ${context.node} cannot read ${blocks} of its ` +
       `blocks. ${context.peerNode} remains out of sync and cannot take over until these ` +
       "blocks are overwritten or become readable";
-    context.note("error", "resync-incomplete", text, { blocks });
+    context.logEvent("error", "resync-incomplete", text, { blocks });
   }
 
   /** The next dirty block that is not known to be unreadable, or -1. */
@@ -300,8 +300,8 @@ export class Resync extends BlockWalk {
   }
 
   /** Counts up to `most` consecutive dirty blocks from `first`, stopping at an unreadable one. */
-  #runLength(first: number, most: number): number {
-    const blocks = this.context.bitmap.runLength(first, most);
+  #runLength(first: number, maxBlocks: number): number {
+    const blocks = this.context.bitmap.runLength(first, maxBlocks);
     if (this.#unreadable.size === 0) return blocks;
     let length = 1;
     while (length < blocks && !this.#unreadable.has(first + length)) length++;

@@ -14,12 +14,12 @@ import { blocksOf, type BlockSums, type Runs } from "../../wire/block_frames.ts"
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { nextPeriod, withDifference } from "../history/differences.ts";
-import type { Pace } from "../pace.ts";
+import type { ResyncThrottle } from "../pace.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";
-import { BlockWalk, pick, type WalkHost } from "./block_walk.ts";
+import { BlockWalk, selectBlocks, type WalkHost } from "./block_walk.ts";
 
 /** The interval at which progress is saved in the superblock, in milliseconds. */
-const NOTED_EVERY = 10_000;
+const SAVE_INTERVAL_MS = 10_000;
 
 /** The parts of the replication link that a verification uses. */
 export interface VerifyHost extends WalkHost {
@@ -30,7 +30,7 @@ export interface VerifyHost extends WalkHost {
   /** Sends the audit to the peer, together with the record. */
   recordChanged(): void;
   /** Reads a range. Unreadable data is fetched from the peer and rewritten locally. */
-  refresh(offset: number, length: number): void;
+  scrub(offset: number, length: number): void;
 }
 
 /** Compares all blocks with those of the peer. */
@@ -38,15 +38,15 @@ export class Verify extends BlockWalk {
   readonly #host: VerifyHost;
   /** The first block of the next batch. */
   #cursor = 0;
-  #notedAt = 0;
+  #savedAt = 0;
   /** Whether the pass has ended and its dirty bits are being written to disk. */
   #finishing = false;
   /** Whether the Secondary could not read some blocks, which must therefore be resynchronized. */
-  #unread = false;
+  #peerHasBadBlocks = false;
   /** The period in which this verification began, or 0 if an earlier agent began it. */
   #begunIn = 0;
 
-  constructor(context: VolumeContext, table: OpTable, pace: Pace, host: VerifyHost) {
+  constructor(context: VolumeContext, table: OpTable, pace: ResyncThrottle, host: VerifyHost) {
     super(context, table, pace, host, OpKind.Verify);
     this.#host = host;
   }
@@ -61,8 +61,8 @@ export class Verify extends BlockWalk {
     }
     superblock.update({ verify: { block: 0, differing: 0, repair } });
     const text = `verification started: comparing all blocks on ${node} and ${peerNode}`;
-    this.context.note("info", "verify-begin", text, { repair });
-    this.#go(0);
+    this.context.logEvent("info", "verify-begin", text, { repair });
+    this.#startAt(0);
     this.#beginPeriod({});
     this.#begunIn = superblock.value.audit?.period ?? 0;
     return null;
@@ -75,7 +75,7 @@ export class Verify extends BlockWalk {
     }
     this.stop();
     this.context.superblock.update({ verify: null });
-    this.context.note("info", "verify-end", "an operator cancelled the verification");
+    this.context.logEvent("info", "verify-end", "an operator cancelled the verification");
     this.context.changed = true;
     return null;
   }
@@ -86,7 +86,7 @@ export class Verify extends BlockWalk {
    */
   stop(): void {
     if (!this.active) return;
-    this.#note();
+    this.#saveProgress();
     this.halt();
     this.context.changed = true;
   }
@@ -95,8 +95,8 @@ export class Verify extends BlockWalk {
    * Handles UNREADABLE: the Secondary cannot read some blocks of a batch. Its DIFFERS reply lists
    * them.
    */
-  unreadableThere(seq: number): void {
-    if (this.table.bySeq(seq)?.kind === OpKind.Verify) this.#unread = true;
+  handlePeerUnreadable(seq: number): void {
+    if (this.table.bySeq(seq)?.kind === OpKind.Verify) this.#peerHasBadBlocks = true;
   }
 
   override abandon(): void {
@@ -109,42 +109,44 @@ export class Verify extends BlockWalk {
     const { context } = this;
     if (this.#finishing || context.role !== "Primary" || context.failure !== null) return;
     if (this.active) {
-      if (context.now - this.#notedAt >= NOTED_EVERY) this.#note();
+      if (context.now - this.#savedAt >= SAVE_INTERVAL_MS) this.#saveProgress();
       super.tick();
       return;
     }
     if (!this.#host.verifiable) return;
-    if (this.#unread && this.underWay === 0) {
+    if (this.#peerHasBadBlocks && this.inFlight === 0) {
       // The pass was stopped early, so repair the Secondary's unreadable blocks now. If the session
       // was lost, the resync of the new session has already done that.
-      this.#unread = false;
+      this.#peerHasBadBlocks = false;
       if (context.bitmap.count > 0) return this.#host.repair();
     }
     const { verify, verified, primarySince } = context.superblock.value;
     if (verify) {
-      context.note("info", "verify-resume", `verification resumed at block ${verify.block}`);
-      this.#go(verify.block);
+      context.logEvent("info", "verify-resume", `verification resumed at block ${verify.block}`);
+      this.#startAt(verify.block);
     } else if (context.init.verify.every !== null) {
       const last = verified?.at ?? primarySince ?? 0;
-      if (context.wall - last >= context.init.verify.every) this.begin(context.init.verify.repair);
+      if (context.wallClock - last >= context.init.verify.every) {
+        this.begin(context.init.verify.repair);
+      }
     }
   }
 
-  protected more(): boolean {
+  protected hasMoreBlocks(): boolean {
     return this.#cursor < this.context.layout.blocks;
   }
 
-  protected next(most: number): Runs {
+  protected nextBatch(maxBlocks: number): Runs {
     const first = this.#cursor;
-    this.#cursor = Math.min(first + most, this.context.layout.blocks);
+    this.#cursor = Math.min(first + maxBlocks, this.context.layout.blocks);
     return [first, this.#cursor - first];
   }
 
   /** Counts the batch as unverified, and tries to repair it with the peer's data. */
   protected unreadable(op: Op, errno: number): void {
     const text = `${this.context.node} cannot read ${op.blocks} blocks starting at block ` +
-      `${op.whole[0]}, so they were not verified`;
-    this.context.note("error", "read-error", text, { block: op.whole[0]!, errno });
+      `${op.batch[0]}, so they were not verified`;
+    this.context.logEvent("error", "read-error", text, { block: op.batch[0]!, errno });
     const { superblock } = this.context;
     const { verify } = superblock.value;
     if (verify) {
@@ -154,12 +156,12 @@ export class Verify extends BlockWalk {
     this.done += op.blocks;
     const { offset, length } = op;
     this.end(op);
-    this.#host.refresh(offset, length);
-    this.pump();
+    this.#host.scrub(offset, length);
+    this.startBatches();
   }
 
   protected read(op: Op, sums: BlockSums): void {
-    this.ask(op, sums, true);
+    this.sendChecksums(op, sums, true);
   }
 
   protected compared(op: Op, differs: Uint8Array, equal: number): void {
@@ -168,19 +170,19 @@ export class Verify extends BlockWalk {
     this.done += op.blocks;
     this.pace.done(op.blocks * BLOCK_BYTES);
     if (equal < op.blocks && verify) {
-      const runs = pick(op.runs, differs);
+      const runs = selectBlocks(op.runs, differs);
       for (let i = 0; i < runs.length; i += 2) bitmap.set(runs[i]!, runs[i + 1]!);
       const differing = verify.differing + blocksOf(runs);
       const audit = withDifference(superblock.value.audit);
       const isNews = audit !== superblock.value.audit;
       superblock.update({ verify: { ...verify, differing }, audit });
       // Without its dirty blocks, the difference would count as repaired after a crash.
-      if (isNews) this.context.bitmapWriter.flush(() => this.#tell());
+      if (isNews) this.context.bitmapWriter.flush(() => this.#sendAudit());
       this.context.changed = true;
       if (verify.differing === 0) {
         const { node, peerNode } = this.context;
         const text = `verification found that block ${runs[0]} differs on ${node} and ${peerNode}`;
-        this.context.note("error", "verify-differs", text);
+        this.context.logEvent("error", "verify-differs", text);
       }
     }
     this.end(op);
@@ -190,8 +192,8 @@ export class Verify extends BlockWalk {
     this.end(op);
   }
 
-  protected settle(): void {
-    if (this.active && this.underWay === 0 && !this.more()) this.#finish();
+  protected checkCompletion(): void {
+    if (this.active && this.inFlight === 0 && !this.hasMoreBlocks()) this.#finish();
   }
 
   /** Only snapshots and their copies need to be related to a verification that finds nothing. */
@@ -199,32 +201,32 @@ export class Verify extends BlockWalk {
     const { superblock, io } = this.context;
     if (io.layer === undefined || !this.#host.verifiable) return;
     superblock.update({ audit: nextPeriod(superblock.value.audit, change) });
-    this.#tell();
+    this.#sendAudit();
   }
 
-  #tell(): void {
+  #sendAudit(): void {
     if (this.#host.verifiable) this.#host.recordChanged();
   }
 
-  #go(block: number): void {
+  #startAt(block: number): void {
     this.#cursor = block;
-    this.#notedAt = this.context.now;
+    this.#savedAt = this.context.now;
     this.context.changed = true;
-    this.go(this.context.layout.blocks);
+    this.beginPass(this.context.layout.blocks);
     this.done = block;
-    this.pump();
+    this.startBatches();
   }
 
   /**
    * Saves the block from which to resume, after the dirty bits of all earlier blocks are durable.
    */
-  #note(): void {
+  #saveProgress(): void {
     const { superblock, bitmapWriter } = this.context;
-    this.#notedAt = this.context.now;
+    this.#savedAt = this.context.now;
     let block = this.#cursor;
     for (const op of this.table.ops) {
       if (op.kind === OpKind.Verify && op.state !== OpState.Free) {
-        block = Math.min(block, op.whole[0] ?? block);
+        block = Math.min(block, op.batch[0] ?? block);
       }
     }
     bitmapWriter.flush(() => {
@@ -234,20 +236,20 @@ export class Verify extends BlockWalk {
   }
 
   #finish(): void {
-    const { superblock, bitmap, bitmapWriter, wall, node, peerNode } = this.context;
+    const { superblock, bitmap, bitmapWriter, wallClock, node, peerNode } = this.context;
     const { verify } = superblock.value;
     this.halt();
     this.context.changed = true;
     if (!verify) return;
     const { differing, repair, unread = 0 } = verify;
-    const copying = (repair || this.#unread) && bitmap.count > 0;
-    this.#unread = false;
+    const copying = (repair || this.#peerHasBadBlocks) && bitmap.count > 0;
+    this.#peerHasBadBlocks = false;
     this.#finishing = true;
     bitmapWriter.flush(() => {
       this.#finishing = false;
       superblock.update({
         verify: null,
-        verified: { at: wall, differing, repaired: copying && differing > 0, unread },
+        verified: { at: wallClock, differing, repaired: copying && differing > 0, unread },
       });
       const checked = Math.max(this.#begunIn, superblock.value.audit?.checked ?? 0);
       if (unread === 0) this.#beginPeriod({ checked });
@@ -261,7 +263,7 @@ export class Verify extends BlockWalk {
           `active node. Run "bascule health" now, which shows how to keep either side`
         : "";
       const text = `verification finished: ${found}${left}${fix}`;
-      this.context.note(level, "verify-done", text, { differing, repair });
+      this.context.logEvent(level, "verify-done", text, { differing, repair });
       if (copying && this.#host.verifiable) this.#host.repair();
     });
   }

@@ -19,8 +19,8 @@ export class Walks {
   }
 
   /** The number of batches in progress. */
-  get underWay(): number {
-    return this.resync.underWay + this.verify.underWay;
+  get inFlight(): number {
+    return this.resync.inFlight + this.verify.inFlight;
   }
 
   get stalledFor(): number {

@@ -99,7 +99,7 @@ export class DirtyBitmap {
       const after = (before | bits) >>> 0;
       if (after === before) continue;
       this.#words[at] = after;
-      this.#count += ones(after) - ones(before);
+      this.#count += countBits(after) - countBits(before);
       this.#touch(at);
     }
   }
@@ -124,8 +124,8 @@ export class DirtyBitmap {
   }
 
   /** Length of the run of dirty blocks that starts at `first`, at most `most`. */
-  runLength(first: number, most: number): number {
-    const end = Math.min(this.#layout.blocks, first + most);
+  runLength(first: number, maxBlocks: number): number {
+    const end = Math.min(this.#layout.blocks, first + maxBlocks);
     let block = first;
     while (block < end) {
       const at = wordOf(block);
@@ -191,7 +191,7 @@ export class DirtyBitmap {
       const bits = view.getUint32(BITMAP_PAGE_HEADER + 4 * i);
       const valid = rest >= 32 ? bits : rest <= 0 ? 0 : (bits & ((2 ** rest) - 1)) >>> 0;
       this.#words[from + i] = valid;
-      this.#count += ones(valid);
+      this.#count += countBits(valid);
     }
     return true;
   }
@@ -211,7 +211,7 @@ export class DirtyBitmap {
       const after = (dirty ? before | mask : before & ~mask) >>> 0;
       if (after !== before) {
         this.#words[at] = after;
-        this.#count += ones(after) - ones(before);
+        this.#count += countBits(after) - countBits(before);
         this.#touch(at);
       }
       block += many;
@@ -235,7 +235,7 @@ function wordOf(block: number): number {
   return Math.floor(block / 32);
 }
 
-function ones(word: number): number {
+function countBits(word: number): number {
   let x = word - ((word >>> 1) & 0x5555_5555);
   x = (x & 0x3333_3333) + ((x >>> 2) & 0x3333_3333);
   return (((x + (x >>> 4)) & 0x0f0f_0f0f) * 0x0101_0101) >>> 24;

@@ -4,7 +4,7 @@ import type { DirtyBitmap } from "./bitmap.ts";
 import { BLOCK_BYTES } from "./layout.ts";
 
 /** The length of an extent in bytes must fit in 32 bits. */
-const LONGEST = 2 ** 32 - BLOCK_BYTES;
+const MAX_EXTENT_BYTES = 2 ** 32 - BLOCK_BYTES;
 
 /**
  * Maps the dirty blocks in `[offset, offset + length)`. Fills `extents` with up to `most`
@@ -16,11 +16,11 @@ export function dirtyExtents(
   offset: number,
   length: number,
   extents: Uint32Array,
-  most: number,
+  maxExtents: number,
 ): number {
   const end = offset + length;
   let count = 0;
-  for (let at = offset; at < end && count < most; count++) {
+  for (let at = offset; at < end && count < maxExtents; count++) {
     const block = Math.floor(at / BLOCK_BYTES);
     const next = bitmap.next(block);
     const dirty = next === block;
@@ -29,7 +29,7 @@ export function dirtyExtents(
       : next < 0
       ? end
       : next * BLOCK_BYTES;
-    const bytes = Math.min(until, end, block * BLOCK_BYTES + LONGEST) - at;
+    const bytes = Math.min(until, end, block * BLOCK_BYTES + MAX_EXTENT_BYTES) - at;
     extents[2 * count] = bytes;
     extents[2 * count + 1] = dirty ? 1 : 0;
     at += bytes;

@@ -143,9 +143,9 @@ export function readLog(layout: Geometry, region: Uint8Array, logFrom: number): 
     return { sequence: logFrom + ring, extents: [], damage: "no transaction is intact" };
   }
   const next = pageAt(layout, region, (newest + 1) % ring);
-  const odd = (position: number) => found[position] === null;
+  const isInvalid = (position: number) => found[position] === null;
   let damage: string | null = null;
-  if (odd((newest + 1) % ring) && !isUnanswered(next, newest + 1, ring)) {
+  if (isInvalid((newest + 1) % ring) && !isTornWrite(next, newest + 1, ring)) {
     damage = `transaction ${newest + 1} or ${newest + 1 - ring} has a wrong checksum`;
   }
   const table = new Map<number, number>();
@@ -179,7 +179,7 @@ function pageAt(layout: Geometry, region: Uint8Array, position: number): Uint8Ar
  * If so, writing the new transaction never completed, and nothing relied on it. Otherwise it was
  * corrupted after it had been written.
  */
-function isUnanswered(page: Uint8Array, sequence: number, ring: number): boolean {
+function isTornWrite(page: Uint8Array, sequence: number, ring: number): boolean {
   const view = new DataView(page.buffer, page.byteOffset, META_PAGE_BYTES);
   const fresh = stampOf(sequence);
   const old = stampOf(Math.max(0, sequence - ring));

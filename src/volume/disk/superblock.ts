@@ -32,7 +32,7 @@ import {
   text,
 } from "../../wire/shape.ts";
 import { type Copied, copiedShape } from "../../wire/snapshot_frames.ts";
-import type { Verified } from "../types.ts";
+import type { VerifyResult } from "../types.ts";
 import { LAYOUT_VERSION, META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "./layout.ts";
 
 /** The persistent state of a replica. A change must be durable before anything relies on it. */
@@ -103,7 +103,7 @@ export interface Superblock {
   /** The progress of an unfinished verification. All blocks below `block` have been compared. */
   readonly verify?: VerifyState | null;
   /** The result of the last finished verification. */
-  readonly verified?: Verified;
+  readonly verified?: VerifyResult;
   /**
    * The new size during a resize that moves the metadata. A superblock at that offset supersedes
    * this one.

@@ -112,8 +112,8 @@ export class BitmapWriter {
    * The pages still to be written in this round. Each occurs once, so writes to a page never
    * overlap.
    */
-  readonly #left: number[] = [];
-  #underWay = 0;
+  readonly #remaining: number[] = [];
+  #inFlight = 0;
   /** Whether a round is running or is waiting for the region lock. */
   #busy = false;
   #round: (() => void)[] = [];
@@ -141,22 +141,22 @@ export class BitmapWriter {
     this.#round = this.#waiting;
     this.#waiting = [];
     for (let page = this.#bitmap.takeChangedPage(); page >= 0;) {
-      this.#left.push(page);
+      this.#remaining.push(page);
       page = this.#bitmap.takeChangedPage();
     }
-    if (this.#left.length > 0) this.#fill();
+    if (this.#remaining.length > 0) this.#fill();
     else this.#endRound();
   }
 
   #fill(): void {
-    while (this.#left.length > 0 && this.#underWay < PAGES_AT_ONCE) {
-      const page = this.#left.pop()!;
+    while (this.#remaining.length > 0 && this.#inFlight < PAGES_AT_ONCE) {
+      const page = this.#remaining.pop()!;
       this.#bitmap.encodePage(page, this.#page);
-      this.#underWay++;
+      this.#inFlight++;
       this.#write(this.#bitmap.pageOffset(page), this.#page, () => {
-        this.#underWay--;
+        this.#inFlight--;
         this.#fill();
-        if (this.#left.length === 0 && this.#underWay === 0) this.#endRound();
+        if (this.#remaining.length === 0 && this.#inFlight === 0) this.#endRound();
       });
     }
   }

@@ -17,7 +17,7 @@ import type { VolumeInit } from "../types.ts";
  * that is no longer configured for the volume is ignored, because it was renamed or its disk was
  * moved here.
  */
-export function foreignReplica(
+export function foreignReplicaError(
   { node: owner }: Pick<Superblock, "node">,
   { name, node, peers }: Pick<VolumeInit, "name" | "node" | "peers">,
 ): string | null {
@@ -41,9 +41,9 @@ export function foreignReplica(
 export function disown(context: VolumeContext, node: string): void {
   const { init, superblock } = context;
   superblock.update({ node }, () => {
-    const reason = foreignReplica({ node }, init) ??
+    const reason = foreignReplicaError({ node }, init) ??
       `the disk of ${init.node} is a copy of another replica`;
-    context.note("error", "copied-replica", reason, { node });
-    context.giveUp(reason);
+    context.logEvent("error", "copied-replica", reason, { node });
+    context.abandonDisk(reason);
   });
 }

@@ -7,7 +7,7 @@ import type { VolumeContext } from "../context.ts";
 
 const FIRST: Audit = { period: 0, checked: 0, differs: false, doubts: [] };
 /** Beyond this number, the oldest ranges are merged. */
-const MOST_DOUBTS = 8;
+const MAX_SUSPECT_RANGES = 8;
 
 /** Returns the audit of the next period. */
 export function nextPeriod(audit = FIRST, change: Partial<Audit> = {}): Audit {
@@ -18,7 +18,9 @@ export function nextPeriod(audit = FIRST, change: Partial<Audit> = {}): Audit {
 export function withDifference(audit = FIRST): Audit {
   if (audit.differs) return audit;
   const doubts = [...audit.doubts, { from: audit.checked, to: audit.period }];
-  if (doubts.length > MOST_DOUBTS) doubts.splice(0, 2, { ...doubts[1]!, from: doubts[0]!.from });
+  if (doubts.length > MAX_SUSPECT_RANGES) {
+    doubts.splice(0, 2, { ...doubts[1]!, from: doubts[0]!.from });
+  }
   return nextPeriod(audit, { differs: true, doubts });
 }
 
@@ -59,5 +61,5 @@ export function concludeRepair(context: VolumeContext): void {
     `If ${peerNode} had the correct data, look for its before-repair snapshot with ` +
     `"bascule snapshot list ${init.name}"`;
   const text = `the blocks that differed on ${peerNode} were overwritten with the data of ${node}`;
-  context.note("warning", "difference-repaired", io.layer ? text + copies : text);
+  context.logEvent("warning", "difference-repaired", io.layer ? text + copies : text);
 }

@@ -8,18 +8,18 @@ import type { Generations } from "../../wire/link_frames.ts";
  */
 export const HISTORY_LENGTH = 24;
 /** How many of the kept generations may date from before the peer left. */
-const OLDER = 4;
+const KEPT_BEFORE_DEPARTURE = 4;
 
 /**
  * Makes `current` the current generation. `bitmap` names the last generation shared with the peer,
  * since which dirty bits have been kept, so it does not change again until the peer has rejoined.
  */
-export function adopt(tuple: Generations, current: string): Generations {
+export function withGeneration(tuple: Generations, current: string): Generations {
   if (tuple.current === current) return tuple;
   return {
     current,
     bitmap: tuple.bitmap === "" ? tuple.current : tuple.bitmap,
-    history: remember(tuple.history, tuple.current, tuple.bitmap),
+    history: addToHistory(tuple.history, tuple.current, tuple.bitmap),
   };
 }
 
@@ -28,7 +28,7 @@ export function adopt(tuple: Generations, current: string): Generations {
  * it unchanged. `bitmap` does not enter the history, because after a full resync it may name
  * discarded data.
  */
-export function shared(tuple: Generations): Generations {
+export function sharedWithPeer(tuple: Generations): Generations {
   return tuple.bitmap === "" ? tuple : { ...tuple, bitmap: "" };
 }
 
@@ -41,7 +41,7 @@ export function trackedFrom(tuple: Generations, peerCurrent: string): Generation
 }
 
 /** The generations that a disconnected peer may have: the last shared one, and the one after it. */
-export function leftBehind({ bitmap, history }: Generations): readonly string[] {
+export function possiblePeerGenerations({ bitmap, history }: Generations): readonly string[] {
   const next = history[history.indexOf(bitmap) - 1];
   return next === undefined ? [bitmap] : [bitmap, next];
 }
@@ -51,9 +51,16 @@ export function leftBehind({ bitmap, history }: Generations): readonly string[] 
  * generation `since`, or the next one if it learned of its own removal. When those near the end of
  * the history, an entry halfway between them and the present is dropped instead of the oldest.
  */
-function remember(history: readonly string[], latest: string, since: string): readonly string[] {
+function addToHistory(
+  history: readonly string[],
+  latest: string,
+  since: string,
+): readonly string[] {
   const all = [latest, ...history.filter((one) => one !== latest)];
   if (all.length <= HISTORY_LENGTH) return all;
   const left = all.indexOf(since);
-  return all.toSpliced(left < HISTORY_LENGTH - OLDER ? HISTORY_LENGTH : left >> 1, 1);
+  return all.toSpliced(
+    left < HISTORY_LENGTH - KEPT_BEFORE_DEPARTURE ? HISTORY_LENGTH : left >> 1,
+    1,
+  );
 }

@@ -5,7 +5,7 @@ import type { Superblock } from "../disk/superblock.ts";
 import { adoption } from "./own_writes.ts";
 
 /** Returns the superblock update that a known-chosen record requires, or null if none is needed. */
-export function learned(
+export function updateFromRecord(
   context: VolumeContext,
   { epoch, mine }: { readonly epoch: number; readonly mine: boolean },
   { generation, upToDate }: VolumeRecord,

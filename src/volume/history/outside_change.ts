@@ -26,7 +26,7 @@ export function noteChange(context: VolumeContext): void {
   const text = `the disk of ${node} was used outside bascule: ${reason}. It cannot take over ` +
     "until it has been compared with an up-to-date replica, which happens automatically. If no " +
     `such replica exists, check the data and run "bascule volume accept ${name}" on ${node}`;
-  context.note("error", "disk-changed", text, { reason });
+  context.logEvent("error", "disk-changed", text, { reason });
 }
 
 /**
@@ -45,7 +45,11 @@ export function acceptChange(context: VolumeContext, done: (error: string | null
     );
   }
   superblock.update({ changed: undefined }, () => {
-    context.note("warning", "disk-accepted", `an operator accepted the changed disk of ${node}`);
+    context.logEvent(
+      "warning",
+      "disk-accepted",
+      `an operator accepted the changed disk of ${node}`,
+    );
     done(null);
   });
 }

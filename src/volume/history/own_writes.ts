@@ -9,14 +9,14 @@
 import type { Generations } from "../../wire/link_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import type { Superblock } from "../disk/superblock.ts";
-import { adopt } from "./generations.ts";
+import { withGeneration } from "./generations.ts";
 
 /** The change of the superblock by which the replica adopts a generation. */
 export function adoption(
   { superblock: { value: own }, init }: Pick<VolumeContext, "superblock" | "init">,
   generation: string,
 ): Pick<Superblock, "generations" | "unwrittenSince"> {
-  const generations = adopt(own.generations, generation);
+  const generations = withGeneration(own.generations, generation);
   const wasShared = own.generations.bitmap === "" && own.upToDate.length > 1;
   // Protocol A acknowledges writes that the other member has not received yet.
   const isRecorded = init.survivor === true && init.protocol !== "A";

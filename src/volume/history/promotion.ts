@@ -1,39 +1,39 @@
 /** Checks the superblock against the cluster state to decide whether a replica may be promoted. */
 
 import type { VolumeContext } from "../context.ts";
-import type { VolumeOrder } from "../types.ts";
+import type { ReplicaCommand } from "../types.ts";
 import type { Superblock } from "../disk/superblock.ts";
 
 /** The command to become Primary. */
-export type Promote = Extract<VolumeOrder, { type: "promote" }>;
+export type Promote = Extract<ReplicaCommand, { type: "promote" }>;
 
 /**
  * Updates a promotion with the newest record of its epoch. A group starts its resources one after
  * the other, so the record may have changed since the group was taken.
  */
-export function underNewestRecord({ ownRecord }: VolumeContext, order: Promote): Promote {
-  if (ownRecord?.epoch !== order.epoch || ownRecord.version <= order.version) return order;
-  return { ...order, version: ownRecord.version, record: ownRecord.record };
+export function withNewestRecord({ ownRecord }: VolumeContext, command: Promote): Promote {
+  if (ownRecord?.epoch !== command.epoch || ownRecord.version <= command.version) return command;
+  return { ...command, version: ownRecord.version, record: ownRecord.record };
 }
 
 /** Returns the reason why this replica must not be promoted, or null. */
-export function unfitFor(context: VolumeContext, order: Promote): string | null {
+export function promotionError(context: VolumeContext, command: Promote): string | null {
   const { superblock, replicaId, init } = context;
   const own = superblock.value;
-  const { record } = order;
+  const { record } = command;
   if (!record.upToDate.includes(replicaId)) return "its replica is out of sync";
   if (own.inconsistent) return "its replica is Inconsistent, because a resync has not finished";
   if (own.changed !== undefined) return `its disk was used outside bascule: ${own.changed}`;
   if (record.generation !== own.generations.current && record.generation !== own.pending) {
     return "its replica does not hold the data generation that the cluster state requires";
   }
-  if (order.epoch > own.epoch) {
-    return order.lineage === null ? "it has not read the cluster state from a quorum yet" : null;
+  if (command.epoch > own.epoch) {
+    return command.lineage === null ? "it has not read the cluster state from a quorum yet" : null;
   }
-  const resumes = order.epoch === own.epoch && own.sole?.epoch === order.epoch &&
+  const resumes = command.epoch === own.epoch && own.sole?.epoch === command.epoch &&
     (own.sole.bootId === init.bootId || init.soleBoot);
   if (resumes) return null;
-  return `epoch ${order.epoch} is outdated, because its replica has reached epoch ${own.epoch}`;
+  return `epoch ${command.epoch} is outdated, because its replica has reached epoch ${own.epoch}`;
 }
 
 /**
@@ -52,11 +52,11 @@ export function lineageAfter({ superblock }: VolumeContext, { epoch, lineage }: 
  */
 export function historyAfter(
   context: VolumeContext,
-  order: Promote,
+  command: Promote,
 ): Pick<Superblock, "lineage" | "continuity"> {
   const own = context.superblock.value;
-  const lineage = lineageAfter(context, order);
-  if (!order.shared) return { lineage, continuity: undefined };
+  const lineage = lineageAfter(context, command);
+  if (!command.shared) return { lineage, continuity: undefined };
   const kept = own.unclean || lineage !== own.lineage ? undefined : own.continuity;
-  return { lineage, continuity: kept ?? `${context.init.freshStorage}-${order.epoch}` };
+  return { lineage, continuity: kept ?? `${context.init.freshStorage}-${command.epoch}` };
 }

@@ -133,7 +133,7 @@ export class ActivityLog {
   acquire(op: Op): boolean {
     if (!this.#tryAcquire(op)) {
       this.#waitingForSlot.push(op);
-      this.#wantFlush();
+      this.#requestFlush();
       return false;
     }
     if (op.ticket <= this.#doneTicket) return true;
@@ -156,7 +156,7 @@ export class ActivityLog {
       this.#inFlight[slot]!--;
       this.#lastDone[slot] = done;
     }
-    if (this.#waitingForSlot.length > 0) this.#wantFlush();
+    if (this.#waitingForSlot.length > 0) this.#requestFlush();
   }
 
   /** Whether an operation is waiting for a free slot. */
@@ -176,25 +176,25 @@ export class ActivityLog {
    * peer.
    */
   flushed(asOf: number, peerCovered: boolean): void {
-    const calm: number[] = [];
+    const idle: number[] = [];
     for (const slot of this.#unstable) {
-      if (this.#inFlight[slot] === 0 && this.#lastDone[slot]! <= asOf) calm.push(slot);
+      if (this.#inFlight[slot] === 0 && this.#lastDone[slot]! <= asOf) idle.push(slot);
     }
-    for (const slot of calm) {
-      if (!peerCovered) this.#spill(slot);
+    for (const slot of idle) {
+      if (!peerCovered) this.#markDirty(slot);
       this.#written.fill(0, slot * MAP_WORDS, (slot + 1) * MAP_WORDS);
     }
     // All dirty bits, including earlier ones for writes that the peer missed, must be durable
     // before their extents can be evicted.
-    if (this.#bitmapWriter === null) this.#settle(calm, asOf);
-    else this.#bitmapWriter.flush(() => this.#settle(calm, asOf));
+    if (this.#bitmapWriter === null) this.#makeEvictable(idle, asOf);
+    else this.#bitmapWriter.flush(() => this.#makeEvictable(idle, asOf));
   }
 
   /** Marks as dirty, in memory, all written blocks that are not known to be durable on the peer. */
-  spillAll(): void {
-    for (const slot of this.#unstable) this.#spill(slot);
+  markUnflushedDirty(): void {
+    for (const slot of this.#unstable) this.#markDirty(slot);
     for (let slot = 0; slot < this.#layout.logSlots; slot++) {
-      if (this.#state[slot] === SlotState.Entering) this.#spill(slot);
+      if (this.#state[slot] === SlotState.Entering) this.#markDirty(slot);
     }
   }
 
@@ -253,13 +253,13 @@ export class ActivityLog {
     );
   }
 
-  #spill(slot: number): void {
+  #markDirty(slot: number): void {
     const first = this.#table[slot]! * EXTENT_BLOCKS;
     this.#bitmap?.setMap(first, this.#written, slot * MAP_WORDS, MAP_WORDS);
   }
 
-  #settle(calm: readonly number[], asOf: number): void {
-    for (const slot of calm) {
+  #makeEvictable(idle: readonly number[], asOf: number): void {
+    for (const slot of idle) {
       if (
         this.#state[slot] === SlotState.Unstable && this.#inFlight[slot] === 0 &&
         this.#lastDone[slot]! <= asOf
@@ -272,7 +272,7 @@ export class ActivityLog {
     while (this.#waitingForSlot.length > 0) {
       const op = this.#waitingForSlot[0]!;
       if (!this.#tryAcquire(op)) {
-        this.#wantFlush();
+        this.#requestFlush();
         break;
       }
       this.#waitingForSlot.shift();
@@ -282,7 +282,7 @@ export class ActivityLog {
     this.#writeNext();
   }
 
-  #wantFlush(): void {
+  #requestFlush(): void {
     if (this.#flushing) return;
     // A flush frees no slot while every extent has a write in progress. The next `release` tries
     // again.
@@ -344,7 +344,7 @@ export class ActivityLog {
     this.#ticket[slot] = this.#openTicket;
     const spare = this.#free.length + this.#stable;
     if (this.#layout.logSlots < this.#layout.extents && spare < this.#layout.logSlots >>> 3) {
-      this.#wantFlush();
+      this.#requestFlush();
     }
     return this.#openTicket;
   }

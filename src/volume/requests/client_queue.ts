@@ -50,7 +50,7 @@ export class Requests {
     this.#table = table;
     this.#start = start;
     this.#onDrained = onDrained;
-    this.#firstWrite = new FirstWrite(context, () => this.review());
+    this.#firstWrite = new FirstWrite(context, () => this.updateFrozen());
   }
 
   /** Whether no client request is waiting or in progress. */
@@ -98,7 +98,7 @@ export class Requests {
    * Starts an internal read, so that unreadable data in the range is fetched from the peer and
    * rewritten. Does nothing if no buffer or operation is free.
    */
-  refresh(offset: number, length: number): void {
+  scrub(offset: number, length: number): void {
     if (this.#table.clients >= CLIENT_OPS) return;
     const buffer = this.#context.io.acquire(length);
     if (buffer < 0) return;
@@ -115,7 +115,7 @@ export class Requests {
    * volume is frozen.
    */
   unblocked(op: Op): void {
-    if (!op.ofClient || this.#context.serving) this.#start(op);
+    if (!op.isClientKind || this.#context.serving) this.#start(op);
     else this.#ready.push(op);
   }
 
@@ -130,11 +130,11 @@ export class Requests {
     const answered = op.answered;
     if (request < 0) this.#context.io.release(op.buffer);
     else if (op.kind !== OpKind.Flush) {
-      this.#context.pace.answered(this.#context.now - op.startedAt);
+      this.#context.pace.recordLatency(this.#context.now - op.startedAt);
     }
     this.#table.free(op);
     if (!answered) this.answer(request);
-    this.#pump();
+    this.#startQueued();
     if (this.#context.draining && this.drained) this.#onDrained();
   }
 
@@ -145,7 +145,7 @@ export class Requests {
     this.#table.free(op);
     if (request < 0) this.#context.io.release(buffer);
     else this.#context.io.answer(request, errno);
-    this.#pump();
+    this.#startQueued();
     if (this.#context.draining && this.drained) this.#onDrained();
   }
 
@@ -157,7 +157,7 @@ export class Requests {
   }
 
   /** Freezes or resumes the volume after a change of the lease, the `sole` mark or the time. */
-  review(): void {
+  updateFrozen(): void {
     const serving = this.#context.serving;
     if (serving !== this.#wasServing) {
       this.#wasServing = serving;
@@ -175,7 +175,7 @@ export class Requests {
       this.#ready = [];
       for (const op of ready) if (op.state === OpState.Blocked) this.#start(op);
     }
-    this.#pump();
+    this.#startQueued();
     if (this.#context.draining && this.drained) this.#onDrained();
   }
 
@@ -193,7 +193,7 @@ export class Requests {
     this.#firstWrite.abandon();
     for (const request of held) io.answer(request, ESHUTDOWN);
     for (const op of this.#table.ops) {
-      if (op.state === OpState.Free || !op.ofClient || op.answered) continue;
+      if (op.state === OpState.Free || !op.isClientKind || op.answered) continue;
       op.answered = true;
       io.answer(op.request, ESHUTDOWN);
     }
@@ -210,7 +210,7 @@ export class Requests {
 
   readonly #unblockedCallback = (op: Op): void => this.unblocked(op);
 
-  #pump(): void {
+  #startQueued(): void {
     while (
       this.#head < this.#queue.length && this.#table.clients < CLIENT_OPS && this.#context.serving
     ) {

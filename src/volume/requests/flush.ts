@@ -21,7 +21,7 @@ export class FlushPath {
   readonly #requests: Requests;
   readonly #link: Replication;
   /** The running flush of `flushMembers`, with its callback. */
-  #own: { op: Op; done: () => void } | null = null;
+  #internal: { op: Op; done: () => void } | null = null;
   /** The running flush that tests whether the peer's disk responds. */
   #probe: { seq: number; done: () => void } | null = null;
 
@@ -44,16 +44,16 @@ export class FlushPath {
     op.state = OpState.Running;
     op.asOf = this.#log.clock;
     op.covers = this.#context.lastFlush.changes;
-    if (op.ofClient) this.#context.io.began?.(op.request);
-    this.#flushHere(op);
+    if (op.isClientKind) this.#context.io.began?.(op.request);
+    this.#flushLocally(op);
     this.resume(op);
     if (op.localDone) this.progress(op);
   }
 
   /** Flushes all members without a client request, and calls `done` after success. */
   flushMembers(done: () => void): void {
-    const op = this.#takeOwn(OpKind.Flush);
-    this.#own = { op, done };
+    const op = this.#acquireInternal(OpKind.Flush);
+    this.#internal = { op, done };
     this.start(op);
   }
 
@@ -61,9 +61,9 @@ export class FlushPath {
    * Tests the peer's disk with a flush, and calls `done` after success. Does nothing if a test is
    * running.
    */
-  tryPeer(done: () => void): void {
+  probePeerDisk(done: () => void): void {
     if (this.#probe !== null && this.#table.bySeq(this.#probe.seq) !== null) return;
-    const op = this.#takeOwn(OpKind.LogFlush);
+    const op = this.#acquireInternal(OpKind.LogFlush);
     this.#probe = { seq: this.#table.seqOf(op), done };
     op.state = OpState.Running;
     op.localDone = true;
@@ -75,10 +75,10 @@ export class FlushPath {
    * leave the activity log.
    */
   startLogFlush(asOf: number): void {
-    const op = this.#takeOwn(OpKind.LogFlush);
+    const op = this.#acquireInternal(OpKind.LogFlush);
     op.state = OpState.Running;
     op.asOf = asOf;
-    this.#flushHere(op);
+    this.#flushLocally(op);
     if (this.#link.streaming) this.#link.send(op);
   }
 
@@ -137,9 +137,9 @@ export class FlushPath {
       (peerHas && others.length === 1 && others[0] === this.#link.peerId);
     if (!everywhere) return;
     if (logged && (peerHas || !hasPeer)) this.#log.flushed(op.asOf, true);
-    if (this.#own !== null && this.#own.op === op) {
-      const { done } = this.#own;
-      this.#own = null;
+    if (this.#internal !== null && this.#internal.op === op) {
+      const { done } = this.#internal;
+      this.#internal = null;
       this.#table.free(op);
       done();
     } else {
@@ -150,17 +150,17 @@ export class FlushPath {
 
   /** Drops the callback of `flushMembers` after a forced demotion. */
   abandon(): void {
-    this.#own = null;
+    this.#internal = null;
   }
 
-  #takeOwn(kind: OpKind): Op {
+  #acquireInternal(kind: OpKind): Op {
     const op = this.#table.acquire(kind, -1, 0, 0);
     if (op === null) throw new Error("no operation is left for a flush of the volume itself");
     if (kind === OpKind.Flush) op.answered = true;
     return op;
   }
 
-  #flushHere(op: Op): void {
+  #flushLocally(op: Op): void {
     op.localDone = this.#context.detach !== Detach.No;
     if (op.localDone) return;
     this.#context.dataIoBegan();

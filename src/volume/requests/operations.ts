@@ -46,7 +46,7 @@ export const enum OpState {
 }
 
 /** The stage of a read: from the local disk, from the peer, or repairing the local disk. */
-export const enum Source {
+export const enum ReadSource {
   Disk = 0,
   Peer = 1,
   /** The data from the peer is being written to the local disk. */
@@ -81,7 +81,7 @@ export class Op {
   order = 0;
   blockers = 0;
   /** The index in the table's list of locked ranges, or -1. */
-  place = -1;
+  lockIndex = -1;
   /** The offset of the current chunk, relative to `offset`. */
   chunkOffset = 0;
   chunkLength = 0;
@@ -97,7 +97,7 @@ export class Op {
   /** Whether no reply is due: the operation is internal, or was answered early under protocol A. */
   answered = false;
   /** Used only by reads. */
-  source: Source = Source.Disk;
+  source: ReadSource = ReadSource.Disk;
   /**
    * For a flush, the activity log's clock at its start. For a batch of blocks, the number of its
    * pass.
@@ -111,7 +111,7 @@ export class Op {
    * All blocks of a resync or verification batch, which need not be contiguous. Empty for other
    * operations.
    */
-  whole: Runs = NO_RUNS;
+  batch: Runs = NO_RUNS;
   /** The blocks of the batch that the current frame covers. `blocks` is their number. */
   runs: Runs = NO_RUNS;
   blocks = 0;
@@ -132,7 +132,7 @@ export class Op {
   }
 
   /** Whether this is a kind of operation that clients can request. */
-  get ofClient(): boolean {
+  get isClientKind(): boolean {
     return this.kind <= OpKind.ZeroAllocated;
   }
 
@@ -200,12 +200,12 @@ export class OpTable {
     op.peer = PeerState.None;
     op.frames = 0;
     op.answered = false;
-    op.whole = NO_RUNS;
+    op.batch = NO_RUNS;
     op.runs = NO_RUNS;
     op.sums = null;
     op.errno = 0;
-    op.source = Source.Disk;
-    if (op.ofClient) this.clients++;
+    op.source = ReadSource.Disk;
+    if (op.isClientKind) this.clients++;
     return op;
   }
 
@@ -219,12 +219,12 @@ export class OpTable {
       const other = held[i]!;
       if (
         other.offset < end && op.offset < other.offset + other.length &&
-        (writes || other.writes) && meet(op, other)
+        (writes || other.writes) && shareBlock(op, other)
       ) {
         blockers++;
       }
     }
-    op.place = held.length;
+    op.lockIndex = held.length;
     held.push(op);
     op.blockers = blockers;
     if (blockers > 0) this.#blocked++;
@@ -233,14 +233,14 @@ export class OpTable {
 
   /** Unlocks the operation's range, and calls `unblocked` for each operation that may start now. */
   leave(op: Op, unblocked: (op: Op) => void): void {
-    if (op.place < 0) return;
+    if (op.lockIndex < 0) return;
     const held = this.#held;
     const last = held.pop()!;
     if (last !== op) {
-      held[op.place] = last;
-      last.place = op.place;
+      held[op.lockIndex] = last;
+      last.lockIndex = op.lockIndex;
     }
-    op.place = -1;
+    op.lockIndex = -1;
     if (op.blockers > 0) {
       op.blockers = 0;
       this.#blocked--;
@@ -253,7 +253,7 @@ export class OpTable {
       const other = held[i]!;
       if (
         other.order > op.order && other.blockers > 0 && other.offset < end &&
-        op.offset < other.offset + other.length && (writes || other.writes) && meet(op, other)
+        op.offset < other.offset + other.length && (writes || other.writes) && shareBlock(op, other)
       ) {
         other.blockers--;
         if (other.blockers === 0) {
@@ -268,16 +268,16 @@ export class OpTable {
   /** Returns an operation to the pool. */
   free(op: Op): void {
     if (op.state === OpState.Free) throw new Error(`operation ${op.index} was freed twice`);
-    if (op.place >= 0) throw new Error(`operation ${op.index} was freed with its range locked`);
+    if (op.lockIndex >= 0) throw new Error(`operation ${op.index} was freed with its range locked`);
     op.state = OpState.Free;
     op.buffer = -1;
-    if (op.ofClient) this.clients--;
+    if (op.isClientKind) this.clients--;
     this.#free.push(op.index);
   }
 
   /** Returns all operations to the pool. None may have outstanding I/O or a waiting client. */
   reset(): void {
-    for (const op of this.#held) op.place = -1;
+    for (const op of this.#held) op.lockIndex = -1;
     this.#held.length = 0;
     this.#blocked = 0;
     for (const op of this.ops) if (op.state !== OpState.Free) this.free(op);
@@ -309,19 +309,19 @@ export class OpTable {
  * Whether two operations with overlapping ranges share a block. At most one of them may be a batch
  * with gaps.
  */
-function meet(one: Op, other: Op): boolean {
-  const [scattered, range] = one.whole.length > 0 ? [one, other] : [other, one];
-  const { whole } = scattered;
-  if (whole.length === 0) return true;
+function shareBlock(one: Op, other: Op): boolean {
+  const [scattered, range] = one.batch.length > 0 ? [one, other] : [other, one];
+  const { batch } = scattered;
+  if (batch.length === 0) return true;
   const first = Math.floor(range.offset / BLOCK_BYTES);
   const end = Math.ceil((range.offset + range.length) / BLOCK_BYTES);
   // Binary search for the last run that begins before the end of the range.
   let low = 0;
-  let high = whole.length / 2;
+  let high = batch.length / 2;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (whole[2 * middle]! < end) low = middle + 1;
+    if (batch[2 * middle]! < end) low = middle + 1;
     else high = middle;
   }
-  return low > 0 && whole[2 * low - 2]! + whole[2 * low - 1]! > first;
+  return low > 0 && batch[2 * low - 2]! + batch[2 * low - 1]! > first;
 }

@@ -14,7 +14,7 @@ import { BLOCK_BYTES } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { BufferHandle } from "../types.ts";
 import type { Requests } from "./client_queue.ts";
-import { type Op, OpState, type OpTable, PeerState, Source } from "./operations.ts";
+import { type Op, OpState, type OpTable, PeerState, ReadSource } from "./operations.ts";
 import type { Replication } from "./write.ts";
 
 export class ReadPath {
@@ -37,7 +37,7 @@ export class ReadPath {
       this.#fromPeer(op);
       return;
     }
-    op.source = Source.Disk;
+    op.source = ReadSource.Disk;
     this.#context.dataIoBegan();
     this.#context.io.began?.(op.request);
     this.#context.io.read(
@@ -52,7 +52,7 @@ export class ReadPath {
   /** Handles the completion of the local read, or of the write that repairs the range. */
   localDone(op: Op, errno: number): void {
     const context = this.#context;
-    if (op.source === Source.Repair) {
+    if (op.source === ReadSource.Repair) {
       if (errno !== 0) {
         context.fail(`rewriting ${op.length} bytes at offset ${op.offset} failed`, errno);
       }
@@ -63,7 +63,7 @@ export class ReadPath {
       const what =
         `${context.node} cannot read ${op.length} bytes at offset ${op.offset} and requests ` +
         "them from the other replica";
-      context.note("warning", "read-error", `${what}: ${diskErrorText(errno)}`, {
+      context.logEvent("warning", "read-error", `${what}: ${diskErrorText(errno)}`, {
         offset: op.offset,
         bytes: op.length,
         errno,
@@ -78,11 +78,11 @@ export class ReadPath {
    * Stops waiting for a hung local disk and reads from the peer. A client gets a new buffer,
    * because the disk may still write to the old one.
    */
-  giveUp(op: Op): void {
-    if (op.source === Source.Peer) return;
-    if (op.source === Source.Repair) return this.#done(op);
+  abandonLocalIo(op: Op): void {
+    if (op.source === ReadSource.Peer) return;
+    if (op.source === ReadSource.Repair) return this.#done(op);
     if (op.request >= 0) {
-      const buffer = this.#context.io.renew(op.request);
+      const buffer = this.#context.io.replaceBuffer(op.request);
       if (buffer < 0) return this.#requests.refuse(op, EIO);
       op.buffer = buffer;
     }
@@ -95,7 +95,7 @@ export class ReadPath {
    */
   data(seq: number, offset: number, length: number, buffer: BufferHandle): boolean {
     const { io } = this.#context;
-    const op = this.#asked(seq);
+    const op = this.#pendingPeerRead(seq);
     const at = op === null ? -1 : offset - op.offset;
     if (op === null || at < 0 || at + length > op.length) {
       io.release(buffer);
@@ -113,7 +113,7 @@ export class ReadPath {
 
   /** Fails a read because the peer cannot read the range either. */
   unreadable(seq: number): void {
-    const op = this.#asked(seq);
+    const op = this.#pendingPeerRead(seq);
     if (op !== null) this.#refuse(op);
   }
 
@@ -121,36 +121,36 @@ export class ReadPath {
   progress(op: Op): void {
     if (op.state !== OpState.Running) return;
     if (op.localDone) this.#done(op);
-    else if (op.source === Source.Peer && op.peer === PeerState.None) this.#fromPeer(op);
+    else if (op.source === ReadSource.Peer && op.peer === PeerState.None) this.#fromPeer(op);
   }
 
-  #asked(seq: number): Op | null {
+  #pendingPeerRead(seq: number): Op | null {
     const op = this.#table.bySeq(seq);
-    return op !== null && op.source === Source.Peer && op.peer === PeerState.Sent ? op : null;
+    return op !== null && op.source === ReadSource.Peer && op.peer === PeerState.Sent ? op : null;
   }
 
   #fromPeer(op: Op): void {
     const { others, detach, bitmap } = this.#context;
     const { streaming, peerId } = this.#link;
-    op.source = Source.Peer;
+    op.source = ReadSource.Peer;
     op.peer = PeerState.None;
     if (detach === Detach.Asked) return;
     const member = others.length === 1 && others[0] === peerId;
     if (others.length === 0) {
       this.#refuse(op);
     } else if (streaming && member && detach !== Detach.No) {
-      this.#ask(op);
+      this.#sendRead(op);
     } else if (streaming && member) {
       // Fail if the range is dirty. Waiting for the resync could deadlock, because it may be
       // blocked by a write that waits for this read.
       const dirty = bitmap.next(Math.floor(op.offset / BLOCK_BYTES));
       if (dirty >= 0 && dirty * BLOCK_BYTES < op.offset + op.length) this.#refuse(op);
-      else this.#ask(op);
+      else this.#sendRead(op);
     }
     // Otherwise the other member is disconnected. The read waits until it reconnects or is removed.
   }
 
-  #ask(op: Op): void {
+  #sendRead(op: Op): void {
     const { io, running, header } = this.#context;
     op.peer = PeerState.Sent;
     op.sentAt = running;
@@ -175,14 +175,14 @@ export class ReadPath {
       this.#done(op);
       const end = Math.ceil((offset + length) / BLOCK_BYTES) * BLOCK_BYTES;
       for (let at = offset - offset % BLOCK_BYTES; at < end; at += MAX_DATA_PAYLOAD) {
-        this.#requests.refresh(at, Math.min(MAX_DATA_PAYLOAD, end - at));
+        this.#requests.scrub(at, Math.min(MAX_DATA_PAYLOAD, end - at));
       }
       return;
     }
-    op.source = Source.Repair;
+    op.source = ReadSource.Repair;
     const text = `repairing ${op.length} bytes at offset ${op.offset} on ${context.node} ` +
       `with the data of ${context.peerNode}`;
-    context.note("info", "read-repaired", text);
+    context.logEvent("info", "read-repaired", text);
     context.dataIoBegan();
     const tag = makeTag(TagKind.Operation, op.index);
     context.io.write(tag, op.offset, op.length, op.buffer, op.bufferOffset, true);
@@ -194,7 +194,7 @@ export class ReadPath {
   }
 
   #refuse(op: Op): void {
-    this.#context.note(
+    this.#context.logEvent(
       "error",
       "unreadable",
       `no replica can read ${op.length} bytes at offset ${op.offset}` +

@@ -37,7 +37,7 @@ export interface Replication {
   /** Whether a resync is pending or running in this session. */
   readonly syncing: boolean;
   /** Whether the peer is connected and in sync, so that it could replace the local disk. */
-  readonly holdsAll: boolean;
+  readonly isPeerInSync: boolean;
   /**
    * Sends the current chunk of a write, or a FLUSH. Sets `op.peer`, `op.frames` and `op.sentAt`.
    */
@@ -54,7 +54,7 @@ export class WritePath {
   /** Writes to retry, because the disk was full and no in-sync peer could replace it. */
   #full: Op[] = [];
   /** Whether the full disk has been logged. */
-  #told = false;
+  #isFullLogged = false;
   #retryAt = 0;
 
   constructor(
@@ -74,7 +74,7 @@ export class WritePath {
     const { lastFlush, init } = this.#context;
     // Never add FUA under protocol A, where a write waits for the peer only if the client requests
     // it.
-    if (lastFlush.beginWrite() && init.protocol !== "A" && this.#link.holdsAll) op.fua = true;
+    if (lastFlush.beginWrite() && init.protocol !== "A" && this.#link.isPeerInSync) op.fua = true;
     op.chunkOffset = 0;
     this.#startChunk(op);
   }
@@ -89,7 +89,7 @@ export class WritePath {
     op.frames = 0;
     this.#context.io.began?.(op.request);
     if (this.#context.detach === Detach.No) {
-      this.#writeHere(op);
+      this.#writeLocally(op);
       if (this.#link.streaming) this.#link.send(op);
       return;
     }
@@ -98,7 +98,7 @@ export class WritePath {
     this.progress(op);
   }
 
-  #writeHere(op: Op): void {
+  #writeLocally(op: Op): void {
     const { io } = this.#context;
     const offset = op.offset + op.chunkOffset;
     const tag = makeTag(TagKind.Operation, op.index);
@@ -124,7 +124,7 @@ export class WritePath {
 
   /** Whether writes are waiting for free space on the disk. */
   get full(): boolean {
-    return this.#told && this.#context.failure === null;
+    return this.#isFullLogged && this.#context.failure === null;
   }
 
   /** Retries the writes that failed because the disk was full. */
@@ -133,7 +133,7 @@ export class WritePath {
     const full = this.#full;
     this.#full = [];
     for (const op of full) {
-      if (this.#context.failure === null) this.#writeHere(op);
+      if (this.#context.failure === null) this.#writeLocally(op);
       else {
         op.localDone = true;
         this.progress(op);
@@ -141,23 +141,23 @@ export class WritePath {
     }
   }
 
-  #awaitRoom(op: Op): void {
+  #waitForSpace(op: Op): void {
     const context = this.#context;
     if (this.#full.length === 0) {
       this.#retryAt = context.now + FULL_RETRY;
-      if (!this.#told) {
+      if (!this.#isFullLogged) {
         const text = `the disk of ${context.node} is full, and no other replica can take over. ` +
           `Writes are suspended until you free some space on ${context.node}`;
-        context.note("error", "disk-full", text, { offset: op.offset, bytes: op.length });
+        context.logEvent("error", "disk-full", text, { offset: op.offset, bytes: op.length });
       }
-      this.#told = true;
+      this.#isFullLogged = true;
       context.changed = true;
     }
     this.#full.push(op);
   }
 
   /** Stops waiting for a hung local disk. */
-  giveUp(op: Op, errno: number): void {
+  abandonLocalIo(op: Op, errno: number): void {
     // A write that waits for free space has no outstanding I/O. `tick` continues it.
     if (!this.#full.includes(op)) this.localDone(op, errno);
   }
@@ -174,16 +174,20 @@ export class WritePath {
       return;
     }
     const context = this.#context;
-    if (errno === ENOSPC && context.failure === null && !this.#link.holdsAll) {
-      this.#awaitRoom(op);
+    if (errno === ENOSPC && context.failure === null && !this.#link.isPeerInSync) {
+      this.#waitForSpace(op);
       return;
     }
     if (errno !== 0) {
       context.fail(`writing ${op.length} bytes at offset ${op.offset} failed`, errno);
-    } else if (this.#told && this.#full.length === 0) {
-      this.#told = false;
+    } else if (this.#isFullLogged && this.#full.length === 0) {
+      this.#isFullLogged = false;
       context.changed = true;
-      context.note("info", "disk-room", `${context.node} has free space again, so writes continue`);
+      context.logEvent(
+        "info",
+        "disk-room",
+        `${context.node} has free space again, so writes continue`,
+      );
     }
     if (context.failure !== null) {
       // If the failed disk is being detached, the write only has to succeed on the peer.
@@ -220,7 +224,7 @@ export class WritePath {
       // The buffer was released with the early reply, so the write cannot be resent. Mark its
       // blocks dirty.
       this.#asyncBytes -= op.length;
-      this.#missed(op);
+      this.#markDirty(op);
       this.#chunkDone(op);
     }
   }
@@ -232,8 +236,8 @@ export class WritePath {
       this.#answerEarly(op);
       return;
     }
-    if (!this.everywhere(op)) return;
-    if (op.peer === PeerState.None) this.#missed(op);
+    if (!this.isOnAllMembers(op)) return;
+    if (op.peer === PeerState.None) this.#markDirty(op);
     this.#chunkDone(op);
   }
 
@@ -241,11 +245,11 @@ export class WritePath {
   abandon(): void {
     this.#asyncBytes = 0;
     this.#full = [];
-    this.#told = false;
+    this.#isFullLogged = false;
   }
 
   /** Whether all other members, including a joining replica, have acknowledged the operation. */
-  everywhere(op: Op): boolean {
+  isOnAllMembers(op: Op): boolean {
     const { others } = this.#context;
     if (others.length === 0) return true;
     return op.peer === PeerState.Answered && others.length === 1 &&
@@ -265,7 +269,7 @@ export class WritePath {
     op.chunkOffset += op.chunkLength;
     if (op.chunkOffset < op.length) return this.#startChunk(op);
     // Unlike FUA, a FLUSH waits for a member that is being resynced.
-    if (!op.fua || !this.#link.holdsAll) this.#context.lastFlush.outdate();
+    if (!op.fua || !this.#link.isPeerInSync) this.#context.lastFlush.invalidate();
     this.#requests.finish(op);
   }
 
@@ -278,11 +282,11 @@ export class WritePath {
     if (this.#asyncBytes + op.length > ASYNC_BYTES) return;
     this.#asyncBytes += op.length;
     op.answered = true;
-    this.#context.lastFlush.outdate();
+    this.#context.lastFlush.invalidate();
     this.#requests.answer(op.request);
   }
 
-  #missed(op: Op): void {
+  #markDirty(op: Op): void {
     if (!this.#context.hasPeer) return;
     const from = op.offset + op.chunkOffset;
     const first = Math.floor(from / BLOCK_BYTES);

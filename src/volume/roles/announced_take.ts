@@ -10,30 +10,30 @@
 
 import type { VolumeContext } from "../context.ts";
 import type { TargetLink } from "../target/target_link.ts";
-import type { VolumeOrder } from "../types.ts";
+import type { ReplicaCommand } from "../types.ts";
 
 /**
  * Durably stores the generation of a record that is about to be proposed, then replies with
  * `minted`.
  */
-export function mint(
+export function storePendingGeneration(
   context: VolumeContext,
   target: TargetLink,
-  { generation, epoch }: Extract<VolumeOrder, { type: "mint" }>,
+  { generation, epoch }: Extract<ReplicaCommand, { type: "mint" }>,
   done: () => void,
 ): void {
   const { superblock, role, io, init, now } = context;
   if (epoch !== undefined && role === "Secondary") {
     if (superblock.value.inconsistent || superblock.value.changed !== undefined) {
-      io.ask({ type: "minted", generation, unfit: true });
+      io.sendToCluster({ type: "minted", generation, unfit: true });
       return done();
     }
     context.taking = { epoch, until: now + init.timeout };
-    target.overtake(epoch);
+    target.closeIfOlderThan(epoch);
   }
   const minted = (): void => {
     context.changed = true;
-    io.ask({ type: "minted", generation });
+    io.sendToCluster({ type: "minted", generation });
     done();
   };
   if (superblock.durable.generations.current === generation) minted();

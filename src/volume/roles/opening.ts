@@ -35,7 +35,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
   if (metadata.damage.length > 0) {
     const text = `part of the metadata on ${init.node} is damaged. The affected blocks are ` +
       "treated as out of sync";
-    context.note("warning", "metadata-damage", text, { damage: metadata.damage.join("; ") });
+    context.logEvent("warning", "metadata-damage", text, { damage: metadata.damage.join("; ") });
   }
   context.tasks.add((done) => zeroVacated(context, done));
   context.tasks.add((done) => {
@@ -46,7 +46,7 @@ export function openReplica(context: VolumeContext, log: ActivityLog, metadata: 
       superblock.update(
         { ...begun, ...storage, ...changeFound(context), rollback, copied, growing: undefined },
         () => {
-          context.note("info", "open", `opened the replica on ${node}`, {
+          context.logEvent("info", "open", `opened the replica on ${node}`, {
             clean: found.clean,
             rebooted,
             dirtyBlocks: bitmap.count,

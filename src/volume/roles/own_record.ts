@@ -5,10 +5,10 @@ import { adoption } from "../history/own_writes.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";
 import type { SourceLink } from "../source/source_link.ts";
-import type { VolumeOrder } from "../types.ts";
+import type { ReplicaCommand } from "../types.ts";
 
 /** The command that passes a group's record to one of its volumes. */
-export type RecordOrder = Extract<VolumeOrder, { type: "record" }>;
+export type RecordCommand = Extract<ReplicaCommand, { type: "record" }>;
 
 interface Parts {
   readonly log: ActivityLog;
@@ -21,17 +21,17 @@ interface Parts {
  * acknowledged under the new in-sync set. If no other node has the record, only that generation
  * shows the peer that this replica was written without it.
  */
-export function followOwnRecord(
+export function applyOwnRecord(
   context: VolumeContext,
   parts: Parts,
-  order: RecordOrder,
+  command: RecordCommand,
   done: () => void,
 ): void {
   const { superblock, resumed } = context;
-  const change = adoption(context, order.record.generation);
+  const change = adoption(context, command.record.generation);
   context.resumed = false;
   const follow = (): void => {
-    if (context.role === "Primary") adopt(context, parts, order);
+    if (context.role === "Primary") adoptInSyncSet(context, parts, command);
     if (resumed) parts.source.recordChanged();
     done();
   };
@@ -43,14 +43,14 @@ export function followOwnRecord(
  * Adopts the record's in-sync set, which determines the replicas that writes must reach from now
  * on.
  */
-function adopt(context: VolumeContext, parts: Parts, order: RecordOrder): void {
+function adoptInSyncSet(context: VolumeContext, parts: Parts, command: RecordCommand): void {
   const { superblock, init } = context;
-  const { generation, upToDate } = order.record;
+  const { generation, upToDate } = command.record;
   const own = superblock.value;
-  const told = order.version === context.version && sameList(upToDate, context.upToDate);
-  context.version = order.version;
+  const isKnown = command.version === context.version && sameList(upToDate, context.upToDate);
+  context.version = command.version;
   context.upToDate = upToDate;
-  context.stepJoin({ type: "record", version: order.version, upToDate });
+  context.stepJoin({ type: "record", version: command.version, upToDate });
   const alone = context.isOnlyMember && context.joining === null;
   const sole = alone
     ? (own.sole?.epoch === context.epoch ? own.sole : { epoch: context.epoch, bootId: init.bootId })
@@ -61,14 +61,14 @@ function adopt(context: VolumeContext, parts: Parts, order: RecordOrder): void {
   if (pending !== own.pending || sole !== own.sole || !sameList(upToDate, own.upToDate)) {
     superblock.update({ pending, upToDate, sole }, () => {
       context.changed = true;
-      parts.requests.review();
+      parts.requests.updateFrozen();
     });
   }
-  if (told) return;
-  context.countMembers();
-  context.note("debug", "record", "applied the current in-sync set", {
-    epoch: order.epoch,
-    version: order.version,
+  if (isKnown) return;
+  context.updateMembers();
+  context.logEvent("debug", "record", "applied the current in-sync set", {
+    epoch: command.epoch,
+    version: command.version,
     upToDate: upToDate.join(" "),
   });
   parts.source.recordChanged();
@@ -79,15 +79,15 @@ function adopt(context: VolumeContext, parts: Parts, order: RecordOrder): void {
  * epoch under the `sole` mark, so no other node can have served in between. The session of the old
  * epoch is closed, and a GROW of that epoch can no longer be chosen.
  */
-export function moveOn(
+export function continueInNewEpoch(
   context: VolumeContext,
   parts: Parts,
-  order: RecordOrder,
+  command: RecordCommand,
   done: () => void,
 ): void {
   const { superblock, init, replicaId } = context;
   const { source, requests, log } = parts;
-  const { epoch, version, record } = order;
+  const { epoch, version, record } = command;
   const own = superblock.value;
   const alone = record.upToDate.length === 1 && record.upToDate[0] === replicaId;
   source.replaced();
@@ -105,14 +105,14 @@ export function moveOn(
     context.upToDate = record.upToDate;
     context.stepJoin({ type: "ended" });
     context.changed = true;
-    context.countMembers();
+    context.updateMembers();
     const text = `${context.node} remains Primary in a new epoch`;
-    context.note("info", "moved-on", text, { epoch, version });
+    context.logEvent("info", "moved-on", text, { epoch, version });
     // The peer may since have lost, in a power failure, the writes that it acknowledged in the old
     // epoch.
-    log.spillAll();
+    log.markUnflushedDirty();
     if (context.hasPeer) source.begin();
-    requests.review();
+    requests.updateFrozen();
     done();
   });
 }

@@ -7,9 +7,14 @@ import { Detach, type VolumeContext } from "../context.ts";
 import type { Walks } from "../copying/walks.ts";
 import type { Metadata } from "../disk/format.ts";
 import { disown } from "../history/belonging.ts";
-import { learned } from "../history/learned.ts";
+import { updateFromRecord } from "../history/learned.ts";
 import { adoption } from "../history/own_writes.ts";
-import { historyAfter, type Promote, underNewestRecord, unfitFor } from "../history/promotion.ts";
+import {
+  historyAfter,
+  type Promote,
+  promotionError,
+  withNewestRecord,
+} from "../history/promotion.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";
 import type { FlushPath } from "../requests/flush.ts";
@@ -18,10 +23,10 @@ import type { WritePath } from "../requests/write.ts";
 import type { Detachment } from "../source/diskless.ts";
 import type { SourceLink } from "../source/source_link.ts";
 import type { TargetLink } from "../target/target_link.ts";
-import type { VolumeOrder } from "../types.ts";
-import { mint } from "./announced_take.ts";
+import type { ReplicaCommand } from "../types.ts";
+import { storePendingGeneration } from "./announced_take.ts";
 import { openReplica } from "./opening.ts";
-import { followOwnRecord, moveOn, type RecordOrder } from "./own_record.ts";
+import { applyOwnRecord, continueInNewEpoch, type RecordCommand } from "./own_record.ts";
 
 /** The components that a role change affects. */
 export interface RoleParts {
@@ -81,32 +86,33 @@ export class Roles {
   }
 
   /** Queues a command from the cluster, or handles it immediately if the disk has failed. */
-  order(order: VolumeOrder): void {
+  handleCommand(command: ReplicaCommand): void {
     const context = this.#context;
     if (context.failure !== null) {
-      if (context.role === "Primary" && context.detach !== Detach.No) this.#orderDetached(order);
-      else this.#orderFailed(order);
+      if (context.role === "Primary" && context.detach !== Detach.No) {
+        this.#handleWhileDiskless(command);
+      } else this.#handleAfterDiskFailure(command);
       return;
     }
-    if (order.type === "demote" && order.forced) context.draining = context.role === "Primary";
-    if (order.type === "demote") this.#queuedSteps++;
+    if (command.type === "demote" && command.forced) context.draining = context.role === "Primary";
+    if (command.type === "demote") this.#queuedSteps++;
     context.tasks.add((done) => {
-      switch (order.type) {
+      switch (command.type) {
         case "promote":
-          this.#promote(underNewestRecord(context, order), done);
+          this.#promote(withNewestRecord(context, command), done);
           return;
         case "demote":
           this.#queuedSteps--;
-          this.#demote(order.forced, done);
+          this.#demote(command.forced, done);
           return;
         case "record":
-          this.#record(order, done);
+          this.#record(command, done);
           return;
         case "mint":
-          mint(context, this.#parts.target, order, done);
+          storePendingGeneration(context, this.#parts.target, command, done);
           return;
         case "disown":
-          this.yieldRole("its disk is a copy", () => disown(context, order.node));
+          this.ensureSecondary("its disk is a copy", () => disown(context, command.node));
           return;
         case "close":
           this.#close(done);
@@ -122,8 +128,8 @@ export class Roles {
   }
 
   /** Demotes the replica by force if it is Primary. Must be called from within a task. */
-  yieldRole(why: string, done: () => void): void {
-    if (this.#context.role === "Primary") this.#force(why, done);
+  ensureSecondary(why: string, done: () => void): void {
+    if (this.#context.role === "Primary") this.#demoteByForce(why, done);
     else done();
   }
 
@@ -134,8 +140,8 @@ export class Roles {
     this.#flushing = true;
     this.#parts.flushes.flushMembers(() => {
       if (context.detach !== Detach.No) {
-        this.#letGo();
-        context.io.ask({ type: "demoted", epoch: context.epoch, clean: true });
+        this.#demoteWithoutDisk();
+        context.io.sendToCluster({ type: "demoted", epoch: context.epoch, clean: true });
         return;
       }
       this.#queuedSteps++;
@@ -151,25 +157,25 @@ export class Roles {
    * Handles a command on a diskless Primary. Nothing is stored locally, because the peer and the
    * cluster state hold everything that matters.
    */
-  #orderDetached(order: VolumeOrder): void {
+  #handleWhileDiskless(command: ReplicaCommand): void {
     const context = this.#context;
-    if (order.type === "demote" && !order.forced) {
+    if (command.type === "demote" && !command.forced) {
       context.draining = true;
       context.changed = true;
       if (this.#parts.requests.drained) this.drained();
-    } else if (order.type !== "record") {
-      this.#orderFailed(order);
-    } else if (order.version >= context.version) {
-      context.knownEpoch = Math.max(context.knownEpoch, order.epoch);
-      context.version = order.version;
-      if (order.epoch < context.epoch) return;
-      if (!order.mine || order.epoch > context.epoch) {
-        this.#letGo();
-        context.io.ask({ type: "demoted", epoch: context.epoch, clean: false });
+    } else if (command.type !== "record") {
+      this.#handleAfterDiskFailure(command);
+    } else if (command.version >= context.version) {
+      context.knownEpoch = Math.max(context.knownEpoch, command.epoch);
+      context.version = command.version;
+      if (command.epoch < context.epoch) return;
+      if (!command.mine || command.epoch > context.epoch) {
+        this.#demoteWithoutDisk();
+        context.io.sendToCluster({ type: "demoted", epoch: context.epoch, clean: false });
         return;
       }
-      context.upToDate = order.record.upToDate;
-      context.countMembers();
+      context.upToDate = command.record.upToDate;
+      context.updateMembers();
       this.#parts.source.recordChanged();
       this.#parts.detachment.recordChanged();
     }
@@ -179,26 +185,26 @@ export class Roles {
    * Handles a command after the disk has failed. Nothing can be made durable, so a promotion fails
    * and a demotion is unclean.
    */
-  #orderFailed(order: VolumeOrder): void {
+  #handleAfterDiskFailure(command: ReplicaCommand): void {
     const { io, epoch } = this.#context;
     const reason = `the disk of ${this.#context.node} has failed: ${this.#context.failure}`;
-    switch (order.type) {
+    switch (command.type) {
       case "promote":
-        io.ask({ type: "promoteFailed", epoch: order.epoch, reason });
+        io.sendToCluster({ type: "promoteFailed", epoch: command.epoch, reason });
         break;
       case "demote":
-        this.#letGo();
-        io.ask({ type: "demoted", epoch, clean: false });
+        this.#demoteWithoutDisk();
+        io.sendToCluster({ type: "demoted", epoch, clean: false });
         break;
       case "close":
-        this.#letGo();
-        io.ask({ type: "closed" });
+        this.#demoteWithoutDisk();
+        io.sendToCluster({ type: "closed" });
         break;
       default:
     }
   }
 
-  #letGo(): void {
+  #demoteWithoutDisk(): void {
     const context = this.#context;
     this.#ending = true;
     context.role = "Secondary";
@@ -208,44 +214,44 @@ export class Roles {
     this.#parts.requests.abandon();
   }
 
-  #promote(order: Promote, done: () => void): void {
+  #promote(command: Promote, done: () => void): void {
     const context = this.#context;
-    if (context.role === "Primary" && context.epoch === order.epoch) {
-      context.io.ask({ type: "promoted", epoch: order.epoch });
+    if (context.role === "Primary" && context.epoch === command.epoch) {
+      context.io.sendToCluster({ type: "promoted", epoch: command.epoch });
       return done();
     }
     const unfit = context.role === "Primary" || this.#closed
       ? "its replica is already Primary or is being closed"
-      : unfitFor(context, order);
+      : promotionError(context, command);
     if (unfit !== null) {
       const text = `${context.node} cannot become Primary: ${unfit}`;
       const generation = context.superblock.value.generations.current;
-      context.note("error", "promote-refused", text, { epoch: order.epoch, generation });
-      context.io.ask({ type: "promoteFailed", epoch: order.epoch, reason: unfit });
+      context.logEvent("error", "promote-refused", text, { epoch: command.epoch, generation });
+      context.io.sendToCluster({ type: "promoteFailed", epoch: command.epoch, reason: unfit });
       return done();
     }
     this.#parts.target.close();
     // Writes received as Secondary may still be in a volatile cache, and the local activity log
     // does not list them. Flush them before serving.
-    context.whenDrained(() => context.flushDisk(() => this.#beginEpoch(order, done)));
+    context.whenDrained(() => context.flushDisk(() => this.#beginEpoch(command, done)));
   }
 
-  #beginEpoch(order: Promote, done: () => void): void {
+  #beginEpoch(command: Promote, done: () => void): void {
     const context = this.#context;
     const { superblock, init, replicaId } = context;
-    const { record, epoch } = order;
+    const { record, epoch } = command;
     const alone = record.upToDate.length === 1;
     const resumed = epoch === superblock.value.epoch && epoch !== context.ownRecord?.epoch;
     superblock.update({
       epoch,
-      ...historyAfter(context, order),
+      ...historyAfter(context, command),
       ...adoption(context, record.generation),
       pending: superblock.value.pending === record.generation ? null : superblock.value.pending,
       upToDate: record.upToDate,
       unclean: false,
       blank: "no",
       discard: false,
-      primarySince: context.wall,
+      primarySince: context.wallClock,
       untracked: !context.hasPeer,
       sole: alone ? { epoch, bootId: init.bootId } : null,
     }, () => {
@@ -253,21 +259,21 @@ export class Roles {
       context.draining = false;
       context.epoch = epoch;
       context.resumed = resumed;
-      context.version = Math.max(context.version, order.version);
+      context.version = Math.max(context.version, command.version);
       context.upToDate = record.upToDate;
       context.stepJoin({ type: "ended" });
-      context.countMembers();
+      context.updateMembers();
       this.#flushing = false;
-      context.note("info", "promoted", `${context.node} is now Primary`, {
+      context.logEvent("info", "promoted", `${context.node} is now Primary`, {
         epoch,
         replicaId,
         generation: record.generation,
         upToDate: record.upToDate.join(" "),
         dirtyBlocks: context.bitmap.count,
       });
-      context.io.ask({ type: "promoted", epoch });
+      context.io.sendToCluster({ type: "promoted", epoch });
       if (context.hasPeer) this.#parts.source.begin();
-      this.#parts.requests.review();
+      this.#parts.requests.updateFrozen();
       done();
     });
   }
@@ -275,12 +281,12 @@ export class Roles {
   #demote(forced: boolean, done: () => void): void {
     const context = this.#context;
     if (context.role !== "Primary") {
-      context.io.ask({ type: "demoted", epoch: context.epoch, clean: this.#lastClean });
+      context.io.sendToCluster({ type: "demoted", epoch: context.epoch, clean: this.#lastClean });
       done();
       return;
     }
     if (forced) {
-      this.#force("the group is being stopped by force", done);
+      this.#demoteByForce("the group is being stopped by force", done);
       return;
     }
     context.draining = true;
@@ -295,8 +301,8 @@ export class Roles {
     this.#leaving = true;
     source.stop();
     context.whenDrained(() => {
-      log.spillAll();
-      this.#leave(true, done);
+      log.markUnflushedDirty();
+      this.#finishDemotion(true, done);
     });
   }
 
@@ -304,26 +310,31 @@ export class Roles {
    * Demotes by force: fails all requests, marks unflushed blocks dirty, and waits for outstanding
    * I/O.
    */
-  #force(why: string, done: () => void): void {
+  #demoteByForce(why: string, done: () => void): void {
     const context = this.#context;
     const { source, log, requests, flushes, writes } = this.#parts;
-    context.note("warning", "demoted-by-force", `${context.node} was demoted by force: ${why}`, {
-      epoch: context.epoch,
-    });
+    context.logEvent(
+      "warning",
+      "demoted-by-force",
+      `${context.node} was demoted by force: ${why}`,
+      {
+        epoch: context.epoch,
+      },
+    );
     this.#ending = true;
     context.draining = true;
     context.role = "Secondary";
     context.changed = true;
     source.stop();
-    log.spillAll();
+    log.markUnflushedDirty();
     log.abandon();
     requests.abandon();
     flushes.abandon();
     writes.abandon();
-    context.whenDrained(() => this.#leave(false, done));
+    context.whenDrained(() => this.#finishDemotion(false, done));
   }
 
-  #leave(clean: boolean, done: () => void): void {
+  #finishDemotion(clean: boolean, done: () => void): void {
     const context = this.#context;
     const { walks, table, log, requests } = this.#parts;
     walks.abandon();
@@ -343,54 +354,54 @@ export class Roles {
           this.#flushing = false;
           this.#leaving = false;
           this.#lastClean = clean;
-          context.note("info", "demoted", `${context.node} is now Secondary`, {
+          context.logEvent("info", "demoted", `${context.node} is now Secondary`, {
             clean,
             epoch: context.epoch,
             dirtyBlocks: context.bitmap.count,
           });
-          context.io.ask({ type: "demoted", epoch: context.epoch, clean });
+          context.io.sendToCluster({ type: "demoted", epoch: context.epoch, clean });
           done();
         },
       );
     });
   }
 
-  #record(order: RecordOrder, done: () => void): void {
+  #record(command: RecordCommand, done: () => void): void {
     const context = this.#context;
-    if (order.version < context.version) {
+    if (command.version < context.version) {
       done();
       return;
     }
-    context.knownEpoch = Math.max(context.knownEpoch, order.epoch);
-    if (order.mine) context.ownRecord = order;
-    if (order.mine) context.parting.givesWay = false;
+    context.knownEpoch = Math.max(context.knownEpoch, command.epoch);
+    if (command.mine) context.ownRecord = command;
+    if (command.mine) context.disconnection.givesWay = false;
     if (context.role === "Primary") {
-      if (order.mine && order.epoch === context.epoch) {
-        return followOwnRecord(context, this.#parts, order, done);
+      if (command.mine && command.epoch === context.epoch) {
+        return applyOwnRecord(context, this.#parts, command, done);
       }
-      if (order.mine && order.epoch > context.epoch && this.#servesAlone) {
-        moveOn(context, this.#parts, order, done);
+      if (command.mine && command.epoch > context.epoch && this.#servesAlone) {
+        continueInNewEpoch(context, this.#parts, command, done);
         return;
-      } else if (order.epoch >= context.epoch) {
-        context.version = order.version;
-        this.#force(`it is not the active node in epoch ${order.epoch}`, () => {
-          this.#learn(order, done);
+      } else if (command.epoch >= context.epoch) {
+        context.version = command.version;
+        this.#demoteByForce(`it is not the active node in epoch ${command.epoch}`, () => {
+          this.#learn(command, done);
         });
         return;
       }
       done();
       return;
     }
-    this.#learn(order, done);
+    this.#learn(command, done);
   }
 
   /** Applies a known-chosen record of an epoch in which this replica is not Primary. */
-  #learn(order: RecordOrder, done: () => void): void {
+  #learn(command: RecordCommand, done: () => void): void {
     const context = this.#context;
-    context.version = order.version;
-    this.#parts.target.overtake(order.epoch);
+    context.version = command.version;
+    this.#parts.target.closeIfOlderThan(command.epoch);
     const { superblock } = context;
-    const change = learned(context, order, order.record);
+    const change = updateFromRecord(context, command, command.record);
     if (change === null) return done();
     context.changed = true;
     superblock.update(change, done);
@@ -405,13 +416,13 @@ export class Roles {
   #close(done: () => void): void {
     const context = this.#context;
     this.#closed = true;
-    this.yieldRole("the volume is being closed", () => {
+    this.ensureSecondary("the volume is being closed", () => {
       this.#parts.target.close();
       context.whenDrained(() =>
         context.flushDisk(() =>
           context.bitmapWriter.flush(() =>
             context.superblock.update({ clean: true }, () => {
-              context.io.ask({ type: "closed" });
+              context.io.sendToCluster({ type: "closed" });
               done();
             })
           )

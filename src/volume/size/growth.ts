@@ -68,7 +68,7 @@ export class Growth {
         return end();
       }
       const next = Math.min(from + ZERO_BYTES, size);
-      carryOut(context, zeroes(context, from, next), (errno) => {
+      runSteps(context, zeroes(context, from, next), (errno) => {
         if (errno !== 0) {
           return context.fail("zeroing the space beyond the end of the Primary failed", errno);
         }
@@ -91,10 +91,10 @@ export class Growth {
       : init.internalMetadata && size < end
       ? `the new size must extend past the current metadata, which ends at byte ${end}. Set ` +
         `size to at least ${Math.ceil(end / MIB)}MiB`
-      : io.room(size, larger.bytes);
+      : io.ensureSpace(size, larger.bytes);
     if (problem !== null) return done(`${init.node}: ${problem}`);
     if (this.#reserved === size) return done(null);
-    carryOut(this.#context, this.#room(larger), (errno) => {
+    runSteps(this.#context, this.#prepareSpace(larger), (errno) => {
       this.#reserved = errno === 0 ? size : 0;
       done(
         errno === 0
@@ -118,24 +118,24 @@ export class Growth {
       };
       if (layout.size >= size || !isWanted()) return finish();
       const larger = geometry(size, layout.logSlots, layout.maxPeers);
-      const counts = () => {
+      const committed = () => {
         context.layout = larger;
         context.bitmap.grow(larger);
         this.#log.grow(larger);
         context.changed = true;
-        context.note(
+        context.logEvent(
           "info",
           "grown",
           `the replica on ${context.node} grew from ${layout.size} to ${size} bytes`,
         );
         finish();
       };
-      if (init.internalMetadata) this.#move(larger, () => zeroVacated(context, counts));
-      else superblock.update({ size }, counts);
+      if (init.internalMetadata) this.#move(larger, () => zeroVacated(context, committed));
+      else superblock.update({ size }, committed);
     });
   }
 
-  *#room(larger: Geometry): Generator<Step> {
+  *#prepareSpace(larger: Geometry): Generator<Step> {
     const { init, io, layout, regionShift } = this.#context;
     const { internalMetadata } = init;
     const shift = regionShift + (internalMetadata ? larger.size - layout.size : 0);
@@ -164,7 +164,7 @@ export class Growth {
       lock.exclude(() => {
         context.regionShift += larger.size - layout.size;
         this.#log.rewrite(() =>
-          carryOut(context, this.#dirtyPages(bitmap, layout), (errno) => {
+          runSteps(context, this.#dirtyPages(bitmap, layout), (errno) => {
             if (errno !== 0) return context.fail("writing the moved metadata failed", errno);
             const vacated = { offset: layout.size, bytes: layout.bytes };
             superblock.rewrite({ size: larger.size, growing: undefined, vacated }, () => {
@@ -190,7 +190,7 @@ export function zeroVacated(context: VolumeContext, done: () => void): void {
   const { vacated } = superblock.value;
   if (vacated === undefined) return done();
   const { offset, bytes } = vacated;
-  carryOut(context, zeroes(context, offset, offset + bytes), (errno) => {
+  runSteps(context, zeroes(context, offset, offset + bytes), (errno) => {
     if (errno !== 0) context.fail("zeroing the previous location of the metadata failed", errno);
     else superblock.update({ vacated: undefined }, done);
   });
@@ -228,7 +228,7 @@ function* pages(
 }
 
 /** Runs the steps in sequence. `done` receives the first errno, or 0. */
-function carryOut(
+function runSteps(
   context: VolumeContext,
   steps: Iterator<Step>,
   done: (errno: number) => void,
@@ -237,6 +237,6 @@ function carryOut(
   if (step.done === true) return done(0);
   step.value(context.callbacks.tag((errno) => {
     if (errno !== 0) done(errno);
-    else if (context.failure === null) carryOut(context, steps, done);
+    else if (context.failure === null) runSteps(context, steps, done);
   }));
 }

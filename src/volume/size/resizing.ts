@@ -10,7 +10,7 @@
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 import { lineageAfter, type Promote } from "../history/promotion.ts";
-import type { GrowthReport, VolumeOrder } from "../types.ts";
+import type { GrowthReport, ReplicaCommand } from "../types.ts";
 import type { Growth } from "./growth.ts";
 
 /** The delay before a failed resize is retried, in milliseconds. */
@@ -19,7 +19,7 @@ const RETRY = 1000;
  * The delay before a resize starts, in milliseconds, so that the peer can apply the new
  * configuration too.
  */
-const TOGETHER = 200;
+const START_DELAY_MS = 200;
 
 /** The first version of the replication protocol that supports online resizing. */
 const VERSION_RESIZE = 3;
@@ -30,7 +30,7 @@ export interface ResizeLink {
   readonly streaming: boolean;
   readonly session: number;
   /** Sends a control frame. */
-  say(message: ControlMessage): void;
+  sendControl(message: ControlMessage): void;
 }
 
 const enum State {
@@ -49,7 +49,7 @@ export class Resizing {
   /** The protocol version of the current replication connection. */
   linkVersion = 0;
   /** The configured size in bytes. */
-  #wanted: number;
+  #configuredSize: number;
   #state = State.Idle;
   /** The target size of the running resize. */
   #size = 0;
@@ -58,19 +58,19 @@ export class Resizing {
   /** Why the resize is delayed, or null. */
   #problem: string | null = null;
   /** A forced promotion that is waiting for the replica to grow. */
-  #held: VolumeOrder | null = null;
+  #held: ReplicaCommand | null = null;
 
   constructor(context: VolumeContext, growth: Growth, link: ResizeLink) {
     this.#context = context;
     this.#growth = growth;
     this.#link = link;
-    this.#wanted = context.init.size;
+    this.#configuredSize = context.init.size;
   }
 
   /** Sets the size from a newly applied configuration. */
-  want(size: number): void {
-    this.#wanted = size;
-    this.#retryAt = this.#context.now + TOGETHER;
+  setConfiguredSize(size: number): void {
+    this.#configuredSize = size;
+    this.#retryAt = this.#context.now + START_DELAY_MS;
     this.#context.changed = true;
   }
 
@@ -79,18 +79,18 @@ export class Resizing {
    * replica has its configured size: it may have missed a resize, and an enlarged file system does
    * not mount on a smaller device.
    */
-  before(order: VolumeOrder, pass: () => void): void {
+  growBeforeCommand(command: ReplicaCommand, pass: () => void): void {
     // A later change of role cancels a promotion that is still waiting.
-    if (order.type !== "record" && order.type !== "mint") this.#held = null;
-    const isHeld = order.type === "promote" && this.#isForced(order) && this.#isSmall &&
+    if (command.type !== "record" && command.type !== "mint") this.#held = null;
+    const isHeld = command.type === "promote" && this.#isForced(command) && this.#isSmall &&
       this.#state === State.Idle;
     if (!isHeld) return pass();
-    this.#held = order;
+    this.#held = command;
     this.#state = State.Busy;
-    const size = this.#wanted;
+    const size = this.#configuredSize;
     const end = (problem: string | null) => {
       this.#finish(problem);
-      if (this.#held === order) pass();
+      if (this.#held === command) pass();
     };
     this.#growth.reserve(size, (problem) => {
       if (problem === null) this.#growth.commit(size, () => end(null));
@@ -101,7 +101,9 @@ export class Resizing {
   /** The pending resize for the status, or null if the replica has its configured size. */
   get report(): GrowthReport | null {
     const { layout } = this.#context;
-    return this.#wanted > layout.size ? { size: this.#wanted, problem: this.#problem } : null;
+    return this.#configuredSize > layout.size
+      ? { size: this.#configuredSize, problem: this.#problem }
+      : null;
   }
 
   /** Retries at the next tick, at the request of an operator. */
@@ -120,7 +122,7 @@ export class Resizing {
     if (this.#state === State.Asked && isOver) this.#state = State.Idle;
     if (!this.#isSmall || this.#state !== State.Idle) return;
     if (role !== "Primary" || draining || failure !== null || now < this.#retryAt) return;
-    if (hasPeer && !link.streaming) this.#tell(this.#absent);
+    if (hasPeer && !link.streaming) this.#setProblem(this.#absent);
     else this.#begin();
   }
 
@@ -139,13 +141,14 @@ export class Resizing {
   follow(
     from: number,
     size: number,
-    isThere: () => boolean,
+    isConnected: () => boolean,
     done: (problem: string | null) => void,
   ): void {
     const context = this.#context;
     const { init, epoch } = context;
-    if (size > this.#wanted) {
-      const text = `the configuration on ${init.node} specifies ${this.#wanted} bytes, not ` +
+    if (size > this.#configuredSize) {
+      const text =
+        `the configuration on ${init.node} specifies ${this.#configuredSize} bytes, not ` +
         `${size}. Copy the configuration file to every node, then run "bascule config push"`;
       return done(text);
     }
@@ -153,14 +156,14 @@ export class Resizing {
     this.#state = State.Busy;
     const end = (problem: string | null) => {
       this.#state = State.Idle;
-      this.#tell(problem);
+      this.#setProblem(problem);
       done(problem);
     };
     const gone = `${init.node} lost its connection to the Primary`;
     // Do not grow if this replica has been promoted meanwhile. It would become larger than its
     // connected Secondary, which would never be asked to grow.
     const follows = () => context.role !== "Primary" || context.epoch === epoch;
-    this.#growth.clear(from, isThere, (whole) => {
+    this.#growth.clear(from, isConnected, (whole) => {
       if (!whole) return end(gone);
       this.#growth.reserve(size, (problem) => {
         if (problem !== null) return end(problem);
@@ -173,7 +176,7 @@ export class Resizing {
    * Starts growing to the size of a larger Primary that has connected. Returns the reason for
    * declining it for now.
    */
-  outgrown(size: number): string {
+  handleLargerPrimary(size: number): string {
     let answer: string | null = null;
     const { layout } = this.#context;
     this.follow(layout.size, size, () => true, (problem) => answer = problem);
@@ -181,14 +184,14 @@ export class Resizing {
   }
 
   /** Whether the promotion is forced, which shows as a change of the lineage. */
-  #isForced(order: Promote): boolean {
+  #isForced(command: Promote): boolean {
     const { superblock, role } = this.#context;
     const own = superblock.value.lineage;
-    return role === "Secondary" && own !== "" && lineageAfter(this.#context, order) !== own;
+    return role === "Secondary" && own !== "" && lineageAfter(this.#context, command) !== own;
   }
 
   get #isSmall(): boolean {
-    return this.#wanted > this.#context.layout.size;
+    return this.#configuredSize > this.#context.layout.size;
   }
 
   get #absent(): string {
@@ -196,7 +199,7 @@ export class Resizing {
   }
 
   #begin(): void {
-    const size = this.#wanted;
+    const size = this.#configuredSize;
     this.#size = size;
     this.#state = State.Busy;
     this.#growth.reserve(size, (problem) => {
@@ -214,7 +217,7 @@ export class Resizing {
       }
       this.#session = session;
       this.#state = State.Asked;
-      this.#link.say({ type: "RESIZE", session, from: layout.size, size });
+      this.#link.sendControl({ type: "RESIZE", session, from: layout.size, size });
     });
   }
 
@@ -226,16 +229,16 @@ export class Resizing {
   #finish(problem: string | null): void {
     this.#state = State.Idle;
     this.#retryAt = this.#context.now + RETRY;
-    this.#tell(problem);
+    this.#setProblem(problem);
   }
 
-  #tell(problem: string | null): void {
+  #setProblem(problem: string | null): void {
     if (problem === this.#problem) return;
     this.#problem = problem;
     this.#context.changed = true;
     if (problem !== null) {
-      this.#context.note("warning", "resize", `the resize is delayed: ${problem}`, {
-        size: this.#wanted,
+      this.#context.logEvent("warning", "resize", `the resize is delayed: ${problem}`, {
+        size: this.#configuredSize,
       });
     }
   }

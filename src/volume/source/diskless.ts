@@ -21,13 +21,13 @@ import type { WritePath } from "../requests/write.ts";
 /** The parts of the replication link that detaching a disk uses. */
 export interface DetachLink {
   /** Whether the peer is connected and in sync, so that it can replace the local disk. */
-  readonly holdsAll: boolean;
+  readonly isPeerInSync: boolean;
   /** A session is open for data frames. */
   readonly streaming: boolean;
   /** Whether a session is open or was lost only recently. */
-  readonly hopeful: boolean;
+  readonly wasRecentlyUp: boolean;
   /** Sends DETACH in the current session. */
-  sayDetach(): void;
+  sendDetach(): void;
   /** Continues all waiting operations that can now proceed. */
   progressAll(): void;
 }
@@ -52,7 +52,7 @@ export class Detachment {
   #unanswered = 0;
   /** Whether the last DETACH was sent after this replica was known to have left the in-sync set. */
   #confirming = false;
-  #wasHopeful = true;
+  #wasRecentlyUp = true;
 
   constructor(context: VolumeContext, link: DetachLink, parts: DetachParts) {
     this.#context = context;
@@ -68,17 +68,17 @@ export class Detachment {
     const context = this.#context;
     const { init, failure } = context;
     const known = { policy: init.onIoError };
-    if (init.onIoError !== "detach" || !this.#link.holdsAll) {
+    if (init.onIoError !== "detach" || !this.#link.isPeerInSync) {
       const why = init.onIoError === "detach"
         ? "no other replica is connected and in sync"
         : 'on_io_error is "hand-over"';
       const text = `the group must fail over, because the disk of ${init.node} failed and ${why}`;
-      context.note("error", "hand-over", text, known);
+      context.logEvent("error", "hand-over", text, known);
       return;
     }
     context.detach = Detach.Asked;
     context.detachFailed = false;
-    context.note(
+    context.logEvent(
       "warning",
       "detach",
       `${init.node} is detaching its failed disk and will serve the volume from the disk of ` +
@@ -87,7 +87,7 @@ export class Detachment {
     );
     this.#parts.log.abandon();
     this.#unanswered = 0;
-    this.#say();
+    this.#sendDetach();
   }
 
   /**
@@ -101,7 +101,7 @@ export class Detachment {
     const { bitmap, init } = context;
     if (bitmap.count === 0 && storageKept) {
       this.#unanswered = 0;
-      this.#say();
+      this.#sendDetach();
       return true;
     }
     if (context.detachFailed) return false;
@@ -113,7 +113,7 @@ export class Detachment {
       : "the writes that were in its cache when it lost power";
     const text = `the group must fail over, because the disk of ${init.node} failed and ${peer} ` +
       `is missing ${what}`;
-    context.note("error", "hand-over", text, { peer, dirtyBlocks: bitmap.count });
+    context.logEvent("error", "hand-over", text, { peer, dirtyBlocks: bitmap.count });
     return false;
   }
 
@@ -121,12 +121,12 @@ export class Detachment {
    * Handles DETACHED, by which the peer confirms that it has marked all blocks dirty. This is
    * repeated after each reconnection.
    */
-  agreed(): void {
+  handleDetached(): void {
     const context = this.#context;
     this.#unanswered = Math.max(0, this.#unanswered - 1);
     if (context.detach === Detach.Asked) {
       context.detach = Detach.Agreed;
-      this.#ask();
+      this.#requestRemoval();
     }
     for (const op of this.#parts.table.ops) {
       if (op.state === OpState.Log) this.#parts.writes.logged(op);
@@ -138,16 +138,16 @@ export class Detachment {
   recordChanged(): void {
     const context = this.#context;
     if (context.detach === Detach.Agreed && this.#isOut && !this.#confirming) {
-      if (this.#link.streaming) this.#say();
+      if (this.#link.streaming) this.#sendDetach();
     } else if (context.detach === Detach.Agreed && this.#confirming && this.#unanswered === 0) {
       context.detach = Detach.Done;
       context.changed = true;
       const text = `${context.node} is Diskless and serves from the disk of ${context.peerNode}`;
-      context.note("warning", "detached", text, {
+      context.logEvent("warning", "detached", text, {
         peer: context.init.peers[PEER]!,
         epoch: context.epoch,
       });
-      this.#parts.requests.review();
+      this.#parts.requests.updateFrozen();
     }
     this.#link.progressAll();
   }
@@ -155,11 +155,11 @@ export class Detachment {
   /** Repeats an unanswered request to leave the in-sync set. */
   tick(): void {
     const { detach, now, init } = this.#context;
-    if (detach === Detach.Agreed && now - this.#askedAt > init.timeout) this.#ask();
+    if (detach === Detach.Agreed && now - this.#askedAt > init.timeout) this.#requestRemoval();
     // Report a lasting loss of the connection, so that the group fails over to the node that has
     // the data.
-    if (detach === Detach.No || this.#link.hopeful === this.#wasHopeful) return;
-    this.#wasHopeful = this.#link.hopeful;
+    if (detach === Detach.No || this.#link.wasRecentlyUp === this.#wasRecentlyUp) return;
+    this.#wasRecentlyUp = this.#link.wasRecentlyUp;
     this.#context.changed = true;
   }
 
@@ -167,16 +167,16 @@ export class Detachment {
     return !this.#context.upToDate.includes(this.#context.replicaId);
   }
 
-  #say(): void {
+  #sendDetach(): void {
     this.#unanswered++;
     this.#confirming = this.#isOut;
-    this.#link.sayDetach();
+    this.#link.sendDetach();
   }
 
-  #ask(): void {
+  #requestRemoval(): void {
     const { io, now, epoch, replicaId, failure, version } = this.#context;
     this.#askedAt = now;
     const reason = `the disk of ${this.#context.node} has failed: ${failure}`;
-    io.ask({ type: "shrink", epoch, replicaId, reason, version });
+    io.sendToCluster({ type: "shrink", epoch, replicaId, reason, version });
   }
 }

@@ -11,22 +11,22 @@ import type { ControlMessage } from "../../wire/link_frames.ts";
 import { Detach, type VolumeContext } from "../context.ts";
 import type { Walks } from "../copying/walks.ts";
 import { concludeRepair, statedAudit } from "../history/differences.ts";
-import { shared } from "../history/generations.ts";
+import { sharedWithPeer } from "../history/generations.ts";
 import {
   type Op,
   OpKind,
   OpState,
   type OpTable,
   PeerState,
-  Source,
+  ReadSource,
 } from "../requests/operations.ts";
 
 /** The interval at which the progress of a resync is checked, in milliseconds. */
-const RESYNC_LOOK = 1000;
+const PROGRESS_CHECK_MS = 1000;
 /**
  * After a promotion or a lost session, a member has the timeout divided by this number to connect.
  */
-const GRACE_PART = 8;
+const GRACE_DIVISOR = 8;
 
 /** The parts of the replication link that this module uses. */
 export interface JoiningLink {
@@ -39,7 +39,7 @@ export interface JoiningLink {
   /** The running time since the last session was lost, or since the role began. */
   readonly downFor: number;
   /** Sends a control frame. */
-  say(message: ControlMessage): void;
+  sendControl(message: ControlMessage): void;
   /** Closes the session. The next handshake decides again what must be copied. */
   close(why: string): void;
 }
@@ -54,7 +54,7 @@ export class Joining {
   #askedAt = 0;
   /** The record version on which the last SHRINK request was based. */
   #shrinkAsked = -1;
-  #lookedAt = 0;
+  #checkedAt = 0;
   /** The progress of the resync at the last check. */
   #doneBytes = 0;
 
@@ -75,24 +75,25 @@ export class Joining {
   }
 
   /** Whether the peer has the current generation and cannot have lost any writes. */
-  get peerAgrees(): boolean {
+  get isPeerCurrent(): boolean {
     const { generations } = this.#context.superblock.value;
     return this.#peerGeneration === generations.current && !this.#peerUnclean;
   }
 
   /** Whether the peer is connected, is the other member, and needs neither a resync nor a JOIN. */
-  get peerHoldsAll(): boolean {
+  get isPeerInSync(): boolean {
     const { others, upToDate, bitmap, joining } = this.#context;
     const { streaming, syncing, peerId } = this.#link;
     return streaming && !syncing && bitmap.count === 0 && joining === null &&
-      others.length === 1 && others[0] === peerId && upToDate.includes(peerId) && this.peerAgrees;
+      others.length === 1 && others[0] === peerId && upToDate.includes(peerId) &&
+      this.isPeerCurrent;
   }
 
   /** Stores the state that the peer reported in WELCOME. */
   welcomed(generation: string, unclean: boolean): void {
     this.#peerGeneration = generation;
     this.#peerUnclean = unclean;
-    this.#context.countMembers();
+    this.#context.updateMembers();
   }
 
   /** Handles a lost session. A join is cancelled unless GROW has already been requested. */
@@ -101,15 +102,15 @@ export class Joining {
     const { joining } = context;
     context.stepJoin({ type: "lost" });
     if (joining === context.joining) return;
-    context.countMembers();
-    this.#markAgain();
+    context.updateMembers();
+    this.#restoreSoleMark();
   }
 
   /**
    * Restores the `sole` mark if it was cleared for a GROW that was never requested. Without the
    * mark, losing the quorum would freeze the volume.
    */
-  #markAgain(): void {
+  #restoreSoleMark(): void {
     const { role, draining, failure, superblock, isOnlyMember, epoch, knownEpoch, init } =
       this.#context;
     if (role !== "Primary" || draining || failure !== null || superblock.value.sole !== null) {
@@ -130,12 +131,12 @@ export class Joining {
     if (!link.streaming) return;
     const own = superblock.value.generations;
     if (upToDate.includes(link.peerId) && detach === Detach.No) {
-      const generations = shared(own);
-      const agreed = this.peerAgrees && bitmap.count === 0;
+      const generations = sharedWithPeer(own);
+      const agreed = this.isPeerCurrent && bitmap.count === 0;
       if (agreed && generations !== own) superblock.update({ generations });
     }
     concludeRepair(this.#context);
-    link.say({
+    link.sendControl({
       type: "RECORD",
       session: link.session,
       epoch,
@@ -162,21 +163,21 @@ export class Joining {
     if (context.failure !== null || context.resumed) return;
     const member = upToDate.includes(link.peerId);
     const { verify } = link.walks;
-    if (bitmap.count > 0 || verify.active || verify.underWay > 0) {
+    if (bitmap.count > 0 || verify.active || verify.inFlight > 0) {
       // Blocks that a verification marks dirty are copied in the next session. A member can wait
       // for that, but any other replica needs a new session now.
       if (!member) link.close(`${context.peerNode} fell out of sync during a verification`);
       return;
     }
-    const generations = shared(superblock.value.generations);
-    if (this.peerAgrees && (member || at === "stable" || at === "growing")) return;
+    const generations = sharedWithPeer(superblock.value.generations);
+    if (this.isPeerCurrent && (member || at === "stable" || at === "growing")) return;
     // A GROW for the peer's previous disk may still be chosen, so writes must wait for that replica
     // until the outcome is known.
     if (context.joining !== null && context.joining !== link.peerId) return;
     const replicaId = member ? null : link.peerId;
     context.stepJoin({ type: "sent", replicaId, generation: generations.current });
-    if (!member) context.countMembers();
-    link.say({ type: "JOIN", session: link.session, epoch: context.epoch, generations });
+    if (!member) context.updateMembers();
+    link.sendControl({ type: "JOIN", session: link.session, epoch: context.epoch, generations });
   }
 
   /**
@@ -203,7 +204,7 @@ export class Joining {
       this.join();
     } else {
       context.superblock.update({ sole: null }, () => {
-        if (context.join === stable) this.#askGrow();
+        if (context.join === stable) this.#requestAddition();
       });
     }
     return true;
@@ -217,18 +218,20 @@ export class Joining {
     const context = this.#context;
     const { now, init, others } = context;
     const link = this.#link;
-    if (link.syncing && now - this.#lookedAt >= RESYNC_LOOK) this.#reassure();
-    if (context.join.at === "growing" && now - this.#askedAt > init.timeout) this.#askGrow();
+    if (link.syncing && now - this.#checkedAt >= PROGRESS_CHECK_MS) this.#extendFlushTimeouts();
+    if (context.join.at === "growing" && now - this.#askedAt > init.timeout) {
+      this.#requestAddition();
+    }
     if (others.length === 0 || context.failure !== null) return;
     const { stuck } = link.walks.resync;
     const present = link.streaming && !stuck ? link.peerId : "";
     const missing = others.find((one) => one !== present);
     if (missing === undefined) return;
-    if (link.downFor < init.timeout / GRACE_PART) return;
-    if (!this.#awaited()) return;
-    this.giveUp(
+    if (link.downFor < init.timeout / GRACE_DIVISOR) return;
+    if (!this.#isPeerNeeded()) return;
+    this.requestRemoval(
       missing,
-      context.parting.shown ??
+      context.disconnection.standAloneReason ??
         (stuck
           ? `a flush is waiting for ${context.peerNode}, which needs blocks that ` +
             `${context.node} cannot read`
@@ -240,22 +243,22 @@ export class Joining {
    * Requests the removal of a member. For the same record version, the request is repeated only
    * after the timeout.
    */
-  giveUp(replicaId: string, reason: string): void {
+  requestRemoval(replicaId: string, reason: string): void {
     const { now, init, epoch, version, io } = this.#context;
     if (this.#shrinkAsked === version && now - this.#askedAt < init.timeout) return;
     this.#shrinkAsked = version;
     this.#askedAt = now;
-    io.ask({ type: "shrink", epoch, replicaId, reason, version });
+    io.sendToCluster({ type: "shrink", epoch, replicaId, reason, version });
   }
 
   /**
    * Resets the timeout of each client FLUSH that waits for a member's resync, as long as the resync
    * makes progress.
    */
-  #reassure(): void {
+  #extendFlushTimeouts(): void {
     const { io, now } = this.#context;
     const { doneBytes } = this.#link.walks.resync.progress;
-    this.#lookedAt = now;
+    this.#checkedAt = now;
     if (doneBytes === this.#doneBytes) return;
     this.#doneBytes = doneBytes;
     for (const { kind, state, peer, request } of this.#table.ops) {
@@ -264,14 +267,14 @@ export class Joining {
     }
   }
 
-  #askGrow(): void {
+  #requestAddition(): void {
     const context = this.#context;
     const { peerId } = this.#link;
     if (context.role !== "Primary" || context.upToDate.includes(peerId)) return;
     context.stepJoin({ type: "asked", version: context.version });
     this.#askedAt = context.now;
     context.changed = true;
-    context.io.ask({
+    context.io.sendToCluster({
       type: "grow",
       epoch: context.epoch,
       replicaId: peerId,
@@ -281,7 +284,7 @@ export class Joining {
   }
 
   /** Whether an operation needs the peer but could not be sent to it. */
-  #awaited(): boolean {
+  #isPeerNeeded(): boolean {
     return this.#table.ops.some((op) =>
       op.state === OpState.Running && op.peer !== PeerState.Sent && awaitsPeer(op)
     );
@@ -293,6 +296,6 @@ export class Joining {
  * serve.
  */
 function awaitsPeer(op: Op): boolean {
-  if (op.kind === OpKind.Read) return op.source === Source.Peer && op.peer === PeerState.None;
+  if (op.kind === OpKind.Read) return op.source === ReadSource.Peer && op.peer === PeerState.None;
   return op.localDone && (op.writes || op.kind === OpKind.Flush);
 }

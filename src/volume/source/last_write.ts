@@ -5,12 +5,12 @@
 import type { VolumeContext } from "../context.ts";
 
 /** The minimum interval between updates of the superblock, in milliseconds. */
-const EVERY = 30_000;
+const SAVE_INTERVAL_MS = 30_000;
 
 /** The parts of the replication link that this module uses. */
 interface Replica {
   /** Whether the peer is connected and in sync. */
-  readonly holdsAll: boolean;
+  readonly isPeerInSync: boolean;
   /** Sends the record, which includes the durable mark, to the peer. */
   recordChanged(): void;
 }
@@ -23,7 +23,7 @@ export class LastWrite {
   #savedWrite = 0;
   #savedAt = -Infinity;
   /** The latest time at which the current mark may have been sent to an in-sync peer. */
-  #toldAt = 0;
+  #sentAt = 0;
 
   constructor(context: VolumeContext, replica: Replica) {
     this.#context = context;
@@ -38,17 +38,19 @@ export class LastWrite {
    */
   tick(): void {
     const { now, wroteAt, superblock, lastWrite, failure, init } = this.#context;
-    const { holdsAll } = this.#replica;
-    if (!holdsAll) this.#toldAt = now;
-    else if (now - this.#toldAt < 2 * init.timeout) return;
-    if (wroteAt <= this.#savedWrite || now - this.#savedAt < EVERY || failure !== null) return;
+    const { isPeerInSync } = this.#replica;
+    if (!isPeerInSync) this.#sentAt = now;
+    else if (now - this.#sentAt < 2 * init.timeout) return;
+    if (wroteAt <= this.#savedWrite || now - this.#savedAt < SAVE_INTERVAL_MS || failure !== null) {
+      return;
+    }
     const { mark = 0 } = superblock.value;
     if (mark !== (superblock.durable.mark ?? 0)) return;
     this.#savedWrite = wroteAt;
     this.#savedAt = now;
-    if (!holdsAll) return superblock.update({ lastWrite });
+    if (!isPeerInSync) return superblock.update({ lastWrite });
     superblock.update({ lastWrite, mark: mark + 1 }, () => {
-      this.#toldAt = this.#context.now;
+      this.#sentAt = this.#context.now;
       this.#replica.recordChanged();
     });
   }

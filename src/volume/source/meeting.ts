@@ -9,22 +9,22 @@ import { learnAudit, statedAudit } from "../history/differences.ts";
 import { trackedFrom } from "../history/generations.ts";
 import { afterSplitBrain } from "../history/split_brain.ts";
 import { decideSync, type SyncDecision } from "../history/sync_decision.ts";
-import { viewOf } from "../parting.ts";
+import { splitViewOf } from "../parting.ts";
 
 /** The message in which the Secondary describes its replica. */
 export type Welcome = Extract<ControlMessage, { type: "WELCOME" }>;
 
 /** The parts of the replication link that the handshake uses. */
-export interface MeetingHost {
+export interface HandshakeHost {
   readonly session: number;
   /** Sends a control frame. */
-  say(message: ControlMessage): void;
+  sendControl(message: ControlMessage): void;
   /** Ends the connection. */
   close(why: string): void;
   /** The peer and the session number, as facts for the event log. */
-  known(): Record<string, string | number | boolean>;
+  logFacts(): Record<string, string | number | boolean>;
   /** Marks all unflushed writes in the activity log as dirty. */
-  spill(): void;
+  markUnflushedDirty(): void;
   /** Called once the handshake has decided what to copy. */
   agreed(): void;
   /** Whether this is still the current session, and it is not carrying data yet. */
@@ -34,13 +34,13 @@ export interface MeetingHost {
 /** Requests changes of the in-sync set. */
 interface InSyncSet {
   /** Requests the removal of a member from the in-sync set. */
-  giveUp(replicaId: string, why: string): void;
+  requestRemoval(replicaId: string, why: string): void;
 }
 
 /** The Primary's side of the handshake with its Secondary, from WELCOME to SYNC. */
-export class Meeting {
+export class ResyncHandshake {
   readonly #context: VolumeContext;
-  readonly #host: MeetingHost;
+  readonly #host: HandshakeHost;
   readonly #inSyncSet: InSyncSet;
   #peerId = "";
   /**
@@ -52,10 +52,10 @@ export class Meeting {
    * The peer's dirty blocks, as runs. They are merged into the local bitmap only if the resync goes
    * ahead.
    */
-  #theirs: number[] = [];
+  #peerDirty: number[] = [];
   #inconsistent = false;
 
-  constructor(context: VolumeContext, host: MeetingHost, inSyncSet: InSyncSet) {
+  constructor(context: VolumeContext, host: HandshakeHost, inSyncSet: InSyncSet) {
     this.#context = context;
     this.#host = host;
     this.#inSyncSet = inSyncSet;
@@ -99,7 +99,7 @@ export class Meeting {
   }
 
   /** Handles WELCOME. If its epoch or replica id is wrong, closes the session and returns false. */
-  welcomed(welcome: Welcome): boolean {
+  handleWelcome(welcome: Welcome): boolean {
     const context = this.#context;
     if (welcome.epoch !== context.epoch || welcome.replicaId === context.replicaId) {
       this.#host.close(`${context.peerNode} replied with an unexpected epoch or replica id`);
@@ -108,7 +108,7 @@ export class Meeting {
     this.#welcome = welcome;
     this.#peerId = welcome.replicaId;
     this.#inconsistent = welcome.inconsistent;
-    this.#theirs = [];
+    this.#peerDirty = [];
     return true;
   }
 
@@ -116,14 +116,14 @@ export class Meeting {
    * Handles DIRTY, which lists runs of the peer's dirty blocks. The `last` message triggers the
    * decision.
    */
-  learn(runs: readonly number[], last: boolean): void {
+  handleDirty(runs: readonly number[], last: boolean): void {
     const { layout } = this.#context;
     for (let i = 0; i < runs.length; i += 2) {
       const first = runs[i]!;
       // The peer may already have grown. Its additional blocks are ignored, because they will be
       // zero on both replicas.
       const end = Math.min(first + runs[i + 1]!, layout.blocks);
-      if (end > first) this.#theirs.push(first, end - first);
+      if (end > first) this.#peerDirty.push(first, end - first);
     }
     if (last) this.#decide(this.#welcome!);
   }
@@ -135,7 +135,7 @@ export class Meeting {
     this.#inconsistent = inconsistent;
     const { session } = this.#host;
     const audit = statedAudit(this.#context);
-    this.#host.say({ type: "SYNC", session, inconsistent, blocks: bitmap.count, ...audit });
+    this.#host.sendControl({ type: "SYNC", session, inconsistent, blocks: bitmap.count, ...audit });
   }
 
   get #isMember(): boolean {
@@ -150,7 +150,7 @@ export class Meeting {
     if (this.#peerStorage !== null && this.#peerStorage !== welcome.storage) {
       // The peer may have lost acknowledged writes that it had not flushed. The activity log lists
       // all of them.
-      host.spill();
+      host.markUnflushedDirty();
     }
     this.#peerStorage = welcome.storage;
     const own = superblock.value;
@@ -158,7 +158,9 @@ export class Meeting {
     const isBound = boundTo === "" || boundTo === welcome.replicaId;
     const ahead = isBound ? aheadBy(own, welcome) : 0;
     // Remove it from the in-sync set first, or it would count as up to date during its resync.
-    if (ahead > 0 && this.#isMember) return this.#expel(`the disk of ${peerNode} is an old copy`);
+    if (ahead > 0 && this.#isMember) {
+      return this.#removePeer(`the disk of ${peerNode} is an old copy`);
+    }
     let decision: SyncDecision = ahead < 0 ? oldSource(context) : decideSync(
       {
         generations: own.generations,
@@ -176,34 +178,34 @@ export class Meeting {
     );
     let discarded = "";
     if (decision.verdict === "split-brain" || decision.verdict === "unrelated") {
-      const apart = decision;
-      const given = this.#givenUp(welcome, apart);
-      if (given === null) return this.#split(welcome, apart);
-      const verdict = apart.tracked === true ? "bitmap" : "full";
-      decision = { verdict, reason: apart.reason };
+      const divergence = decision;
+      const given = this.#discardReason(welcome, divergence);
+      if (given === null) return this.#split(welcome, divergence);
+      const verdict = divergence.tracked === true ? "bitmap" : "full";
+      decision = { verdict, reason: divergence.reason };
       discarded = `. The changes on ${peerNode} are discarded, because ${given}`;
     }
     const { verdict, reason } = decision;
-    context.parting.settle();
+    context.disconnection.clear();
     // Remove it from the in-sync set first. Otherwise every FLUSH would wait for the full resync,
     // and the half-copied replica would not be marked Inconsistent.
     if (verdict === "full" && this.#isMember) {
-      return this.#expel(`${peerNode} needs a full resync: ${reason}${discarded}`);
+      return this.#removePeer(`${peerNode} needs a full resync: ${reason}${discarded}`);
     }
     const isAllDirty = welcome.dirtyBlocks >= layout.blocks;
     if (isAllDirty && this.#isMember) {
-      return this.#expel(`all blocks on ${peerNode} must be compared`);
+      return this.#removePeer(`all blocks on ${peerNode} must be compared`);
     }
-    for (let i = 0; i < this.#theirs.length; i += 2) {
-      bitmap.set(this.#theirs[i]!, this.#theirs[i + 1]!);
+    for (let i = 0; i < this.#peerDirty.length; i += 2) {
+      bitmap.set(this.#peerDirty[i]!, this.#peerDirty[i + 1]!);
     }
-    this.#theirs = [];
+    this.#peerDirty = [];
     if (verdict === "full") bitmap.set(0, layout.blocks);
     if ((welcome.mark ?? 0) > (own.mark ?? 0)) superblock.update({ mark: welcome.mark! });
     learnAudit(context, welcome.audit);
-    const known = { ...host.known(), verdict, reason, dirtyBlocks: bitmap.count };
+    const known = { ...host.logFacts(), verdict, reason, dirtyBlocks: bitmap.count };
     const text = resyncText(context, decision) + discarded;
-    context.note("info", "sync-decision", text, known);
+    context.logEvent("info", "sync-decision", text, known);
     host.agreed();
     this.#persist(welcome, verdict);
   }
@@ -234,8 +236,8 @@ export class Meeting {
    * Requests the peer's removal from the in-sync set, and closes the session. A later session
    * performs the resync.
    */
-  #expel(why: string): void {
-    this.#inSyncSet.giveUp(this.#peerId, why);
+  #removePeer(why: string): void {
+    this.#inSyncSet.requestRemoval(this.#peerId, why);
     this.#host.close(why);
   }
 
@@ -243,8 +245,8 @@ export class Meeting {
    * Returns the reason why the peer's diverged data may be discarded, or null if nothing permits
    * that.
    */
-  #givenUp(welcome: Welcome, { verdict }: SyncDecision): string | null {
-    const { init, parting } = this.#context;
+  #discardReason(welcome: Welcome, { verdict }: SyncDecision): string | null {
+    const { init, disconnection } = this.#context;
     if (welcome.discard === true) return `an operator ran "bascule volume discard ${init.name}"`;
     if (verdict !== "split-brain") return null;
     const { current, bitmap, history } = this.#context.superblock.value.generations;
@@ -252,8 +254,8 @@ export class Meeting {
     if (welcome.givesWay && since !== "" && [current, bitmap, ...history].includes(since)) {
       return "that node acknowledged no write during the network partition";
     }
-    const target = viewOf(welcome);
-    const choice = afterSplitBrain(init.afterSplitBrain, parting.own, target);
+    const target = splitViewOf(welcome);
+    const choice = afterSplitBrain(init.afterSplitBrain, disconnection.own, target);
     return choice.discard ? `${choice.reason} (${init.afterSplitBrain})` : null;
   }
 
@@ -262,13 +264,19 @@ export class Meeting {
    * the connection.
    */
   #split(welcome: Welcome, { verdict, reason, tracked = false }: SyncDecision): void {
-    const { parting } = this.#context;
+    const { disconnection } = this.#context;
     const { session } = this.#host;
-    this.#theirs = [];
-    this.#host.say({ type: "SPLIT", session, why: reason, tracked, source: parting.own });
+    this.#peerDirty = [];
+    this.#host.sendControl({
+      type: "SPLIT",
+      session,
+      why: reason,
+      tracked,
+      source: disconnection.own,
+    });
     const key = `${welcome.replicaId} ${welcome.generations.current}`;
     const rule = verdict === "unrelated" ? verdict : "split-brain";
-    parting.part(reason, viewOf(welcome), tracked, rule, key);
+    disconnection.recordSplitBrain(reason, splitViewOf(welcome), tracked, rule, key);
   }
 }
 

@@ -5,41 +5,41 @@ import { PEER, type VolumeContext } from "../context.ts";
  * The delay between connection attempts doubles from the first of these values to the second, in
  * milliseconds.
  */
-const FIRST = 100;
-const LAST = 1000;
+const MIN_DELAY_MS = 100;
+const MAX_DELAY_MS = 1000;
 /**
  * The interval at which a diverged replica is retried, in milliseconds. An operator may have
  * discarded its data meanwhile.
  */
-const REFUSED = 10_000;
+const DIVERGED_DELAY_MS = 10_000;
 /**
  * Reconnecting is delayed after this many timeouts without any acknowledgement, counted across
  * sessions.
  */
-const VAIN = 2;
+const MAX_TIMEOUTS = 2;
 /**
  * The same limit during a demotion. Waiting for a second session would make the stop time out, and
  * the node would be banned.
  */
-const VAIN_IN_A_STOP = 0.5;
+const MAX_TIMEOUTS_WHILE_DEMOTING = 0.5;
 
 /** Computes the backoff between connection attempts. */
 export class Redial {
   readonly #context: VolumeContext;
   #at = 0;
-  #wait = FIRST;
+  #wait = MIN_DELAY_MS;
   /**
    * Since when the peer has acknowledged none of the outstanding frames, regardless of
    * reconnections.
    */
-  #owedSince = Infinity;
+  #unacknowledgedSince = Infinity;
   #acknowledgedAt = 0;
   /**
    * The number of dirty blocks at the start of the session. The next field counts consecutive
    * sessions that did not reduce it.
    */
   #dirty = 0;
-  #fruitless = 0;
+  #stuckSessions = 0;
 
   constructor(context: VolumeContext) {
     this.#context = context;
@@ -52,37 +52,37 @@ export class Redial {
 
   /** Forgets all failures, and allows an immediate attempt. */
   begin(): void {
-    this.soon();
+    this.retryNow();
     this.succeeded();
     this.acknowledged();
-    this.#fruitless = 0;
+    this.#stuckSessions = 0;
   }
 
   /** Allows an immediate attempt. */
-  soon(): void {
+  retryNow(): void {
     this.#at = 0;
   }
 
   /** Resets the backoff when a session has started. */
   succeeded(): void {
-    this.#wait = FIRST;
+    this.#wait = MIN_DELAY_MS;
     this.#dirty = this.#context.bitmap.count;
   }
 
   /** Records that the peer has acknowledged a frame. */
   acknowledged(): void {
     this.#acknowledgedAt = this.#context.running;
-    this.#owedSince = Infinity;
+    this.#unacknowledgedSince = Infinity;
   }
 
   /** Schedules the next attempt after a failed one or a lost session. */
   failed(): void {
-    const { now, parting, init: { node, peers } } = this.#context;
+    const { now, disconnection, init: { node, peers } } = this.#context;
     // The nodes use different delays, so that two Primaries do not keep replacing each other's
     // connection in lockstep.
     const wait = this.#wait * (node < peers[PEER]! ? 1 : 1.37);
-    this.#at = now + (parting.split !== null ? REFUSED : wait);
-    this.#wait = Math.min(2 * this.#wait, LAST);
+    this.#at = now + (disconnection.split !== null ? DIVERGED_DELAY_MS : wait);
+    this.#wait = Math.min(2 * this.#wait, MAX_DELAY_MS);
   }
 
   /**
@@ -94,12 +94,17 @@ export class Redial {
   lost(unansweredSince: number, isMember: boolean): void {
     const { now, running, bitmap, draining, init: { timeout } } = this.#context;
     const since = Math.max(unansweredSince, this.#acknowledgedAt);
-    this.#owedSince = Math.min(this.#owedSince, since);
-    const vain = draining ? VAIN_IN_A_STOP : VAIN;
-    if (running - this.#owedSince > vain * timeout) this.#at = now + timeout / 2;
+    this.#unacknowledgedSince = Math.min(this.#unacknowledgedSince, since);
+    const maxTimeouts = draining ? MAX_TIMEOUTS_WHILE_DEMOTING : MAX_TIMEOUTS;
+    if (running - this.#unacknowledgedSince > maxTimeouts * timeout) this.#at = now + timeout / 2;
     // Back off if the resync makes no progress, because its attempts would flood the event log.
     const stuck = !isMember && this.#dirty > 0 && bitmap.count >= this.#dirty;
-    this.#fruitless = stuck ? this.#fruitless + 1 : 0;
-    if (stuck) this.#at = Math.max(this.#at, now + Math.min(FIRST * 2 ** this.#fruitless, REFUSED));
+    this.#stuckSessions = stuck ? this.#stuckSessions + 1 : 0;
+    if (stuck) {
+      this.#at = Math.max(
+        this.#at,
+        now + Math.min(MIN_DELAY_MS * 2 ** this.#stuckSessions, DIVERGED_DELAY_MS),
+      );
+    }
   }
 }

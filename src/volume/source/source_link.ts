@@ -16,16 +16,16 @@ import type { ConnectionState } from "../types.ts";
 import type { DetachLink } from "./diskless.ts";
 import { sendBlocks, sendOperation } from "./frames.ts";
 import { Joining, type JoiningLink } from "./joining.ts";
-import { Meeting } from "./meeting.ts";
+import { ResyncHandshake } from "./meeting.ts";
 import { Redial } from "./redial.ts";
 import type { SourceParts } from "./source_parts.ts";
 
 /** The first version of the replication protocol that supports a diskless Primary. */
 const VERSION_DETACH = 2;
 /** A PING is sent if nothing else has been sent for the timeout divided by this number. */
-export const PING_PART = 4;
+export const PINGS_PER_TIMEOUT = 4;
 /** The number of checks for unacknowledged frames per timeout. Each check scans all operations. */
-const WATCH_PART = 16;
+const CHECKS_PER_TIMEOUT = 16;
 
 const enum LinkState {
   Down,
@@ -48,13 +48,13 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   #state: LinkState = LinkState.Down;
   #session = 0;
   #sessions = 0;
-  readonly #meeting: Meeting;
+  readonly #handshake: ResyncHandshake;
   /** The protocol version of the current connection. */
   #linkVersion = 0;
   readonly #redial: Redial;
   #downSince = 0;
-  #heardAt = 0;
-  #spokeAt = 0;
+  #receivedAt = 0;
+  #sentAt = 0;
   #watchAt = 0;
 
   constructor(context: VolumeContext, table: OpTable) {
@@ -63,7 +63,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#redial = new Redial(context);
     this.#sessions = context.init.sessionSeed;
     this.#joining = new Joining(context, table, this);
-    this.#meeting = new Meeting(context, this, this.#joining);
+    this.#handshake = new ResyncHandshake(context, this, this.#joining);
   }
 
   /**
@@ -87,29 +87,29 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   }
 
   get peerId(): string {
-    return this.#meeting.peerId;
+    return this.#handshake.peerId;
   }
 
   get syncing(): boolean {
     return this.#get.walks.resync.active;
   }
 
-  get holdsAll(): boolean {
-    return this.#linkVersion >= VERSION_DETACH && this.#joining.peerHoldsAll;
+  get isPeerInSync(): boolean {
+    return this.#linkVersion >= VERSION_DETACH && this.#joining.isPeerInSync;
   }
 
   /** Whether a session is open or was lost less than two timeouts ago. */
-  get hopeful(): boolean {
+  get wasRecentlyUp(): boolean {
     return this.streaming || this.downFor < 2 * this.#context.init.timeout;
   }
 
-  sayDetach(): void {
-    this.say({ type: "DETACH", session: this.#session, epoch: this.#context.epoch });
+  sendDetach(): void {
+    this.sendControl({ type: "DETACH", session: this.#session, epoch: this.#context.epoch });
   }
 
   /** The connection state that the status shows. */
   get connection(): ConnectionState {
-    if (this.#context.parting.shown !== null) return "StandAlone";
+    if (this.#context.disconnection.standAloneReason !== null) return "StandAlone";
     if (this.#state !== LinkState.Up) return "Connecting";
     if (this.syncing) return "SyncSource";
     return this.#get.walks.verify.active ? "VerifySource" : "Connected";
@@ -121,7 +121,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     if (this.#context.upToDate.includes(this.peerId)) {
       return this.#joining.peerUnclean ? "Consistent" : "UpToDate";
     }
-    return this.#meeting.peerInconsistent ? "Inconsistent" : "Outdated";
+    return this.#handshake.peerInconsistent ? "Inconsistent" : "Outdated";
   }
 
   get #get(): SourceParts {
@@ -131,8 +131,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** Starts connecting when this replica becomes Primary of a new epoch. */
   begin(): void {
-    this.#meeting.begin();
-    this.#context.parting.settle();
+    this.#handshake.begin();
+    this.#context.disconnection.clear();
     this.#downSince = this.#context.running;
     this.#redial.begin();
     this.#joining.begin();
@@ -158,9 +158,9 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#state = LinkState.Greeting;
     this.#sessions = (this.#sessions + 1) >>> 0 || 1;
     this.#session = this.#sessions;
-    this.#heardAt = this.#context.running;
+    this.#receivedAt = this.#context.running;
     const own = superblock.value;
-    this.say({
+    this.sendControl({
       type: "HELLO",
       volume: init.name,
       size: layout.size,
@@ -190,23 +190,25 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** Handles a control message from the peer. */
   control(message: ControlMessage): void {
-    this.#heardAt = this.#context.running;
+    this.#receivedAt = this.#context.running;
     if (message.type === "DECLINE") {
       if (this.#state !== LinkState.Greeting) return;
-      this.#context.parting.declined(message);
+      this.#context.disconnection.handleDecline(message);
       return this.close(message.why);
     }
     if (!("session" in message) || message.session !== this.#session) return;
     switch (message.type) {
       case "WELCOME":
-        if (this.#state === LinkState.Greeting && this.#meeting.welcomed(message)) {
+        if (this.#state === LinkState.Greeting && this.#handshake.handleWelcome(message)) {
           if (this.#context.detach !== Detach.No) return this.#greetDetached();
           this.#state = LinkState.Learning;
           this.#joining.welcomed(message.generations.current, message.unclean);
         }
         break;
       case "DIRTY":
-        if (this.#state === LinkState.Learning) this.#meeting.learn(message.runs, message.last);
+        if (this.#state === LinkState.Learning) {
+          this.#handshake.handleDirty(message.runs, message.last);
+        }
         break;
       case "SYNCREADY":
         if (this.#state === LinkState.Preparing) this.#ready();
@@ -217,11 +219,11 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       case "UNREADABLE":
         if (this.#state !== LinkState.Up) break;
         this.#get.reads.unreadable(message.seq);
-        this.#get.walks.verify.unreadableThere(message.seq);
+        this.#get.walks.verify.handlePeerUnreadable(message.seq);
         break;
       case "JOINED":
         if (this.#state === LinkState.Up && this.#joining.joined(message.epoch)) {
-          this.#meeting.joined();
+          this.#handshake.joined();
           this.progressAll();
         }
         break;
@@ -232,7 +234,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   /** Handles the peer's reply to a data frame. */
   frame({ kind, session, seq }: DataHeader, head: Uint8Array): void {
     if (session !== this.#session || this.#state !== LinkState.Up) return;
-    this.#heardAt = this.#context.running;
+    this.#receivedAt = this.#context.running;
     this.#redial.acknowledged();
     const op = this.#table.bySeq(seq);
     if (op === null || op.peer !== PeerState.Sent || !this.#acknowledged(op, kind, head)) {
@@ -259,7 +261,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
       this.#context.io.release(buffer);
       return;
     }
-    this.#heardAt = this.#context.running;
+    this.#receivedAt = this.#context.running;
     this.#redial.acknowledged();
     if (!this.#get.reads.data(seq, offset, length, buffer)) {
       this.close("the peer sent data that was not requested");
@@ -268,18 +270,18 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   send(op: Op): void {
     sendOperation(this.#context, this.#table, op, this.#session);
-    this.#spokeAt = this.#context.now;
+    this.#sentAt = this.#context.now;
   }
 
   sendFrame(op: Op, kind: FrameKind, flags: number, head: Uint8Array): void {
     sendBlocks(this.#context, this.#table, op, this.#session, kind, flags, head);
-    this.#spokeAt = this.#context.now;
+    this.#sentAt = this.#context.now;
   }
 
   /** Lets the peer join once the resync has copied all dirty blocks. */
   resynced(): void {
     const text = `the resync to ${this.#context.peerNode} has finished`;
-    this.#context.note("info", "resync-done", text, this.known());
+    this.#context.logEvent("info", "resync-done", text, this.logFacts());
     this.#joining.recordChanged();
     this.progressAll();
   }
@@ -295,7 +297,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
 
   /** Starts a resync of the dirty blocks within the current session. */
   repair(): void {
-    this.#meeting.sync();
+    this.#handshake.sync();
     this.#get.walks.resync.begin();
   }
 
@@ -313,30 +315,30 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
    * still list a former one.
    */
   tick(): void {
-    if (this.#context.hasPeer) this.#keepUp();
+    if (this.#context.hasPeer) this.#maintainConnection();
     this.#get.walks.tick();
     this.#joining.tick();
   }
 
   /** Reconnects when that is due, sends pings, and closes a session that does not respond. */
-  #keepUp(): void {
+  #maintainConnection(): void {
     const { now, running, init, io } = this.#context;
     if (this.#state === LinkState.Down) {
-      if (this.#context.parting.hopeful && this.#redial.due) this.#dial();
-    } else if (running - this.#heardAt > init.timeout) {
+      if (this.#context.disconnection.shouldDial && this.#redial.due) this.#dial();
+    } else if (running - this.#receivedAt > init.timeout) {
       this.close(`no response for ${init.timeout / 1000} s (timeout)`);
     } else if (this.#state !== LinkState.Dialing) {
-      if (now - this.#spokeAt > init.timeout / PING_PART) {
-        this.#spokeAt = now;
+      if (now - this.#sentAt > init.timeout / PINGS_PER_TIMEOUT) {
+        this.#sentAt = now;
         io.sendControl(PEER, { type: "PING", session: this.#session });
       }
-      if (this.#state === LinkState.Up) this.#watch();
+      if (this.#state === LinkState.Up) this.#checkTimeouts();
     }
   }
 
   #dial(): void {
     this.#state = LinkState.Dialing;
-    this.#heardAt = this.#context.running;
+    this.#receivedAt = this.#context.running;
     this.#get.dialing();
     this.#context.io.dial(PEER);
   }
@@ -345,8 +347,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#state = LinkState.Preparing;
   }
 
-  spill(): void {
-    this.#get.log.spillAll();
+  markUnflushedDirty(): void {
+    this.#get.log.markUnflushedDirty();
   }
 
   isPreparing(session: number): boolean {
@@ -354,13 +356,13 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   }
 
   /** Sends a control frame. */
-  say(message: ControlMessage): void {
-    this.#spokeAt = this.#context.now;
+  sendControl(message: ControlMessage): void {
+    this.#sentAt = this.#context.now;
     this.#context.io.sendControl(PEER, message);
   }
 
   /** The peer and the session number, as facts for the event log. */
-  known(): Record<string, string | number | boolean> {
+  logFacts(): Record<string, string | number | boolean> {
     return { peer: this.#context.init.peers[PEER]!, session: this.#session };
   }
 
@@ -374,7 +376,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     const context = this.#context;
     const wasUp = this.#state === LinkState.Up;
     this.#state = LinkState.Down;
-    context.parting.breaks(why);
+    context.disconnection.recordLinkError(why);
     this.#session = 0;
     this.#redial.failed();
     if (!wasUp) return;
@@ -383,7 +385,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#downSince = context.running;
     context.changed = true;
     const text = `replication from ${context.node} to ${context.peerNode} stopped: ${why}`;
-    context.note("warning", "session-lost", text, this.known());
+    context.logEvent("warning", "session-lost", text, this.logFacts());
     this.#joining.lost();
     const { writes, flushes, walks } = this.#get;
     walks.stop();
@@ -397,10 +399,12 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   }
 
   /** Applies an operator's `connect` or `disconnect` command. */
-  reconsider(): void {
-    const { parting } = this.#context;
-    this.#redial.soon();
-    if (parting.disconnected && this.#state !== LinkState.Down) this.close(parting.shown!);
+  applyOperatorChoice(): void {
+    const { disconnection } = this.#context;
+    this.#redial.retryNow();
+    if (disconnection.byOperator && this.#state !== LinkState.Down) {
+      this.close(disconnection.standAloneReason!);
+    }
   }
 
   /**
@@ -410,7 +414,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     const member = this.#context.upToDate.includes(this.peerId);
     const able = member && this.#linkVersion >= VERSION_DETACH;
     this.#state = LinkState.Preparing;
-    if (!able || !this.#get.resumeDetached(this.#meeting.storageKept)) {
+    if (!able || !this.#get.resumeDetached(this.#handshake.storageKept)) {
       this.close("the peer cannot replace the failed disk of the Primary");
     }
   }
@@ -424,7 +428,7 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
   #ready(): void {
     // Blocks became dirty after SYNC. The peer must mark itself Inconsistent before any of them is
     // copied.
-    if (this.#meeting.mustSyncAgain) return this.#meeting.sync();
+    if (this.#handshake.mustSyncAgain) return this.#handshake.sync();
     this.#up();
     if (this.#context.bitmap.count > 0) this.#get.walks.resync.begin();
     this.recordChanged();
@@ -435,8 +439,8 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     this.#state = LinkState.Up;
     this.#redial.succeeded();
     context.changed = true;
-    context.note("info", "connected", `replicating to ${context.peerNode}`, {
-      ...this.known(),
+    context.logEvent("info", "connected", `replicating to ${context.peerNode}`, {
+      ...this.logFacts(),
       dirtyBlocks: context.bitmap.count,
     });
     this.#resend();
@@ -470,18 +474,18 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
    * Closes the session if the resync stalls or a frame is not acknowledged in time, because the
    * link or the peer's disk hangs.
    */
-  #watch(): void {
+  #checkTimeouts(): void {
     const { stalledFor } = this.#get.walks;
     if (stalledFor > this.#context.init.resync.stall) {
-      const known = { ...this.known(), dirtyBlocks: this.#context.bitmap.count };
+      const known = { ...this.logFacts(), dirtyBlocks: this.#context.bitmap.count };
       const seconds = Math.round(stalledFor / 1000);
       const text = `the resync to ${this.#context.peerNode} stalled for ${seconds} s; restarting`;
-      this.#context.note("warning", "resync-stalled", text, known);
+      this.#context.logEvent("warning", "resync-stalled", text, known);
       return this.close("the resync made no progress");
     }
     const { now, running, init: { timeout } } = this.#context;
     if (now < this.#watchAt) return;
-    this.#watchAt = now + timeout / WATCH_PART;
+    this.#watchAt = now + timeout / CHECKS_PER_TIMEOUT;
     if (this.#table.unansweredSince >= running - timeout) return;
     this.close(`a request was not acknowledged for ${timeout / 1000} s (timeout)`);
   }

@@ -6,7 +6,7 @@
 
 import { blocksOf, type BlockSums, encodeDiffers, type Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
-import { pick } from "../copying/block_walk.ts";
+import { selectBlocks } from "../copying/block_walk.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { makeTag, TagKind } from "../tags.ts";
 import type { BufferHandle } from "../types.ts";
@@ -17,10 +17,10 @@ interface Comparison {
   seq: number;
   runs: Runs;
   sums: BlockSums;
-  only: boolean;
+  compareOnly: boolean;
   buffer: BufferHandle;
   /** The number of outstanding I/O requests. */
-  left: number;
+  pendingIo: number;
   /**
    * The encoded reply, which waits while blocks are being zeroed. Null while the blocks are being
    * read.
@@ -59,7 +59,7 @@ export class Comparer {
   }
 
   /** Handles SUMS. With `only`, the blocks are compared but never zeroed. */
-  compare(seq: number, runs: Runs, sums: BlockSums, only: boolean): void {
+  compare(seq: number, runs: Runs, sums: BlockSums, compareOnly: boolean): void {
     const index = this.#free.pop() ?? this.#entries.length;
     const { link } = this.#host;
     this.#entries[index] = {
@@ -67,9 +67,9 @@ export class Comparer {
       seq,
       runs,
       sums,
-      only,
+      compareOnly,
       buffer: -1,
-      left: 0,
+      pendingIo: 0,
       head: null,
       equal: 0,
       unreadable: false,
@@ -99,21 +99,21 @@ export class Comparer {
   /** Handles the completion of a comparison's read or zeroing. */
   done(index: number, errno: number): void {
     const entry = this.#entries[index]!;
-    entry.left--;
+    entry.pendingIo--;
     if (errno !== 0 && entry.head === null) {
       // Unreadable blocks are reported as different, because overwriting them repairs a bad sector.
       if (!entry.unreadable) this.#noteUnreadable(entry, errno);
       entry.unreadable = true;
     } else if (errno !== 0) {
-      if (entry.left === 0) this.#drop(index);
+      if (entry.pendingIo === 0) this.#drop(index);
       this.#context.fail("zeroing blocks during a resync failed", errno);
       return;
     }
-    if (entry.left > 0) return;
+    if (entry.pendingIo > 0) return;
     if (entry.link !== this.#host.link || this.#context.failure !== null) {
       this.#drop(index);
     } else if (entry.head === null) {
-      this.#judge(index, entry);
+      this.#compareBlocks(index, entry);
     } else {
       this.#answer(index, entry, entry.head);
     }
@@ -122,7 +122,7 @@ export class Comparer {
   #read(index: number, { runs, buffer }: Comparison): void {
     const { io } = this.#context;
     const tag = makeTag(TagKind.Compared, index);
-    this.#entries[index]!.left = runs.length / 2;
+    this.#entries[index]!.pendingIo = runs.length / 2;
     let at = 0;
     for (let i = 0; i < runs.length; i += 2) {
       const length = runs[i + 1]! * BLOCK_BYTES;
@@ -132,13 +132,13 @@ export class Comparer {
     }
   }
 
-  #judge(index: number, entry: Comparison): void {
+  #compareBlocks(index: number, entry: Comparison): void {
     const { io } = this.#context;
-    const { sums, only, runs, buffer } = entry;
+    const { sums, compareOnly, runs, buffer } = entry;
     const blocks = sums.crcs.length;
     if (entry.unreadable) {
       // Only a verification needs UNREADABLE. A resync sends differing blocks anyway.
-      if (only) this.#host.unreadable(entry.seq);
+      if (compareOnly) this.#host.unreadable(entry.seq);
       const all = new Uint8Array(blocks).fill(1);
       const none = io.digest(buffer, new Uint8Array(blocks));
       return this.#answer(index, entry, encodeDiffers(all, none));
@@ -150,7 +150,7 @@ export class Comparer {
     for (let i = 0; i < blocks; i++) {
       if (sums.zeroes[i] !== 0) {
         if (own.zeroes[i] !== 0) continue;
-        if (only) differs[i] = 1;
+        if (compareOnly) differs[i] = 1;
         else clear[i] = 1;
       } else if (own.zeroes[i] !== 0 || own.crcs[i] !== sums.crcs[i]) {
         differs[i] = 1;
@@ -162,10 +162,10 @@ export class Comparer {
     const head = encodeDiffers(differs, io.digest(buffer, claimed));
     io.release(buffer);
     entry.buffer = -1;
-    const ranges = pick(runs, clear);
+    const ranges = selectBlocks(runs, clear);
     if (ranges.length === 0) return this.#answer(index, entry, head);
     entry.head = head;
-    entry.left = ranges.length / 2;
+    entry.pendingIo = ranges.length / 2;
     const tag = makeTag(TagKind.Compared, index);
     for (let i = 0; i < ranges.length; i += 2) {
       this.#context.dataIoBegan();
@@ -177,7 +177,7 @@ export class Comparer {
     const { node, peerNode } = this.#context;
     const text = `${node} cannot read some blocks, starting at block ${runs[0]}. They will ` +
       `be copied from ${peerNode}`;
-    this.#context.note("error", "read-error", text, { block: runs[0]!, errno });
+    this.#context.logEvent("error", "read-error", text, { block: runs[0]!, errno });
   }
 
   #answer(index: number, { seq, runs, sums, equal }: Comparison, head: Uint8Array): void {

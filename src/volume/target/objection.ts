@@ -12,7 +12,7 @@ export type Hello = Extract<ControlMessage, { type: "HELLO" }>;
  * Whether the Primary has a different lineage, and no operator has allowed the local data to be
  * discarded.
  */
-export function isParted(
+export function hasOtherLineage(
   { superblock }: VolumeContext,
   { lineage, volume, replicaId }: Hello,
 ): boolean {
@@ -26,11 +26,11 @@ export interface SmallerReplica {
   /**
    * Starts growing to the Primary's `size`. Returns the reason for declining the session for now.
    */
-  outgrown(size: number): string;
+  handleLargerPrimary(size: number): string;
 }
 
 /** Returns the reason for declining this Primary, or null if it may replicate. */
-export function objectionTo(
+export function declineReason(
   context: VolumeContext,
   hello: Hello,
   smaller: SmallerReplica,
@@ -47,7 +47,7 @@ export function objectionTo(
     return `the replicas on ${node} and ${peerNode} have the same id, so one disk is a copy of ` +
       "the other";
   }
-  if (context.parting.disconnected) return disconnectedText(init);
+  if (context.disconnection.byOperator) return disconnectedText(init);
   if (own.lineage !== "" && hello.lineage !== own.lineage) {
     if (role === "Primary") return BOTH_PRIMARY;
     return own.discard === true ? null : FORCED_APART;
@@ -70,11 +70,11 @@ export function objectionTo(
   }
   // A smaller Primary is accepted. It will grow too, and the additional blocks are zero on both
   // replicas.
-  return hello.size > context.layout.size ? smaller.outgrown(hello.size) : null;
+  return hello.size > context.layout.size ? smaller.handleLargerPrimary(hello.size) : null;
 }
 
 /** What WELCOME reports about the permission to overwrite this replica. */
 export function consentOf(context: VolumeContext): { discard: boolean; givesWay?: boolean } {
-  const givesWay = context.parting.givesWay && !wroteAlone(context);
+  const givesWay = context.disconnection.givesWay && !wroteAlone(context);
   return { discard: context.superblock.value.discard === true, ...(givesWay && { givesWay }) };
 }

@@ -5,7 +5,7 @@
 import { FrameKind } from "../../wire/link_frames.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 
-interface Wanted {
+interface PendingRead {
   readonly session: number;
   readonly seq: number;
   readonly offset: number;
@@ -17,7 +17,7 @@ export class ReadServer {
   /** Returns the current session. Requests from an earlier session are not answered. */
   readonly #session: () => number;
   /** The requests that are waiting for a buffer. */
-  #waiting: Wanted[] = [];
+  #waiting: PendingRead[] = [];
 
   constructor(context: VolumeContext, session: () => number) {
     this.#context = context;
@@ -33,13 +33,13 @@ export class ReadServer {
   /** Starts the waiting reads for which buffers are available. */
   bufferFree(): void {
     while (this.#waiting.length > 0) {
-      const wanted = this.#waiting[0]!;
-      if (wanted.session === this.#session() && !this.#start(wanted)) return;
+      const pending = this.#waiting[0]!;
+      if (pending.session === this.#session() && !this.#start(pending)) return;
       this.#waiting.shift();
     }
   }
 
-  #start({ session, seq, offset, length }: Wanted): boolean {
+  #start({ session, seq, offset, length }: PendingRead): boolean {
     const context = this.#context;
     const { io } = context;
     const buffer = io.acquire(length);
@@ -52,7 +52,7 @@ export class ReadServer {
         } else {
           const text = `${context.node} cannot read the ${length} bytes at offset ${offset} that ` +
             `${context.peerNode} requested`;
-          context.note("error", "read-error", text, { offset, errno });
+          context.logEvent("error", "read-error", text, { offset, errno });
           io.sendControl(PEER, { type: "UNREADABLE", session, seq });
         }
       }

@@ -45,7 +45,7 @@ export interface ReceivedHost {
   /** The number of the current connection. Frames of an earlier connection are not acknowledged. */
   readonly link: number;
   /** Acknowledges a frame that has been applied. */
-  carriedOut(kind: FrameKind, seq: number, length: number): void;
+  acknowledge(kind: FrameKind, seq: number, length: number): void;
 }
 
 /** Whether all runs lie within the volume. */
@@ -59,7 +59,7 @@ export class ReceivedFrames {
   readonly #received: Received[] = [];
   readonly #free: number[] = [];
   #ordinal = 0;
-  #underWay = 0;
+  #inFlight = 0;
   #barriers: Barrier[] = [];
 
   constructor(context: VolumeContext, host: ReceivedHost) {
@@ -81,7 +81,7 @@ export class ReceivedFrames {
     const data = kind === FrameKind.Write || resync;
     const ranged = data || kind === FrameKind.Trim || kind === FrameKind.Zero ||
       kind === FrameKind.ZeroAllocated;
-    if (!ranged || data !== (buffer >= 0) || length <= 0 || this.#underWay >= RECEIVED_MAX) {
+    if (!ranged || data !== (buffer >= 0) || length <= 0 || this.#inFlight >= RECEIVED_MAX) {
       return false;
     }
     const runs = resync ? decodeRuns(head, offset, length) : null;
@@ -99,7 +99,7 @@ export class ReceivedFrames {
     received.fua = (flags & FLAG_FUA) !== 0;
     received.flushing = false;
     received.ordinal = ++this.#ordinal;
-    this.#underWay++;
+    this.#inFlight++;
     this.#begin(received, runs);
     return true;
   }
@@ -131,8 +131,8 @@ export class ReceivedFrames {
     // failed.
     if (received.left > 0 || received.link !== this.#host.link) return;
     if (this.#context.failure !== null) return;
-    this.#underWay--;
-    this.#host.carriedOut(received.kind, received.seq, received.length);
+    this.#inFlight--;
+    this.#host.acknowledge(received.kind, received.seq, received.length);
     this.#pass(received.ordinal);
   }
 
@@ -141,14 +141,14 @@ export class ReceivedFrames {
    * acknowledged.
    */
   abandon(): void {
-    this.#underWay = 0;
+    this.#inFlight = 0;
     this.#barriers = [];
   }
 
   /** Calls `then` when all frames received so far in this session have been written to the disk. */
   barrier(then: () => void): void {
-    if (this.#underWay === 0) then();
-    else this.#barriers.push({ ordinal: this.#ordinal, left: this.#underWay, then });
+    if (this.#inFlight === 0) then();
+    else this.#barriers.push({ ordinal: this.#ordinal, left: this.#inFlight, then });
   }
 
   #next(): Received {

@@ -12,11 +12,11 @@ import { PEER, type VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { learnAudit } from "../history/differences.ts";
 import { sameList } from "../history/learned.ts";
-import { viewOf } from "../parting.ts";
+import { splitViewOf } from "../parting.ts";
 import type { BufferHandle, ConnectionState, WalkProgress } from "../types.ts";
 import { Comparer } from "./comparer.ts";
 import { sendDirty } from "./dirty_list.ts";
-import { type Hello, isParted, objectionTo, type SmallerReplica } from "./objection.ts";
+import { declineReason, hasOtherLineage, type Hello, type SmallerReplica } from "./objection.ts";
 import { ReadServer } from "./read_server.ts";
 import { ReceivedFrames, withinVolume } from "./received_frames.ts";
 import { prepareSync, type Sync } from "./sync_preparation.ts";
@@ -28,12 +28,12 @@ const VERIFY_SHOWN = 1500;
 /** The operations that the link needs from the rest of the volume. */
 export interface TargetHost extends SmallerReplica {
   /** Demotes the replica by force if it is Primary, and then calls `done`. */
-  yieldRole(why: string, done: () => void): void;
+  ensureSecondary(why: string, done: () => void): void;
   /** Grows the replica at the Primary's request. See `Resizing.follow`. */
   grow(
     from: number,
     size: number,
-    isThere: () => boolean,
+    isConnected: () => boolean,
     done: (problem: string | null) => void,
   ): void;
 }
@@ -62,7 +62,7 @@ export class TargetLink {
   /** The number of blocks in the resync, of which `#done` are finished. */
   #total = 0;
   #done = 0;
-  #heardAt = 0;
+  #receivedAt = 0;
   #comparedAt = -Infinity;
   /** The reason for the last DECLINE, so that it is logged only once. */
   #declined = "";
@@ -90,7 +90,7 @@ export class TargetLink {
 
   /** The connection state that the status shows. */
   get connection(): ConnectionState {
-    if (this.#context.parting.shown !== null) return "StandAlone";
+    if (this.#context.disconnection.standAloneReason !== null) return "StandAlone";
     if (!this.#ready) return "Connecting";
     if (this.#syncing) return "SyncTarget";
     return this.#verifying ? "VerifyTarget" : "Connected";
@@ -127,7 +127,7 @@ export class TargetLink {
   accepted(): void {
     this.#reset();
     this.#connected = true;
-    this.#heardAt = this.#context.running;
+    this.#receivedAt = this.#context.running;
   }
 
   /** Handles a lost connection. Submitted I/O still completes, but is not acknowledged. */
@@ -145,36 +145,36 @@ export class TargetLink {
    * Disconnects a Primary from before `epoch`, which is chosen or being proposed, so that it cannot
    * write to this replica any more.
    */
-  overtake(epoch: number): void {
+  closeIfOlderThan(epoch: number): void {
     if (this.#session !== 0 && this.#epoch < epoch) this.close();
   }
 
   /** Closes the connection if the Primary has sent nothing for two timeouts. */
   tick(): void {
     const { running, init } = this.#context;
-    if (this.#connected && running - this.#heardAt > 2 * init.timeout) this.close();
+    if (this.#connected && running - this.#receivedAt > 2 * init.timeout) this.close();
   }
 
   /** Handles a control message from the Primary. */
   control(message: ControlMessage): void {
     if (!this.#connected) return;
-    this.#heardAt = this.#context.running;
-    if (message.type === "HELLO") return this.#greet(message);
+    this.#receivedAt = this.#context.running;
+    if (message.type === "HELLO") return this.#handleHello(message);
     if (!("session" in message)) return;
     if (message.type === "PING") {
-      this.#say({ type: "PONG", session: message.session });
+      this.#sendControl({ type: "PONG", session: message.session });
       return;
     }
     if (message.session !== this.#session || !this.#open) return;
     switch (message.type) {
       case "SPLIT": {
         const { why, source, tracked } = message;
-        this.#context.parting.part(why, source, tracked, "split-brain", why);
+        this.#context.disconnection.recordSplitBrain(why, source, tracked, "split-brain", why);
         this.close();
         break;
       }
       case "SYNC":
-        this.#context.parting.settle();
+        this.#context.disconnection.clear();
         this.#declined = "";
         this.#prepareSync(message);
         break;
@@ -203,7 +203,7 @@ export class TargetLink {
       if (buffer >= 0) io.release(buffer);
       return;
     }
-    this.#heardAt = this.#context.running;
+    this.#receivedAt = this.#context.running;
     if (kind === FrameKind.Flush) {
       this.#flush(seq);
       return;
@@ -264,7 +264,7 @@ export class TargetLink {
     this.#frames.done(index, errno);
   }
 
-  carriedOut(kind: FrameKind, seq: number, length: number): void {
+  acknowledge(kind: FrameKind, seq: number, length: number): void {
     const resynced = kind === FrameKind.Resync;
     if (resynced) this.#progress(length / BLOCK_BYTES);
     const answer = resynced ? FrameKind.Resynced : FrameKind.Wrote;
@@ -284,40 +284,45 @@ export class TargetLink {
     this.#context.changed = true;
   }
 
-  #say(message: ControlMessage): void {
+  #sendControl(message: ControlMessage): void {
     this.#context.io.sendControl(PEER, message);
   }
 
   #refuse(what: string): void {
     const text = `replication protocol error: ${this.#context.peerNode} sent ${what}`;
-    this.#context.note("error", "protocol", text, { session: this.#session });
+    this.#context.logEvent("error", "protocol", text, { session: this.#session });
     this.close();
   }
 
   #decline(hello: Hello, why: string): void {
-    const { superblock, knownEpoch, parting, node, peerNode } = this.#context;
+    const { superblock, knownEpoch, disconnection, node, peerNode } = this.#context;
     const epoch = Math.max(superblock.durable.epoch, knownEpoch);
-    const parted = isParted(this.#context, hello);
-    if (parted) parting.part(why, viewOf(hello), false, "split-brain", why);
+    const parted = hasOtherLineage(this.#context, hello);
+    if (parted) disconnection.recordSplitBrain(why, splitViewOf(hello), false, "split-brain", why);
     else if (why !== this.#declined) {
       const text = `${node} refused replication from ${peerNode}: ${why}`;
-      this.#context.note("warning", "decline", text, { epoch });
+      this.#context.logEvent("warning", "decline", text, { epoch });
     }
     this.#declined = why;
-    this.#say({ type: "DECLINE", why, epoch, ...(parted && { parted: parting.own }) });
+    this.#sendControl({
+      type: "DECLINE",
+      why,
+      epoch,
+      ...(parted && { parted: disconnection.own }),
+    });
   }
 
-  #greet(hello: Hello): void {
+  #handleHello(hello: Hello): void {
     const context = this.#context;
     const link = this.#link;
-    const refused = objectionTo(this.#context, hello, this.#host);
+    const refused = declineReason(this.#context, hello, this.#host);
     if (refused !== null) return this.#decline(hello, refused);
     const current = () => link === this.#link && this.#connected;
     context.tasks.add((done) => {
       // Check again, because the role may have changed while this task was queued.
-      const objection = current() ? objectionTo(this.#context, hello, this.#host) : null;
-      if (!current() || objection !== null) {
-        if (objection !== null) this.#decline(hello, objection);
+      const reason = current() ? declineReason(this.#context, hello, this.#host) : null;
+      if (!current() || reason !== null) {
+        if (reason !== null) this.#decline(hello, reason);
         done();
         return;
       }
@@ -326,7 +331,8 @@ export class TargetLink {
       this.#ready = false;
       this.#frames.abandon();
       const connection = ++this.#link;
-      this.#host.yieldRole(`${context.peerNode} has taken over (epoch ${hello.epoch})`, () => {
+      const why = `${context.peerNode} has taken over (epoch ${hello.epoch})`;
+      this.#host.ensureSecondary(why, () => {
         context.whenDrained(() => {
           const { epoch, lineage, continuity } = hello;
           context.superblock.update(
@@ -350,7 +356,7 @@ export class TargetLink {
     this.#session = session;
     this.#open = true;
     context.changed = true;
-    this.#say(welcomeOf(context, session));
+    this.#sendControl(welcomeOf(context, session));
     sendDirty(context, session);
   }
 
@@ -381,7 +387,7 @@ export class TargetLink {
       this.#done = 0;
       context.pace.begin(context.now);
       context.changed = true;
-      this.#say({ type: "SYNCREADY", session });
+      this.#sendControl({ type: "SYNCREADY", session });
     };
     if (!change && !blank) return context.bitmapWriter.flush(go);
     superblock.update(
@@ -408,7 +414,7 @@ export class TargetLink {
         this.#syncing = false;
         this.#detached = true;
         this.#context.changed = true;
-        this.#say({ type: "DETACHED", session });
+        this.#sendControl({ type: "DETACHED", session });
       });
     });
   }
@@ -435,7 +441,7 @@ export class TargetLink {
           if (link !== this.#link) return;
           this.#syncing = false;
           context.changed = true;
-          this.#say({ type: "JOINED", session, epoch: message.epoch });
+          this.#sendControl({ type: "JOINED", session, epoch: message.epoch });
         });
       })
     );
@@ -457,9 +463,9 @@ export class TargetLink {
   #resize(from: number, size: number): void {
     const session = this.#session;
     const link = this.#link;
-    const isThere = () => link === this.#link;
-    this.#host.grow(from, size, isThere, (problem) => {
-      if (isThere()) this.#say({ type: "RESIZED", session, problem });
+    const isConnected = () => link === this.#link;
+    this.#host.grow(from, size, isConnected, (problem) => {
+      if (isConnected()) this.#sendControl({ type: "RESIZED", session, problem });
     });
   }
 

@@ -4,7 +4,7 @@ import type { Source } from "../../../src/backup/image.ts";
 import { CHUNK_BLOCKS } from "../../../src/sim/checks/store_watch.ts";
 import { valuesOf } from "../../../src/sim/hardware/store_disk.ts";
 import { SnapshotLayer } from "../../../src/snapshot/layer.ts";
-import type { SnapshotOrder } from "../../../src/volume/layer_types.ts";
+import type { LayerCommand } from "../../../src/volume/layer_types.ts";
 import { RequestKind, type VolumeOperation } from "../../../src/volume/types.ts";
 import { openVolume } from "../../../src/volume/volume.ts";
 import type { SnapshotLabel } from "../../../src/wire/snapshot_frames.ts";
@@ -83,7 +83,7 @@ export class Replicas {
   }
 
   /** Gives an order to the Primary's layer, and returns its result. */
-  order(order: SnapshotOrder): string | null {
+  order(order: LayerCommand): string | null {
     const result = this.#stores.order(this.primary, order);
     this.until(order.what, () => result() !== undefined && !this.report().store!.rollingBack);
     return result()!;
@@ -91,7 +91,7 @@ export class Replicas {
 
   /** Runs an administrator's command. A verification runs to its end. */
   operate(what: VolumeOperation, index = this.primary): void {
-    this.pair.world.nodes[index]!.volume!.order({ type: "operate", id: 0, what });
+    this.pair.world.nodes[index]!.volume!.handleCommand({ type: "operate", id: 0, what });
     this.until(what, () => !this.report().peers[0]!.verify);
   }
 
@@ -106,7 +106,7 @@ export class Replicas {
   /** Moves the volume to the other node in an orderly way. */
   move(): void {
     const node = this.pair.world.nodes[this.primary]!;
-    node.volume!.order({ type: "demote", forced: false });
+    node.volume!.handleCommand({ type: "demote", forced: false });
     this.until("the demotion", () => this.report().role === "Secondary");
     this.pair.cluster.release(node);
     this.#take(node.peer);
