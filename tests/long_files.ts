@@ -17,5 +17,5 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/sim/seeds.ts": 480,
   "tests/volume/disk_errors_test.ts": 450,
   "tests/volume/harness.ts": 460,
-  "tests/volume/holes_test.ts": 490,
+  "tests/volume/data_loss_test.ts": 490,
 };

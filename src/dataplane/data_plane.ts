@@ -23,7 +23,7 @@ import { type ExportHost, ExportServer } from "./clients/export_server.ts";
 import { requestOf } from "./clients/requests.ts";
 import { LeaseCell } from "./control/lease_cell.ts";
 import type { PassedClient, WorkerCommand, WorkerInit, WorkerMessage } from "./control/messages.ts";
-import { CommandReceiver } from "./control/order_inlet.ts";
+import { CommandReceiver } from "./control/command_receiver.ts";
 import { DiskIo } from "./disk_io.ts";
 import { DiskWatch } from "./disk_watch.ts";
 import type { BufferPool } from "./memory/buffers.ts";
@@ -42,7 +42,7 @@ import {
 } from "./volume_init.ts";
 import { ATTACHMENT_BYTES, AttachmentServer } from "./attachments/server.ts";
 import { FIRST_ATTACHED_REQUEST } from "../attachment/admission_types.ts";
-import { ReplicaRecorder } from "./replica_notes.ts";
+import { ReplicaRecorder } from "./replica_recorder.ts";
 
 /** Opens a volume. Tests can substitute their own implementation. */
 export type OpenVolume = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array) => Volume;

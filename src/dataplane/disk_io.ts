@@ -9,7 +9,7 @@ import type { SectorWatch } from "../disk/sector_watch.ts";
 import { BufferPool } from "./memory/buffers.ts";
 import type { IoStats } from "./memory/io_stats.ts";
 import type { Completion, Operations } from "./memory/operations.ts";
-import { UnalignedIo } from "./sector_parts.ts";
+import { UnalignedIo } from "./unaligned_io.ts";
 
 /** The size of each write when a range must be zeroed by writing zeroes. */
 const ZERO_BYTES = 1 << 20;

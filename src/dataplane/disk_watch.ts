@@ -1,7 +1,7 @@
 /** Distinguishes a hung disk from a slow one. */
 import { ioCounters } from "../disk/block_device.ts";
 import { UNRESPONSIVE_MS } from "../volume/hung_disk.ts";
-import { StallTimer } from "../volume/silence.ts";
+import { StallTimer } from "../volume/stall_timer.ts";
 import type { DiskIo } from "./disk_io.ts";
 import type { Rule } from "../journal/rules.ts";
 

@@ -5,7 +5,7 @@ import { aboutVolume } from "../base/phrases.ts";
 import { ChangeDetector } from "../disk/change_detector.ts";
 import { DiskError } from "../disk/disk.ts";
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
-import { ReplicaStateFile } from "../disk/replica_memory.ts";
+import { ReplicaStateFile } from "../disk/replica_state_file.ts";
 import type { ReplicationAddress } from "../config/types.ts";
 import { closeQuietly } from "../os/libc.ts";
 import { listenTcp } from "../os/net/sockets.ts";

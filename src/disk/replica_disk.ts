@@ -20,7 +20,7 @@ import {
 import { readAt, signaturesOf } from "./disk_content.ts";
 import { DurableSuperblocks } from "./durable_superblocks.ts";
 import { holdersOf, inUseText } from "./holders.ts";
-import type { ReplicaStateFile } from "./replica_memory.ts";
+import type { ReplicaStateFile } from "./replica_state_file.ts";
 import type { SectorWatch } from "./sector_watch.ts";
 
 /** A locked replica, as plain data that can be passed to another thread. */

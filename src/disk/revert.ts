@@ -23,7 +23,7 @@ import { ChangeDetector } from "./change_detector.ts";
 import { DiskError } from "./disk.ts";
 import { readAt } from "./disk_content.ts";
 import { openReplicaDisk, type ReplicaDisk } from "./replica_disk.ts";
-import { ReplicaStateFile } from "./replica_memory.ts";
+import { ReplicaStateFile } from "./replica_state_file.ts";
 
 /** A snapshot, and the chunks in which the disk may differ from it. */
 interface Source {

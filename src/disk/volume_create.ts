@@ -21,7 +21,7 @@ import {
   SUPERBLOCK_OFFSETS,
 } from "../volume/disk/layout.ts";
 import { newestSuperblock, type Superblock } from "../volume/disk/superblock.ts";
-import { foreignReplicaError } from "../volume/history/belonging.ts";
+import { foreignReplicaError } from "../volume/history/replica_identity.ts";
 import { checkAdoption, type OffsiteImage } from "./adoption.ts";
 import { type Disk, DiskError, lockDisk, releaseDisk, setFileSize } from "./disk.ts";
 import { contentOf, readAt, readsAsZeroes } from "./disk_content.ts";

@@ -16,7 +16,7 @@ import { locateRegion } from "../volume/disk/locate.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
 import { DiskError, statDisk } from "./disk.ts";
 import { readAt } from "./disk_content.ts";
-import { ReplicaStateFile } from "./replica_memory.ts";
+import { ReplicaStateFile } from "./replica_state_file.ts";
 
 /** The state of a replica according to its superblock. */
 export interface ReplicaOnDisk {

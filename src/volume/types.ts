@@ -346,10 +346,10 @@ export type ReplicaCommand =
   }
   /**
    * Stores a new pending generation. `epoch` is set if this node is about to take the group, see
-   * `roles/announced_take.ts`.
+   * `roles/pending_generation.ts`.
    */
   | { readonly type: "mint"; readonly generation: string; readonly epoch?: number }
-  /** The disk is a copy of the replica of `node`, which is empty if unknown. See `belonging.ts`. */
+  /** The disk is a copy of the replica of `node`, which is empty if unknown. See `replica_identity.ts`. */
   | { readonly type: "disown"; readonly node: string }
   /** No volume of the group has writes of its own on this node: the replica may be overwritten. */
   | { readonly type: "giveWay" }

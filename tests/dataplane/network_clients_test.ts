@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { OrphanedClients } from "../../src/dataplane/clients/left_clients.ts";
+import { OrphanedClients } from "../../src/dataplane/clients/orphaned_clients.ts";
 import type { NbdConnection } from "../../src/dataplane/clients/nbd_connection.ts";
 import { NetworkClients } from "../../src/dataplane/clients/network_clients.ts";
 import { check, closeQuietly, libc } from "../../src/os/libc.ts";

@@ -10,7 +10,7 @@ import { contentStarts } from "../../src/disk/content_starts.ts";
 import { lockDisk, releaseDisk } from "../../src/disk/disk.ts";
 import { readAt } from "../../src/disk/disk_content.ts";
 import { openReplicaDisk, type ReplicaDisk } from "../../src/disk/replica_disk.ts";
-import { ReplicaStateFile } from "../../src/disk/replica_memory.ts";
+import { ReplicaStateFile } from "../../src/disk/replica_state_file.ts";
 import { writeAt } from "../../src/os/disk/durable_file.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { LOG_OFFSET, SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { evidenceShape } from "../../src/disk/change_detector.ts";
-import { replicaStateShape } from "../../src/disk/replica_memory.ts";
+import { replicaStateShape } from "../../src/disk/replica_state_file.ts";
 import { SelfFences } from "../../src/agent/fencing/self_fences.ts";
 import { BackupRecordFile } from "../../src/agent/snapshots/backup_record.ts";
 import { KnownFiles } from "../../src/agent/state/known_files.ts";

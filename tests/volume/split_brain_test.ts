@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { SplitBrainPolicy } from "../../src/config/types.ts";
 import { afterSplitBrain } from "../../src/volume/history/split_brain.ts";
-import { BOTH_PRIMARY, splitText } from "../../src/volume/split_text.ts";
+import { BOTH_PRIMARY, splitText } from "../../src/volume/split_brain_messages.ts";
 import { RequestKind, type VolumeOperation } from "../../src/volume/types.ts";
 import type { WorldOptions } from "./harness.ts";
 import { Pair } from "./pair.ts";

@@ -26,7 +26,7 @@ export const DISK_MUTATIONS: readonly Mutation[] = [
     after: "own.inconsistent",
   }),
   changed(604, "a-changed-member-stays-in-the-set", {
-    file: "src/volume/source/meeting.ts",
+    file: "src/volume/source/resync_handshake.ts",
     before: "welcome.dirtyBlocks >= layout.blocks",
     after: "false",
   }),

@@ -243,7 +243,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     seeds: 100,
     world: COPIED_DISK,
     patches: [{
-      file: "src/volume/history/belonging.ts",
+      file: "src/volume/history/replica_identity.ts",
       before: "  if (owner === undefined || owner === node ||",
       after: "  if (owner !== null || owner === node ||",
     }, {

@@ -5,7 +5,7 @@ import { AWAY_WITHOUT_POWER, growInDoubt, LOSES_ITS_CACHE, SERVES_FROM_CACHE } f
 
 const FLUSHES = "src/volume/requests/flush.ts";
 const IN_FLIGHT = "src/volume/requests/operations.ts";
-const MEETING = "src/volume/source/meeting.ts";
+const MEETING = "src/volume/source/resync_handshake.ts";
 const PROMOTION = "src/volume/history/promotion.ts";
 const ROLES = "src/volume/roles/roles.ts";
 

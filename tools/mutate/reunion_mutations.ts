@@ -17,7 +17,7 @@ const PATCHES: Readonly<Record<string, Patch>> = {
     after: "const waits = false;",
   },
   "a-later-primary-ends-the-writer": {
-    file: "src/volume/target/objection.ts",
+    file: "src/volume/target/hello_check.ts",
     before: "init.survivor && hello.epoch > newestEpoch",
     after: "false && hello.epoch > newestEpoch",
   },

@@ -17,7 +17,7 @@ const CONTEXT = "src/volume/context.ts";
 const JOINING = "src/volume/source/joining.ts";
 const PROMOTION = "src/volume/history/promotion.ts";
 const ROLES = "src/volume/roles/roles.ts";
-const OBJECTION = "src/volume/target/objection.ts";
+const OBJECTION = "src/volume/target/hello_check.ts";
 const TARGET = "src/volume/target/target_link.ts";
 const WRITES = "src/volume/requests/write.ts";
 

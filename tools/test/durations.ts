@@ -51,7 +51,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/dataplane/faults_test.ts": 6,
   "tests/dataplane/freeze_test.ts": 14,
   "tests/dataplane/fuzz_test.ts": 27,
-  "tests/dataplane/handover_test.ts": 12,
+  "tests/dataplane/switchover_test.ts": 12,
   "tests/dataplane/hostile_clients_test.ts": 38,
   "tests/dataplane/frozen_disk_test.ts": 6,
   "tests/dataplane/hung_worker_test.ts": 17,

@@ -9,7 +9,7 @@
  * @module
  */
 import { startWorker } from "../../os/process/scheduling.ts";
-import { CommandPipe } from "../../dataplane/control/order_pipe.ts";
+import { CommandPipe } from "../../dataplane/control/command_pipe.ts";
 import type { Note } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";

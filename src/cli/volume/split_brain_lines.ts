@@ -1,7 +1,7 @@
 /** Describes both sides of a split brain for the operator who must choose one. */
 import { count } from "../../base/format.ts";
 import type { VolumeStatus } from "../../status/types.ts";
-import { keepSecondary } from "../../volume/split_text.ts";
+import { keepSecondary } from "../../volume/split_brain_messages.ts";
 import type { SplitView } from "../../wire/link_frames.ts";
 
 /** Describes two diverged replicas, and how to keep the data of the node that is not serving. */

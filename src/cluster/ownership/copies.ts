@@ -1,7 +1,7 @@
 /**
  * Detects two nodes that report the same replica ID, which means that one disk is a copy.
  *
- * A replica is bound to its node (`volume/history/belonging.ts`). Replicas created by older
+ * A replica is bound to its node (`volume/history/replica_identity.ts`). Replicas created by older
  * versions are bound only when they are opened, so a copy made before that looks like the original.
  * The original is the replica that is serving, or the one whose disk was already bound to its node.
  * If that is true of both or neither, an administrator must decide, and no node takes over.

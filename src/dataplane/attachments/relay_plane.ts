@@ -9,7 +9,7 @@ import { type ExportHost, ExportServer } from "../clients/export_server.ts";
 import { LeaseCell } from "../control/lease_cell.ts";
 import { Relay } from "../../attachment/relay.ts";
 import { Replication } from "../peers/replication.ts";
-import { CommandReceiver } from "../control/order_inlet.ts";
+import { CommandReceiver } from "../control/command_receiver.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { RelayIo, RelayStatus } from "../../attachment/relay_types.ts";
 import { createEngine } from "../../os/io/create_engine.ts";

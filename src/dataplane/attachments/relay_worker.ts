@@ -3,7 +3,7 @@ import { Thread } from "../control/thread.ts";
 import type { RelayInit, RelayMessage, RelayWorkerCommand } from "./messages.ts";
 import { IoStats } from "../memory/io_stats.ts";
 import { LeaseCell } from "../control/lease_cell.ts";
-import { CommandPipe } from "../control/order_pipe.ts";
+import { CommandPipe } from "../control/command_pipe.ts";
 import type { ClusterConfig, VolumeConfig } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { attachmentSettings } from "../../attachment/types.ts";
@@ -11,7 +11,7 @@ import { exportInit } from "../control/handle.ts";
 import type { PassedClient } from "../control/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { every } from "../../os/process/periodic.ts";
-import { StallTimer } from "../../volume/silence.ts";
+import { StallTimer } from "../../volume/stall_timer.ts";
 
 /** The interval between two checks of the Worker, in milliseconds. An idle one wakes as often. */
 const CHECK_INTERVAL = 1000;

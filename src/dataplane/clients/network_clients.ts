@@ -9,7 +9,7 @@
  */
 import { listAddresses } from "../../os/net/netlink.ts";
 import { type ConnectionEnds, connectionEnds } from "../../os/net/sockets.ts";
-import { OrphanedClients } from "./left_clients.ts";
+import { OrphanedClients } from "./orphaned_clients.ts";
 import type { NbdConnection } from "./nbd_connection.ts";
 import type { Rule } from "../../journal/rules.ts";
 

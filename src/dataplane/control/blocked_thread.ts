@@ -1,6 +1,6 @@
 /** Reports a hung disk on behalf of an I/O thread that the kernel has blocked in a write. */
 import { UNRESPONSIVE_MS } from "../../volume/hung_disk.ts";
-import { StallTimer } from "../../volume/silence.ts";
+import { StallTimer } from "../../volume/stall_timer.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 
 /** Runs on the main thread, and passes on the reports of one I/O thread. */

@@ -34,7 +34,7 @@ import { closeInBackground, openInBackground } from "../../os/disk/background_op
 import type { EngineName } from "../../os/io/engine.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import { every } from "../../os/process/periodic.ts";
-import { StallTimer } from "../../volume/silence.ts";
+import { StallTimer } from "../../volume/stall_timer.ts";
 import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import { LeaseCell } from "./lease_cell.ts";
 import type {
@@ -45,7 +45,7 @@ import type {
   WorkerMessage,
   WorkerReady,
 } from "./messages.ts";
-import { CommandPipe } from "./order_pipe.ts";
+import { CommandPipe } from "./command_pipe.ts";
 import type { SharedThreads } from "./shared_threads.ts";
 import { startOwnThread } from "./thread.ts";
 import { attachmentSettings, type AttachmentStatus } from "../../attachment/types.ts";

@@ -2,7 +2,7 @@
 import type { ReplicationAddress } from "../../config/types.ts";
 import type { PeerAddress } from "../control/messages.ts";
 import type { PathProbe } from "./path_probe.ts";
-import { MtuProbe } from "./path_width.ts";
+import { MtuProbe } from "./mtu_probe.ts";
 import { PeerPaths } from "./peer_paths.ts";
 import type { ReplicaLink } from "./replica_link.ts";
 

@@ -4,7 +4,7 @@
  */
 import type { Note } from "../../protocol/messages.ts";
 import { DEFAULT_DISK_TIMEOUT } from "../../config/types.ts";
-import { StallTimer } from "../../volume/silence.ts";
+import { StallTimer } from "../../volume/stall_timer.ts";
 import {
   type ReplicaCommand,
   RequestKind,

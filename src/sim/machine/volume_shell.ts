@@ -5,7 +5,7 @@
 import type { GroupRecord, VolumeRecord } from "../../protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
-import { foreignReplicaError } from "../../volume/history/belonging.ts";
+import { foreignReplicaError } from "../../volume/history/replica_identity.ts";
 import type { ReplicaCommand, VolumeMessage, VolumeReport } from "../../volume/types.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
 import type { Disk } from "../hardware/disk.ts";

@@ -14,7 +14,7 @@
 import type { BlockSums, Runs } from "../../wire/block_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
-import type { ResyncThrottle } from "../pace.ts";
+import type { ResyncThrottle } from "../resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
 import type { WalkProgress } from "../types.ts";
 import { BlockWalk, type WalkHost } from "./block_walk.ts";

@@ -14,7 +14,7 @@ import { blocksOf, type BlockSums, type Runs } from "../../wire/block_frames.ts"
 import type { VolumeContext } from "../context.ts";
 import { BLOCK_BYTES } from "../disk/layout.ts";
 import { nextPeriod, withDifference } from "../history/differences.ts";
-import type { ResyncThrottle } from "../pace.ts";
+import type { ResyncThrottle } from "../resync_throttle.ts";
 import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.ts";
 import { BlockWalk, selectBlocks, type WalkHost } from "./block_walk.ts";
 

@@ -115,7 +115,7 @@ export interface Superblock {
    */
   readonly vacated?: VacatedRegion | undefined;
   /**
-   * The node that owns the replica (see `belonging.ts`). If absent, the next node to open it
+   * The node that owns the replica (see `replica_identity.ts`). If absent, the next node to open it
    * becomes the owner.
    */
   readonly node?: string;

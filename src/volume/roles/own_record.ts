@@ -1,6 +1,6 @@
 /** Applies a Primary's own record, which may change the epoch, the in-sync set and its generation. */
 import type { VolumeContext } from "../context.ts";
-import { sameList } from "../history/learned.ts";
+import { sameList } from "../history/record_update.ts";
 import { adoption } from "../history/own_writes.ts";
 import type { ActivityLog } from "../requests/activity_log.ts";
 import type { Requests } from "../requests/client_queue.ts";

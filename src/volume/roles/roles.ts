@@ -6,8 +6,8 @@
 import { Detach, type VolumeContext } from "../context.ts";
 import type { Walks } from "../copying/walks.ts";
 import type { Metadata } from "../disk/format.ts";
-import { disown } from "../history/belonging.ts";
-import { updateFromRecord } from "../history/learned.ts";
+import { disown } from "../history/replica_identity.ts";
+import { updateFromRecord } from "../history/record_update.ts";
 import { adoption } from "../history/own_writes.ts";
 import {
   historyAfter,
@@ -24,7 +24,7 @@ import type { Detachment } from "../source/diskless.ts";
 import type { SourceLink } from "../source/source_link.ts";
 import type { TargetLink } from "../target/target_link.ts";
 import type { ReplicaCommand } from "../types.ts";
-import { storePendingGeneration } from "./announced_take.ts";
+import { storePendingGeneration } from "./pending_generation.ts";
 import { openReplica } from "./opening.ts";
 import { applyOwnRecord, continueInNewEpoch, type RecordCommand } from "./own_record.ts";
 

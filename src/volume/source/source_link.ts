@@ -16,7 +16,7 @@ import type { ConnectionState } from "../types.ts";
 import type { DetachLink } from "./diskless.ts";
 import { sendBlocks, sendOperation } from "./frames.ts";
 import { Joining, type JoiningLink } from "./joining.ts";
-import { ResyncHandshake } from "./meeting.ts";
+import { ResyncHandshake } from "./resync_handshake.ts";
 import { Redial } from "./redial.ts";
 import type { SourceParts } from "./source_parts.ts";
 

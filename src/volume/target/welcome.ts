@@ -2,7 +2,7 @@
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { statedAudit } from "../history/differences.ts";
-import { consentOf } from "./objection.ts";
+import { consentOf } from "./hello_check.ts";
 
 /** Returns the reply to HELLO. */
 export function welcomeOf(context: VolumeContext, session: number): ControlMessage {

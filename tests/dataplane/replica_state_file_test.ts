@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ChangeDetector } from "../../src/disk/change_detector.ts";
 import { openReplicaDisk } from "../../src/disk/replica_disk.ts";
-import { ReplicaStateFile } from "../../src/disk/replica_memory.ts";
+import { ReplicaStateFile } from "../../src/disk/replica_state_file.ts";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { isCachedRange } from "../../src/os/disk/files.ts";
 import { formatMetadata } from "../../src/volume/disk/format.ts";

@@ -3,8 +3,8 @@
 import { PEER, type VolumeContext } from "./context.ts";
 import type { Walks } from "./copying/walks.ts";
 import { acceptChange } from "./history/outside_change.ts";
-import { keepPrimary, keepSecondary } from "./split_text.ts";
-import { disconnectedText } from "./parting.ts";
+import { keepPrimary, keepSecondary } from "./split_brain_messages.ts";
+import { disconnectedText } from "./disconnect_reason.ts";
 import type { Resizing } from "./size/resizing.ts";
 import type { SourceLink } from "./source/source_link.ts";
 import type { TargetLink } from "./target/target_link.ts";

@@ -1,6 +1,6 @@
 /** Tests the measurement of how long a disk has made no progress. */
 import assert from "node:assert/strict";
-import { StallTimer } from "../../src/volume/silence.ts";
+import { StallTimer } from "../../src/volume/stall_timer.ts";
 
 Deno.test("time without progress counts only while I/O is outstanding and the process is running", () => {
   const silence = new StallTimer(2000);

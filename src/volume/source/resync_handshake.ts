@@ -9,7 +9,7 @@ import { learnAudit, statedAudit } from "../history/differences.ts";
 import { trackedFrom } from "../history/generations.ts";
 import { afterSplitBrain } from "../history/split_brain.ts";
 import { decideSync, type SyncDecision } from "../history/sync_decision.ts";
-import { splitViewOf } from "../parting.ts";
+import { splitViewOf } from "../disconnect_reason.ts";
 
 /** The message in which the Secondary describes its replica. */
 export type Welcome = Extract<ControlMessage, { type: "WELCOME" }>;

@@ -8,7 +8,7 @@ import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DirtyBitmap } from "./disk/bitmap.ts";
 import type { Geometry } from "./disk/layout.ts";
 import type { SuperblockWriter } from "./disk/writer.ts";
-import { splitText } from "./split_text.ts";
+import { splitText } from "./split_brain_messages.ts";
 import type { SplitBrain, VolumeInit } from "./types.ts";
 import type { Rule } from "../journal/rules.ts";
 

@@ -3,7 +3,7 @@ import { crc32 } from "node:zlib";
 import { formatMetadata } from "../../src/volume/disk/format.ts";
 import { META_PAGE_BYTES, SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";
 import { decodeSuperblock, encodeSuperblock } from "../../src/volume/disk/superblock.ts";
-import { foreignReplicaError } from "../../src/volume/history/belonging.ts";
+import { foreignReplicaError } from "../../src/volume/history/replica_identity.ts";
 
 const SIZE = 64 << 20;
 

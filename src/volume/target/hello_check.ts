@@ -2,8 +2,8 @@
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import type { VolumeContext } from "../context.ts";
 import { hasDiverged, wroteAlone } from "../history/own_writes.ts";
-import { BOTH_PRIMARY, FORCED_APART } from "../split_text.ts";
-import { disconnectedText } from "../parting.ts";
+import { BOTH_PRIMARY, FORCED_APART } from "../split_brain_messages.ts";
+import { disconnectedText } from "../disconnect_reason.ts";
 
 /** The first message of a Primary in each session. */
 export type Hello = Extract<ControlMessage, { type: "HELLO" }>;
