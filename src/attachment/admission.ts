@@ -158,7 +158,10 @@ export class Admission<Link> {
     if (buffer >= 0) this.#io.release(buffer);
   }
 
-  /** See `VolumeIo.renew`. `replace` returns the buffer that takes the place of the given one. */
+  /**
+   * See `VolumeIo.replaceBuffer`. `replace` returns the buffer that takes the place of the given
+   * one.
+   */
   replaceBuffer(id: number, replace: (buffer: BufferHandle) => BufferHandle): BufferHandle {
     const request = this.#submitted.get(id)!;
     const buffer = replace(request.buffer);

@@ -9,8 +9,8 @@ import type { AttachmentStatus } from "./types.ts";
 export type RelayCommand =
   | { readonly type: "assign"; readonly assignment: Assignment }
   /**
-   * Serve clients in this epoch of their group, or read-only if it is 0. `continuity` is the one that
-   * adopted clients have seen.
+   * Serve clients in this epoch of their group, or read-only if it is 0. `continuity` is the one
+   * that adopted clients have seen.
    */
   | {
     readonly type: "open";

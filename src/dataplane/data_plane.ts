@@ -127,7 +127,9 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     });
   }
 
-  /** Opens the volume. The thread then calls `turn` until `isOver`, and finally `stop` and `end`. */
+  /**
+   * Opens the volume. The thread then calls `turn` until `isOver`, and finally `stop` and `end`.
+   */
   start(open: OpenVolume): void {
     const init = volumeInit(this.#init, this.#replica, this.#now);
     open = this.#snapshots?.around(open) ?? open;
@@ -245,7 +247,7 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#commands.close();
   }
 
-  /** Waits for pending operations for at most `patience` milliseconds, and releases everything. */
+  /** Waits for pending operations for at most `timeout` milliseconds, and releases everything. */
   end(timeout: number): void {
     const stuck = this.engine.destroy(timeout, this.operations.discard);
     this.#replica.close(stuck > 0);

@@ -57,7 +57,7 @@ class DiskOperation implements Completion {
   /** Result that counts as success. */
   expected = 0;
   kind: RequestKind = RequestKind.Read;
-  /** Whether the completion proves that the disk works. See `DiskIo.answers`. */
+  /** Whether the completion proves that the disk works. See `DiskIo.completions`. */
   proves = false;
   /** When the operation began, in milliseconds, or Infinity while this object is unused. */
   since = Infinity;
@@ -107,7 +107,7 @@ export class DiskIo {
    * because the page cache can serve it indefinitely while the disk hangs.
    */
   completions = 0;
-  /** How many of the `answers` were reads. */
+  /** How many of the `completions` were reads. */
   readCompletions = 0;
   #canDiscard = true;
   #canZero = true;

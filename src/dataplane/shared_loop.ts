@@ -18,7 +18,9 @@ import type { DataPlane, OpenVolume } from "./data_plane.ts";
 import { reasonOf, recordsOf } from "./volume_init.ts";
 import { DRAIN_TIMEOUT_MS } from "./memory/operations.ts";
 
-/** Starting a volume takes a while, so the others are served for this many milliseconds in between. */
+/**
+ * Starting a volume takes a while, so the others are served for this many milliseconds in between.
+ */
 const SERVICE_BETWEEN_STARTS = 20;
 
 interface Member {
@@ -142,7 +144,9 @@ function stop(member: Member, message: WorkerMessage): void {
   cleanUp(member, () => member.plane.stop());
 }
 
-/** Runs one step of a volume's end, and returns whether it succeeded. The first failure is reported. */
+/**
+ * Runs one step of a volume's end, and returns whether it succeeded. The first failure is reported.
+ */
 function cleanUp({ ending }: Member, step: () => void): boolean {
   try {
     step();

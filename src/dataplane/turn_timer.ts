@@ -7,7 +7,10 @@ import type { VolumeReport } from "../volume/types.ts";
 
 /** The longest sleep of a working and of an idle volume, in milliseconds. */
 const MAX_SLEEP_MS = { working: 40, idle: 1000 } as const;
-/** A volume counts as working for this long after its last activity, which it may yet have to report. */
+/**
+ * A volume counts as working for this long after its last activity, which it may yet have to
+ * report.
+ */
 const LINGER = 300;
 /** Added to the interval of pings, so that the jitter of a timer does not skip one. */
 const SLACK = 20;
@@ -41,7 +44,9 @@ export class TurnTimer {
         peers.every(({ connection }) => connection === "Connected");
   }
 
-  /** Returns the end of a sleep that begins now. `isWaiting`: the caller has a short timeout itself. */
+  /**
+   * Returns the end of a sleep that begins now. `isWaiting`: the caller has a short timeout itself.
+   */
   dueAt(now: number, leaseUntil: number, isWaiting: boolean): number {
     const isIdle = this.#isSettled && !isWaiting && this.requests === 0 &&
       now - this.activeAt >= LINGER;

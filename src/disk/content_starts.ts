@@ -16,8 +16,9 @@ export function contentStarts(path: string, size: number): number[] {
 }
 
 /**
- * The first bytes of all segments in the metadata of an LVM2 physical volume (lib/format_text/layout.h
- * in LVM's sources). Segments on other physical volumes are included, which does no harm.
+ * The first bytes of all segments in the metadata of an LVM2 physical volume
+ * (lib/format_text/layout.h in LVM's sources). Segments on other physical volumes are included,
+ * which does no harm.
  */
 function logicalVolumeStarts(path: string): number[] {
   try {

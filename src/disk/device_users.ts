@@ -13,7 +13,9 @@ import { runningMs } from "../os/process/running_time.ts";
 export const BUSY_TIMEOUT_MS = 25_000;
 /** How long to wait, in milliseconds, for a program such as LVM that briefly scans all devices. */
 const SCAN_TIMEOUT_MS = 2_000;
-/** udev probes a device after every change and always closes it again, but late on a busy machine. */
+/**
+ * udev probes a device after every change and always closes it again, but late on a busy machine.
+ */
 const UDEV = /\((udev-worker|systemd-udevd)\)/;
 const RETRY = 100;
 

@@ -165,9 +165,9 @@ export function checkSize(disk: { path: string; size: number }, location: Replic
 }
 
 /**
- * Maps the holes in `[offset, offset + length)`. Fills `extents` with up to `most` consecutive
- * pairs of a length and a flag, which is `hole` or 0, and returns the number of pairs. If `fd` is
- * null, the whole range is reported as allocated.
+ * Maps the holes in `[offset, offset + length)`. Fills `extents` with up to `maxExtents`
+ * consecutive pairs of a length and a flag, which is `hole` or 0, and returns the number of pairs.
+ * If `fd` is null, the whole range is reported as allocated.
  */
 export function allocationOf(
   fd: number | null,

@@ -68,11 +68,11 @@ export interface ReplicaDisk extends LockedReplica {
   grown(size: number): void;
   /** Records that the volume, of `size` bytes, was closed cleanly. */
   closed(size: number): void;
-  /** See `VolumeIo.room`. */
+  /** See `VolumeIo.ensureSpace`. */
   ensureSpace(size: number, metadata: number): string | null;
   /**
-   * Closes the descriptors, which releases the locks. `left` means that I/O is still outstanding,
-   * in which case the kernel keeps the locks until it has completed.
+   * Closes the descriptors, which releases the locks. `hasPendingIo` means that I/O is still
+   * outstanding, in which case the kernel keeps the locks until it has completed.
    */
   close(hasPendingIo?: boolean): void;
 }

@@ -69,7 +69,9 @@ interface Plan {
   readonly options: CreateOptions;
   /** See {@linkcode CreatedReplica.copied}. */
   readonly copied: boolean;
-  /** The disk is a newly finished off-site copy, so any metadata is left over from an earlier use. */
+  /**
+   * The disk is a newly finished off-site copy, so any metadata is left over from an earlier use.
+   */
   readonly renewed: boolean;
 }
 

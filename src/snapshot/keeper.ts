@@ -37,7 +37,9 @@ export class Keeper implements StoreHost {
   /** Excludes most of a pause of the whole process, for which the store is not to blame. */
   clock = 0;
   readonly #onChange: () => void;
-  /** Half of the time after which the Primary would remove a silent replica from the in-sync set. */
+  /**
+   * Half of the time after which the Primary would remove a silent replica from the in-sync set.
+   */
   readonly #patience: number;
   #now: number;
   #hasStarted = false;

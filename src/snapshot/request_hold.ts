@@ -27,7 +27,9 @@ export class RequestHold {
     this.#waiting.push(submit);
   }
 
-  /** Enforces the time limit. It counts from the next tick, because an idle volume has few ticks. */
+  /**
+   * Enforces the time limit. It counts from the next tick, because an idle volume has few ticks.
+   */
   tick(now: number): void {
     if (this.snapshot !== null && now - (this.#since ??= now) >= MAX_HOLD_MS) this.release();
   }

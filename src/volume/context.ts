@@ -92,7 +92,8 @@ export class VolumeContext {
    */
   diskStalledFor = 0;
   /**
-   * The value of `diskStalledFor` when the peer's disk proved to be working, or Infinity if it has not.
+   * The value of `diskStalledFor` when the peer's disk proved to be working, or Infinity if it has
+   * not.
    */
   stallWhenPeerResponded = Infinity;
   /**
@@ -309,7 +310,7 @@ export class VolumeContext {
    * Stops using the local disk after an error. The replica is reported as Diskless, and
    * acknowledges nothing more unless the peer's disk replaces the local one.
    *
-   * `kept` means that earlier completed writes are known to be intact. That is not so after a
+   * `isDataIntact` means that earlier completed writes are known to be intact. That is not so after a
    * failed write or flush, because the kernel reports a writeback error only once and then drops
    * the data.
    */

@@ -25,7 +25,9 @@ export interface DataHistory {
 export interface LayerHooks {
   /** Called once, before any I/O. */
   bind(port: LayerPort): void;
-  /** A resync will make the replica Inconsistent after `proceed`. `discards`: after a split brain. */
+  /**
+   * A resync will make the replica Inconsistent after `proceed`. `discards`: after a split brain.
+   */
   beforeResync(discards: boolean, proceed: () => void): void;
   /** A resync will overwrite the blocks that a verification found to differ. */
   beforeRepair(proceed: () => void): void;

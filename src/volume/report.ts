@@ -23,8 +23,8 @@ export function diskState(context: VolumeContext): DiskState {
 }
 
 /**
- * States whether the replica has continued without the other one. A replica that serves in place of the
- * Primary's failed disk does so without a new generation, and only its in-sync set shows it.
+ * States whether the replica has continued without the other one. A replica that serves in place of
+ * the Primary's failed disk does so without a new generation, and only its in-sync set shows it.
  */
 function statedLead({ superblock, hasPeer }: VolumeContext): Pick<VolumeReport, "aheadOf"> {
   const { generations, upToDate, replicaId } = superblock.durable;

@@ -146,7 +146,7 @@ export class ResyncThrottle {
   }
 
   /**
-   * Adjusts the limit at the end of each window. `underWay` is the number of batches in progress.
+   * Adjusts the limit at the end of each window. `inFlight` is the number of batches in progress.
    */
   tick(now: number, inFlight: number): void {
     if (inFlight > 0) this.#copied = true;

@@ -39,8 +39,8 @@ export function keepPrimary({ volume, primary, secondary }: SplitNodes): string 
 }
 
 /**
- * How to resolve a split brain in favour of the node that does not serve the volume. Standby mode is
- * not enough: the Primary would start the volume again for a resync, which blocks the promotion.
+ * How to resolve a split brain in favour of the node that does not serve the volume. Standby mode
+ * is not enough: the Primary would start the volume again for a resync, which blocks the promotion.
  */
 export function keepSecondary({ volume, primary, secondary }: SplitNodes): string {
   return `To keep the data of ${secondary} and DISCARD the changes on ${primary}, run ` +

@@ -8,14 +8,14 @@ export class StallTimer {
   #progress = 0;
   #stalledFor = 0;
 
-  /** `most` is the maximum number of milliseconds that the time between two samples can add. */
+  /** `maxStep` is the maximum number of milliseconds that the time between two samples can add. */
   constructor(maxStep: number) {
     this.#maxStep = maxStep;
   }
 
   /**
-   * Takes a sample, and returns the milliseconds without progress. `owes` is true if I/O is
-   * outstanding. `signs` is a counter that changes whenever the disk makes progress.
+   * Takes a sample, and returns the milliseconds without progress. `hasPendingIo` is true if I/O is
+   * outstanding. `progress` is a counter that changes whenever the disk makes progress.
    */
   sample(now: number, hasPendingIo: boolean, progress: number): number {
     const passed = Math.min(now - this.#sampledAt, this.#maxStep);

@@ -349,7 +349,10 @@ export type ReplicaCommand =
    * `roles/pending_generation.ts`.
    */
   | { readonly type: "mint"; readonly generation: string; readonly epoch?: number }
-  /** The disk is a copy of the replica of `node`, which is empty if unknown. See `replica_identity.ts`. */
+  /**
+   * The disk is a copy of the replica of `node`, which is empty if unknown. See
+   * `replica_identity.ts`.
+   */
   | { readonly type: "disown"; readonly node: string }
   /** No volume of the group has writes of its own on this node: the replica may be overwritten. */
   | { readonly type: "giveWay" }

@@ -10,7 +10,7 @@ import type { VolumeReport } from "../../src/volume/types.ts";
 class StuckWorker {
   onReport: (report: VolumeReport) => void = () => {};
   onFatal: (reason: string) => void = () => {};
-  order(): void {}
+  sendCommand(): void {}
   close(): Promise<void> {
     this.onFatal("the data plane does not end: the disk does not answer");
     return Promise.resolve();

@@ -7,8 +7,8 @@ import type { VolumeStatus } from "../../src/status/types.ts";
 import { ResyncShare } from "../../src/agent/volumes/resync_share.ts";
 import { VolumeOperations } from "../../src/agent/volumes/volume_operations.ts";
 import {
-  VOLUME_OPERATIONS,
   type ReplicaCommand,
+  VOLUME_OPERATIONS,
   type VolumeReport,
 } from "../../src/volume/types.ts";
 import { DOCUMENT, HEALTHY } from "../status/fixtures.ts";

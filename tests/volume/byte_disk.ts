@@ -39,7 +39,7 @@ export class ByteDisk implements VolumeIo {
   readonly internal: boolean;
   /** The offset of the metadata region in `meta`. */
   metaStart = 0;
-  /** The size from the last call of `room`, which the agent would keep in its state file. */
+  /** The size from the last call of `ensureSpace`, which the agent would keep in its state file. */
   #next = 0;
   done: (tag: number, errno: number) => void = () => {};
   #operations: Operation[] = [];

@@ -27,7 +27,7 @@ export class FakeDisk {
   readonly size: number;
   /** Whether the metadata follows the data on the same disk. */
   readonly internal: boolean;
-  /** The problem that `room` reports, or null if there is space to grow. */
+  /** The problem that `ensureSpace` reports, or null if there is space to grow. */
   missing: string | null = null;
   /** If not 0, all data writes fail with this errno. `readError` does the same for reads. */
   writeError = 0;
@@ -64,7 +64,7 @@ export class FakeDisk {
     this.metadata.set(bytes, this.#start + offset);
   }
 
-  /** See `VolumeIo.room`. */
+  /** See `VolumeIo.ensureSpace`. */
   ensureSpace(size: number, metadata: number): string | null {
     const needed = metadata + (this.internal ? size - this.size : 0);
     if (this.missing !== null || needed <= this.metadata.length) return this.missing;

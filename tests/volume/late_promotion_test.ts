@@ -6,7 +6,9 @@ import { Pair } from "./pair.ts";
 
 const SHRUNK = { generation: "00000000000000ee", upToDate: ["bbbbbbbb"] };
 
-/** Alpha has released the group and stopped. Beta has taken it, but its volume is still Secondary. */
+/**
+ * Alpha has released the group and stopped. Beta has taken it, but its volume is still Secondary.
+ */
 function taken() {
   const pair = Pair.settled();
   const { world, cluster } = pair;

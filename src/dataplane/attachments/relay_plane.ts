@@ -52,7 +52,9 @@ class RelayPlane {
   #wakeBy = 0;
   #isTimeFresh = false;
   #housekeepingAt = 0;
-  /** The next turn must not wait: buffers were freed, or the relay has left work for other parts. */
+  /**
+   * The next turn must not wait: buffers were freed, or the relay has left work for other parts.
+   */
   #hasWork = false;
   #status: RelayStatus | null = null;
   isOver = false;

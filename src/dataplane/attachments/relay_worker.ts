@@ -64,7 +64,9 @@ export class RelayWorker {
     });
   }
 
-  /** The main thread keeps renewing the lease of a hung relay, so all instances would wait for it. */
+  /**
+   * The main thread keeps renewing the lease of a hung relay, so all instances would wait for it.
+   */
   #watch(limit: number, hangs: (reason: string) => void): () => void {
     const silence = new StallTimer(CHECK_INTERVAL);
     return every(CHECK_INTERVAL, () => {

@@ -16,7 +16,10 @@ export interface AttachmentHost extends Pick<ExportHost, "pool" | "request"> {
   note(note: Note): void;
 }
 
-/** The payload memory for the windows of all nodes, in bytes. Buffers are rounded up to powers of two. */
+/**
+ * The payload memory for the windows of all nodes, in bytes. Buffers are rounded up to powers of
+ * two.
+ */
 export const ATTACHMENT_BYTES = 2 * MAX_NODES * WINDOW.bytes;
 
 /** The attachments of one replica. */
@@ -64,7 +67,7 @@ export class AttachmentServer {
     this.admission.answer(request, errno);
   }
 
-  /** See `VolumeIo.renew`. */
+  /** See `VolumeIo.replaceBuffer`. */
   replaceBuffer(request: number): number {
     return this.admission.replaceBuffer(request, (buffer) => {
       this.#pool.writeOff(buffer);

@@ -59,7 +59,7 @@ export interface ConnectionHost extends SocketHost {
    * discarded.
    */
   overdue(slot: RequestSlot): void;
-  /** See `ExportHost.lend`. */
+  /** See `ExportHost.sendfileSource`. */
   sendfileSource(offset: number, length: number): number;
   /** See `ExportHost.zeroesFast`. */
   zeroesFast(offset: number, length: number, keepAllocated: boolean): boolean;

@@ -301,7 +301,7 @@ export class ExportServer implements ConnectionHost {
     this.stats.started(slot.kind, slot.since);
   }
 
-  /** See `VolumeIo.renew`. */
+  /** See `VolumeIo.replaceBuffer`. */
   replaceBuffer(request: number): number {
     return this.memory.replaceBuffer(this.#numbers.at(request)!);
   }

@@ -272,8 +272,8 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   /**
-   * Enforces the timeouts. `crowded` means that other clients are waiting for memory, and `limit`
-   * is the request timeout in milliseconds.
+   * Enforces the timeouts. `isContended` means that other clients are waiting for memory, and
+   * `limit` is the request timeout in milliseconds.
    */
   tick(isContended: boolean, limit: number): void {
     const now = this.#server.stats.running;
@@ -297,7 +297,8 @@ export class NbdConnection implements NbdSink, SendOwner, ReceiveOwner, RequestO
   }
 
   /**
-   * Sends the collected replies and resumes waiting requests. Called after `ConnectionHost.touch`.
+   * Sends the collected replies and resumes waiting requests. Called after
+   * `ConnectionHost.schedule`.
    */
   turn(): void {
     if (this.#betweenParts.length > 0) this.#submitNextParts();

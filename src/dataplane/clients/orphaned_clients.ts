@@ -30,7 +30,7 @@ export class OrphanedClients {
   #round = 0;
   #next = 0;
 
-  /** `prompt` sends a tickle ACK, and returns false if this node does not hold the address. */
+  /** `tickle` sends a tickle ACK, and returns false if this node does not hold the address. */
   constructor(tickle = sendTickleAck) {
     this.#tickle = tickle;
   }

@@ -29,7 +29,7 @@ export interface RequestOwner {
   readonly share: ClientShare;
   /** Handles the volume's answer to one of the connection's requests. */
   answered(slot: RequestSlot, errno: number): void;
-  /** Called at the end of an iteration of the event loop, after `ConnectionHost.touch`. */
+  /** Called at the end of an iteration of the event loop, after `ConnectionHost.schedule`. */
   turn(): void;
 }
 
@@ -102,7 +102,7 @@ export class RequestSlot {
     return this.progress + this.part >= this.length;
   }
 
-  /** Advances to the next part, of at most `most` bytes. */
+  /** Advances to the next part, of at most `maxBytes` bytes. */
   nextPart(maxBytes: number): void {
     this.progress += this.part;
     this.part = partOf(this.offset + this.progress, this.length - this.progress, maxBytes);
@@ -110,7 +110,8 @@ export class RequestSlot {
 }
 
 /**
- * The length of the first part when a range is split into aligned parts of at most `most` bytes.
+ * The length of the first part when a range is split into aligned parts of at most `maxBytes`
+ * bytes.
  */
 export function partOf(offset: number, length: number, maxBytes: number): number {
   return Math.min(length, maxBytes - offset % PART_UNIT);

@@ -256,7 +256,9 @@ export class VolumeWorker {
     cancel();
   }
 
-  /** The Worker does not open the store itself, because it must serve even if that never returns. */
+  /**
+   * The Worker does not open the store itself, because it must serve even if that never returns.
+   */
   async #passStore(path: string): Promise<void> {
     const store = await openInBackground(path, STORE_RETRIES);
     if (!this.#hasEnded && !this.#isClosing) this.#pipe.send({ type: "store", store });

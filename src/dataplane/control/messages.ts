@@ -210,7 +210,9 @@ export type DiskJob =
 
 /** The result of a {@linkcode DiskJob}. */
 export type DiskResult =
-  /** `fileSystems` names the file systems that contain the replica, and is empty for block devices. */
+  /**
+   * `fileSystems` names the file systems that contain the replica, and is empty for block devices.
+   */
   | { readonly type: "locked"; readonly replica: LockedReplica; readonly fileSystems: string }
   | { readonly type: "released" }
   | { readonly type: "fatal"; readonly reason: string };

@@ -75,8 +75,8 @@ export class SharedThreads {
   }
 
   /**
-   * Opens and serves a volume, or returns null if the volume needs a thread of its own. The returned
-   * function must be called when the volume has ended or is given up.
+   * Opens and serves a volume, or returns null if the volume needs a thread of its own. The
+   * returned function must be called when the volume has ended or is given up.
    */
   start(init: WorkerInit, hear: Tenant["hear"]): (() => void) | null {
     if (!this.#volumes.has(init.volume)) return null;

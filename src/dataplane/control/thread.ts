@@ -7,7 +7,7 @@ import { LOADED, type WorkerInit, type WorkerMessage } from "./messages.ts";
 /** The message that stands for an uncaught error in a Worker. */
 export type Crash = Extract<WorkerMessage, { type: "fatal" }>;
 
-/** One Worker, which receives `Order`s and posts `Message`s. */
+/** One Worker, which receives `Command`s and posts `Message`s. */
 export class Thread<Command, Message> {
   onMessage: (message: Message | Crash) => void = () => {};
   readonly #worker: Worker;

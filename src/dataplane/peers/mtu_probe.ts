@@ -43,7 +43,7 @@ export class MtuProbe {
   }
 
   /**
-   * Counts a stalled connection whose path MTU was `longest`, and starts probing if that is not
+   * Counts a stalled connection whose path MTU was `mtu`, and starts probing if that is not
    * running yet.
    */
   handleStall(mtu: number): void {

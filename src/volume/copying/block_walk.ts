@@ -172,7 +172,7 @@ export abstract class BlockWalk {
 
   /** Whether there are blocks for another batch. */
   protected abstract hasMoreBlocks(): boolean;
-  /** Returns the blocks of the next batch, at most `most` of them. */
+  /** Returns the blocks of the next batch, at most `maxBlocks` of them. */
   protected abstract nextBatch(maxBlocks: number): Runs;
   /** Called when a local read of the batch has failed. */
   protected abstract unreadable(op: Op, errno: number): void;
@@ -229,7 +229,8 @@ export abstract class BlockWalk {
   }
 
   /**
-   * Sends the checksums for the peer to compare. With `only`, the peer must not modify its disk.
+   * Sends the checksums for the peer to compare. With `compareOnly`, the peer must not modify its
+   * disk.
    */
   protected sendChecksums(op: Op, sums: BlockSums, compareOnly: boolean): void {
     op.sums = sums;

@@ -299,7 +299,9 @@ export class Resync extends BlockWalk {
     return block;
   }
 
-  /** Counts up to `most` consecutive dirty blocks from `first`, stopping at an unreadable one. */
+  /**
+   * Counts up to `maxBlocks` consecutive dirty blocks from `first`, stopping at an unreadable one.
+   */
   #runLength(first: number, maxBlocks: number): number {
     const blocks = this.context.bitmap.runLength(first, maxBlocks);
     if (this.#unreadable.size === 0) return blocks;

@@ -123,7 +123,7 @@ export class DirtyBitmap {
     return at * 32 + 31 - Math.clz32(bits & -bits);
   }
 
-  /** Length of the run of dirty blocks that starts at `first`, at most `most`. */
+  /** Length of the run of dirty blocks that starts at `first`, at most `maxBlocks`. */
   runLength(first: number, maxBlocks: number): number {
     const end = Math.min(this.#layout.blocks, first + maxBlocks);
     let block = first;

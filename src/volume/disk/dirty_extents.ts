@@ -7,7 +7,7 @@ import { BLOCK_BYTES } from "./layout.ts";
 const MAX_EXTENT_BYTES = 2 ** 32 - BLOCK_BYTES;
 
 /**
- * Maps the dirty blocks in `[offset, offset + length)`. Fills `extents` with up to `most`
+ * Maps the dirty blocks in `[offset, offset + length)`. Fills `extents` with up to `maxExtents`
  * consecutive pairs of a length in bytes and a flag (1 if dirty), and returns the number of pairs.
  * Each extent ends at a block boundary or at the end of the range.
  */

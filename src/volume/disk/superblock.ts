@@ -119,11 +119,16 @@ export interface Superblock {
    * becomes the owner.
    */
   readonly node?: string;
-  /** No write was acknowledged since this shared generation, see `own_writes.ts`; absent: one may have been. */
+  /**
+   * No write was acknowledged since this shared generation, see `own_writes.ts`; absent: one may
+   * have been.
+   */
   readonly unwrittenSince?: string | undefined;
   /** Why the disk is believed to have been changed by another program, see `outside_change.ts`. */
   readonly changed?: string | undefined;
-  /** See `VolumeInit.watch`. An older program drops it, and so voids what the agent had recorded. */
+  /**
+   * See `VolumeInit.watch`. An older program drops it, and so voids what the agent had recorded.
+   */
   readonly watch?: string | undefined;
   /** The token of the snapshot store that has seen every write. An older program drops it. */
   readonly store?: string | undefined;

@@ -40,7 +40,9 @@ export function learnAudit({ superblock }: VolumeContext, audit: Audit | undefin
   if ((audit?.period ?? 0) > (superblock.value.audit?.period ?? 0)) superblock.update({ audit });
 }
 
-/** Handles SYNC. Returns whether a difference is known, whose dirty blocks any resync overwrites. */
+/**
+ * Handles SYNC. Returns whether a difference is known, whose dirty blocks any resync overwrites.
+ */
 export function expectRepair(context: VolumeContext, told: Audit | undefined): boolean {
   learnAudit(context, told);
   const { audit } = context.superblock.value;

@@ -31,7 +31,9 @@ export function wroteAlone({ superblock: { value: own }, bitmap }: VolumeContext
   return since !== "" && own.unwrittenSince !== since && bitmap.count > 0;
 }
 
-/** Whether this replica has, or is about to get, a generation that the other replica does not know. */
+/**
+ * Whether this replica has, or is about to get, a generation that the other replica does not know.
+ */
 export function hasDiverged({ generations, pending }: Superblock, other: Generations): boolean {
   const known = [other.current, other.bitmap, ...other.history];
   return generations.bitmap !== "" && !known.includes(generations.current) ||
@@ -62,7 +64,10 @@ export class FirstWrite {
     this.record();
   }
 
-  /** Begins or ends the wait. Nothing is recorded while the volume is frozen and acknowledges nothing. */
+  /**
+   * Begins or ends the wait. Nothing is recorded while the volume is frozen and acknowledges
+   * nothing.
+   */
   record(): void {
     const context = this.#context;
     if (this.#since === undefined || !context.serving) return;
@@ -75,7 +80,10 @@ export class FirstWrite {
     }
   }
 
-  /** The role ends by force. A write that still waits is answered with an error, so it does not count. */
+  /**
+   * The role ends by force. A write that still waits is answered with an error, so it does not
+   * count.
+   */
   abandon(): void {
     const { superblock, failure } = this.#context;
     const unwrittenSince = this.#since;

@@ -47,8 +47,8 @@ export function lineageAfter({ superblock }: VolumeContext, { epoch, lineage }: 
 }
 
 /**
- * The lineage and the continuity of the new epoch. Attached clients outlive a Primary, and a different
- * continuity tells them that the data may no longer be what they have written or cached.
+ * The lineage and the continuity of the new epoch. Attached clients outlive a Primary, and a
+ * different continuity tells them that the data may no longer be what they have written or cached.
  */
 export function historyAfter(
   context: VolumeContext,

@@ -49,7 +49,9 @@ export class Roles {
   #ending = false;
   /** Whether a clean demotion has finished all requests and has started to flush the members. */
   #flushing = false;
-  /** The members have flushed and the session is closed. The role ends when the metadata is durable. */
+  /**
+   * The members have flushed and the session is closed. The role ends when the metadata is durable.
+   */
   #leaving = false;
   /** Whether the last demotion was clean. */
   #lastClean = true;

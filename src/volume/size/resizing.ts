@@ -135,8 +135,8 @@ export class Resizing {
 
   /**
    * Grows a Secondary to `size` at the request of a Primary of `from` bytes. Any data beyond `from`
-   * belongs to another history, and is zeroed as long as `isThere` confirms the connection. `done`
-   * receives null or the problem.
+   * belongs to another history, and is zeroed as long as `isConnected` confirms the connection.
+   * `done` receives null or the problem.
    */
   follow(
     from: number,

@@ -58,7 +58,7 @@ export class Comparer {
     this.#host = host;
   }
 
-  /** Handles SUMS. With `only`, the blocks are compared but never zeroed. */
+  /** Handles SUMS. With `compareOnly`, the blocks are compared but never zeroed. */
   compare(seq: number, runs: Runs, sums: BlockSums, compareOnly: boolean): void {
     const index = this.#free.pop() ?? this.#entries.length;
     const { link } = this.#host;
