@@ -3,14 +3,7 @@ import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { NBD_ERROR } from "../../src/nbd/mod.ts";
 import { sleep } from "../../src/os/process/timers.ts";
-import {
-  allowPrimaryRemoval,
-  FailingDisk,
-  PIECE,
-  readBackingFile,
-  SIZE,
-  writePieces,
-} from "./failing_disk.ts";
+import { allowDetach, FailingDisk, PIECE, readDisk, SIZE, writePieces } from "./failing_disk.ts";
 import { formatReplica, MIB, must, randomBytes, type Rig, toolTest, withRig } from "./fixtures.ts";
 import { Pair, type PairOptions } from "./pair.ts";
 
@@ -26,7 +19,7 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pwrite", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, timeout: 5000 });
-        allowPrimaryRemoval(pair);
+        allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -44,7 +37,7 @@ toolTest(
           expected.set(after, 20 * PIECE);
           expected.set(again, 5 * PIECE);
           assert.deepEqual(await client.read(0, expected.length), expected);
-          assert.deepEqual(readBackingFile(pair.b.disk, 0, expected.length), expected);
+          assert.deepEqual(readDisk(pair.b.disk, 0, expected.length), expected);
         } finally {
           await client.close();
         }
@@ -115,7 +108,7 @@ toolTest(
       FailingDisk.with(rig, "pread", async (disk) => {
         const diskTimeout = 3000;
         const pair = await Pair.start(rig, { diskA: disk.path, io: "direct", diskTimeout });
-        allowPrimaryRemoval(pair);
+        allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -135,7 +128,7 @@ toolTest(
           expected.set(after, 20 * PIECE);
           expected.set(again, 5 * PIECE);
           assert.deepEqual(await client.read(0, expected.length), expected);
-          assert.deepEqual(readBackingFile(pair.b.disk, 0, expected.length), expected);
+          assert.deepEqual(readDisk(pair.b.disk, 0, expected.length), expected);
         } finally {
           await client.close();
         }
@@ -150,7 +143,7 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 5000 });
-        allowPrimaryRemoval(pair);
+        allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -188,7 +181,7 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 3000 });
-        allowPrimaryRemoval(pair);
+        allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -228,7 +221,7 @@ toolTest(
     withRig((rig) =>
       FailingDisk.with(rig, "pread", async (disk) => {
         const pair = await Pair.start(rig, { diskA: disk.path, diskTimeout: 2000 });
-        allowPrimaryRemoval(pair);
+        allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");
@@ -336,7 +329,7 @@ toolTest(
         const diskA = `${small}/a.img`;
         formatReplica(diskA, SIZE);
         const pair = await Pair.start(rig, { diskA, timeout: 5000 });
-        allowPrimaryRemoval(pair);
+        allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");

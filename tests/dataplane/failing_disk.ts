@@ -112,14 +112,14 @@ export async function writePieces(client: NbdConnection, first: number, count: n
 }
 
 /** Reads a range directly from a replica's backing file. */
-export function readBackingFile(path: string, offset: number, length: number): Uint8Array {
+export function readDisk(path: string, offset: number, length: number): Uint8Array {
   return Deno.readFileSync(path).subarray(offset, offset + length);
 }
 
 /**
  * Makes the simulated cluster grant the Primary's request to remove itself from the in-sync set.
  */
-export function allowPrimaryRemoval(pair: Pair): void {
+export function allowDetach(pair: Pair): void {
   const { a } = pair;
   const before = a.onAsk;
   a.onAsk = (ask) => {

@@ -1,7 +1,7 @@
 /** A replica on a frozen file system, which completes reads but no writes. */
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
 import { sh, testWhere } from "../shell.ts";
-import { allowPrimaryRemoval, SIZE } from "./failing_disk.ts";
+import { allowDetach, SIZE } from "./failing_disk.ts";
 import { formatReplica, withRig } from "./fixtures.ts";
 import { Pair } from "./pair.ts";
 
@@ -16,7 +16,7 @@ testWhere(
         const diskA = `${dir}/disk/replica`;
         formatReplica(diskA, SIZE);
         const pair = await Pair.start(rig, { diskA, io: "direct", diskTimeout: 3000 });
-        allowPrimaryRemoval(pair);
+        allowDetach(pair);
         await pair.promote(pair.a);
         await pair.connected();
         const client = await NbdConnection.open(pair.a.socket, "data");

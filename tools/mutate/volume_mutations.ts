@@ -79,7 +79,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
       before: `        context.superblock.update({
           generations: message.generations,
           inconsistent: false,`,
-      after: `        this.#sendControl({ type: "JOINED", session, epoch: message.epoch });
+      after: `        this.#send({ type: "JOINED", session, epoch: message.epoch });
         context.superblock.update({
           generations: message.generations,
           inconsistent: false,`,

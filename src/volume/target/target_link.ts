@@ -161,10 +161,7 @@ export class TargetLink {
     this.#receivedAt = this.#context.running;
     if (message.type === "HELLO") return this.#handleHello(message);
     if (!("session" in message)) return;
-    if (message.type === "PING") {
-      this.#sendControl({ type: "PONG", session: message.session });
-      return;
-    }
+    if (message.type === "PING") return this.#send({ type: "PONG", session: message.session });
     if (message.session !== this.#session || !this.#open) return;
     switch (message.type) {
       case "SPLIT": {
@@ -284,7 +281,7 @@ export class TargetLink {
     this.#context.changed = true;
   }
 
-  #sendControl(message: ControlMessage): void {
+  #send(message: ControlMessage): void {
     this.#context.io.sendControl(PEER, message);
   }
 
@@ -304,12 +301,7 @@ export class TargetLink {
       this.#context.logEvent("warning", "decline", text, { epoch });
     }
     this.#declined = why;
-    this.#sendControl({
-      type: "DECLINE",
-      why,
-      epoch,
-      ...(parted && { parted: disconnection.own }),
-    });
+    this.#send({ type: "DECLINE", why, epoch, ...(parted && { parted: disconnection.own }) });
   }
 
   #handleHello(hello: Hello): void {
@@ -356,7 +348,7 @@ export class TargetLink {
     this.#session = session;
     this.#open = true;
     context.changed = true;
-    this.#sendControl(welcomeOf(context, session));
+    this.#send(welcomeOf(context, session));
     sendDirty(context, session);
   }
 
@@ -387,7 +379,7 @@ export class TargetLink {
       this.#done = 0;
       context.pace.begin(context.now);
       context.changed = true;
-      this.#sendControl({ type: "SYNCREADY", session });
+      this.#send({ type: "SYNCREADY", session });
     };
     if (!change && !blank) return context.bitmapWriter.flush(go);
     superblock.update(
@@ -414,7 +406,7 @@ export class TargetLink {
         this.#syncing = false;
         this.#detached = true;
         this.#context.changed = true;
-        this.#sendControl({ type: "DETACHED", session });
+        this.#send({ type: "DETACHED", session });
       });
     });
   }
@@ -441,7 +433,7 @@ export class TargetLink {
           if (link !== this.#link) return;
           this.#syncing = false;
           context.changed = true;
-          this.#sendControl({ type: "JOINED", session, epoch: message.epoch });
+          this.#send({ type: "JOINED", session, epoch: message.epoch });
         });
       })
     );
@@ -465,7 +457,7 @@ export class TargetLink {
     const link = this.#link;
     const isConnected = () => link === this.#link;
     this.#host.grow(from, size, isConnected, (problem) => {
-      if (isConnected()) this.#sendControl({ type: "RESIZED", session, problem });
+      if (isConnected()) this.#send({ type: "RESIZED", session, problem });
     });
   }
 
