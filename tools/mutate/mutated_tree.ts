@@ -5,6 +5,12 @@ import { applyPatch, type Mutation } from "./mutation.ts";
 const ROOT = new URL("../../", import.meta.url).pathname;
 /** The paths that are needed to run the simulator. */
 const COPIED = ["src", "tools/mutate", "main.ts", "deno.json", "deno.lock"];
+/** A mutation must break a guarantee to count as detected. An inconsistent state is not enough. */
+const WITHOUT_INVARIANTS = {
+  file: "src/sim/machine/agent.ts",
+  before: "assertInvariants(this.state);",
+  after: "",
+};
 
 /** Makes the copy, calls `work` with its folder, and removes it again. */
 export async function withMutatedTree<Result>(
@@ -15,7 +21,7 @@ export async function withMutatedTree<Result>(
   try {
     const more = mutation.test === undefined ? [] : ["tests", "tools/compile"];
     for (const path of [...COPIED, ...more]) copy(`${ROOT}${path}`, `${folder}/${path}`);
-    for (const patch of mutation.patches) {
+    for (const patch of [...mutation.patches, WITHOUT_INVARIANTS]) {
       const path = `${folder}/${patch.file}`;
       Deno.writeTextFileSync(path, applyPatch(Deno.readTextFileSync(path), patch));
     }

@@ -23,6 +23,7 @@ import { GroupShell } from "./group_shell.ts";
 import { VolumeShell } from "./volume_shell.ts";
 import { AttachmentShell } from "./attachment_shell.ts";
 import { attachedVolumes } from "../../config/constraints/shared.ts";
+import { assertInvariants } from "./core_invariants.ts";
 
 /** One simulated agent process, with its cluster core, volumes and groups. */
 export class Agent {
@@ -112,6 +113,7 @@ export class Agent {
     for (let batch; (batch = this.#queue.take(this.machine.now)) !== null;) {
       if (this.#effects.isTooLate) this.machine.fail("the disk that stores the votes hangs");
       const effects = step(this.state, this.machine.now, ...batch);
+      assertInvariants(this.state);
       for (const effect of effects) {
         this.#effects.add(effect);
         this.#effects.drain();
