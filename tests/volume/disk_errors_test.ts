@@ -406,9 +406,9 @@ Deno.test("a resync skips unreadable blocks, and finishes once they are overwrit
   assert.deepEqual(told.map(({ known }) => known["block"]), [1003, 1004, 1400]);
   assert.ok(alpha.notes.some(({ rule }) => rule === "resync-incomplete"));
 
-  const anew = pair.world.request(0, Write, 1003, 2);
+  const rewrite = pair.world.request(0, Write, 1003, 2);
   pair.settle(11_000);
-  assert.equal(anew.answered, 0);
+  assert.equal(rewrite.answered, 0);
   assert.equal(alpha.report!.peers[0]!.outOfSyncBytes, 4096);
   // The remaining block becomes readable, and a retry copies it.
   alpha.disk.badBlocks.clear();
