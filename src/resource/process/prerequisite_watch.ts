@@ -58,11 +58,6 @@ export class PrerequisiteWatch {
     return true;
   }
 
-  /** Forgets all but these resources. A replaced one would check an outdated configuration. */
-  retain(resources: readonly ResourceKind[]): void {
-    for (const each of this.#lacking) if (!resources.includes(each)) this.#lacking.delete(each);
-  }
-
   /** Stops polling, because the group is starting again or the agent is exiting. */
   forget(): void {
     this.#lacking.clear();

@@ -114,7 +114,6 @@ export class GroupRunner {
     const from = changed ?? config.resources.length;
     const resources = [...this.#resources.slice(0, from), ...this.#createFrom(config, from)];
     this.#next = { config, resources };
-    this.#prerequisites.retain(resources);
     this.#feed({ type: "replace", from, resources: forRunner(config, resources, this.#context) });
   }
 
