@@ -92,7 +92,12 @@ async function play(engine: string, folder: string): Promise<void> {
 
   const pids = () => one.sh(`${engine} inspect -f '{{.State.Pid}}' $(${engine} ps -q) | sort`);
   const before = await pids();
-  assert.equal((await one.bascule("restart")).code, 0);
+  await until("the agent restarts", async () => {
+    const { code, stderr } = await one.bascule("restart");
+    // On a loaded machine, the agent refuses the restart because its dry run is too slow.
+    if (code !== 0) assert.match(stderr, /was not restarted: .* did not start within/);
+    return code === 0;
+  }, 1_000);
   await runsOn("node1");
   assert.equal(await pids(), before);
 
