@@ -28,7 +28,7 @@ const IMPORTS = {
   backup: "os wire nbd resource disk",
   sim: "journal config protocol cluster wire volume snapshot attachment resource",
   demo: "os config nbd_client resource disk status api agent",
-  cli: "journal os config protocol cluster wire nbd nbd_client volume snapshot resource disk " +
+  cli: "journal os config protocol wire nbd nbd_client volume snapshot resource disk " +
     "status api import agent backup sim demo",
 };
 
