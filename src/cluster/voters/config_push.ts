@@ -42,8 +42,7 @@ export function followPush(state: ClusterState): void {
     state.file = null;
     const text =
       `${state.self.node} has not joined the cluster yet and applied its local configuration ` +
-      `file (${config.hash.slice(0, 12)})` +
-      config.hash.slice(0, 12);
+      `file (${config.hash.slice(0, 12)})`;
     note(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
     return run(state, config, []);
   }

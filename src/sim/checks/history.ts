@@ -166,8 +166,7 @@ export class History {
     return new Violation(
       "P1",
       `${where} has value ${value} in block ${missed.block} and is missing a later ` +
-        `acknowledged write: ${describe(missed)}` +
-        describe(missed),
+        `acknowledged write: ${describe(missed)}`,
     );
   }
 
