@@ -190,7 +190,7 @@ Deno.test("no subfolder imports from a higher sublayer of its folder", () => {
   assertNone(problems, "an import from a higher sublayer; move the code or pass the value in");
 });
 
-Deno.test("a file that a comment names exists", () => {
+Deno.test("every file that is mentioned in a comment exists", () => {
   const names = new Set(FILES.map((path) => path.replace(/^.*\//, "")));
   const exists = (name: string) =>
     name.includes("/") ? FILES.some((path) => `/${path}`.endsWith(`/${name}`)) : names.has(name);
@@ -267,7 +267,7 @@ Deno.test("each source folder has tests in the folder of the same name", () => {
   assertNone(unheard, "deno runs tests only in files that end with _test.ts");
 });
 
-Deno.test("CONTRIBUTING.md says why each npm package is there", () => {
+Deno.test("CONTRIBUTING.md gives the reason for each npm dependency", () => {
   const config: { imports: Record<string, string> } = JSON.parse(textOf("deno.json"));
   const section = /\n## Dependencies\n([\s\S]*?)(?=\n## |$)/.exec(textOf("CONTRIBUTING.md"))?.[1] ??
     "";

@@ -15,7 +15,7 @@ import { filesUnder, type Import, importsOf, textOf } from "./source_tree.ts";
 export interface Gap {
   /** Path from the root of the repository, with the line, counted from 1, where there is one. */
   readonly where: string;
-  /** What is missing there. */
+  /** A description of the missing documentation. */
   readonly what: string;
 }
 
@@ -56,9 +56,8 @@ export function sharedSymbols(imports: readonly Import[]): (path: string, name: 
 }
 
 /**
- * The gaps in what `deno doc --json` printed.
- *
- * @param rootUrl URL of the repository's root, ending in a slash
+ * Finds missing documentation in the output of `deno doc --json`.
+ * @param rootUrl the URL of the repository's root, ending in a slash
  */
 export function findGaps(
   output: DocOutput,

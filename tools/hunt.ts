@@ -24,7 +24,7 @@ const SIMULATED = /^src\/(cluster\/|volume\/|snapshot\/|attachment\/|resource\/r
 const ROOT = new URL("..", import.meta.url).pathname;
 const PROGRAM = [Deno.execPath(), "run", "-A", "--quiet", `${ROOT}main.ts`];
 
-/** What a hunt found. */
+/** The results of a search for simulated worlds that violate a guarantee. */
 export interface Hunt {
   readonly worlds: number;
   /** The names of the saved worlds that violated a guarantee, each `SEED` or `THEME-SEED`. */

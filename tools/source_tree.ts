@@ -27,8 +27,8 @@ export function textOf(path: string): string {
 }
 
 /**
- * TypeScript with comments, and the insides of strings and regular expressions, blanked out: what is
- * left is code. Expressions inside template strings stay. Lines keep their numbers.
+ * Replaces comments and the contents of strings and regular expressions in TypeScript source with
+ * spaces. Expressions inside template strings are kept, and line numbers do not change.
  */
 export function codeOf(source: string): string {
   const token =
@@ -69,9 +69,9 @@ export function codeOf(source: string): string {
 export interface Import {
   /** The path of the importing file, relative to the root. */
   readonly from: string;
-  /** A path from the root when the specifier was relative, else the specifier. */
+  /** The imported module. A relative specifier is resolved to a path from the repository's root. */
   readonly to: string;
-  /** Whether it vanishes when types are erased. */
+  /** Whether only types are imported, so that the import does not exist at run time. */
   readonly typeOnly: boolean;
   /** The names in braces, as the imported file exports them. */
   readonly names?: readonly string[];

@@ -62,18 +62,21 @@ export interface ClusterPorts {
   forget(reason: string): void;
   /** Sends a frame over every link, to one node or to all nodes (`*`). */
   send(to: string, frame: Frame): void;
-  /** Makes a pending generation durable in the superblock; answered by a `minted` event. */
+  /** Stores a pending generation durably in the superblock. A `minted` event reports the result. */
   mint(mint: Mint): void;
   /** Tells a replica that its disk is a copy of another node's, or that it may be overwritten. */
   order(volume: string, order: Extract<ClusterEffect, { type: "disown" | "giveWay" }>): void;
-  /** Passes a record that has become known chosen to the volumes and resources of its group. */
+  /** Passes a record to the volumes and resources of its group, once it is known to be chosen. */
   record(group: string, record: GroupRecord): void;
   /**
    * Begins the slow but harmless preparations for a start, once this node has proposed to take the
    * group.
    */
   warmUp(group: string): void;
-  /** Starts the resources of a group in order; answered by `started` or `startFailed`. */
+  /**
+   * Starts the resources of a group in order. A `started` or `startFailed` event reports the
+   * result.
+   */
   start(group: string, record: GroupRecord, part?: readonly string[]): void;
   /** Stops the resources of a group in reverse order; answered by `stopped`. */
   stop(group: string, epoch: number, forced: boolean): void;

@@ -62,7 +62,7 @@ export class Requests {
     this.#parts = parts;
   }
 
-  /** Carries out a command; resolves to an error text or null. */
+  /** Carries out a command. Resolves to an error message, or to null on success. */
   async command(command: AgentCommand): Promise<string | null> {
     const { state, groups, volumes, file, note } = this.#parts;
     if (command.type === "volume") return volumes.operate(command.volume, command.what);

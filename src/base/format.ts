@@ -10,7 +10,7 @@ export function formatBytes(bytes: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let value = bytes;
   let unit = 0;
-  // 999.5 and more would be shown with four digits.
+  // Switch to the next unit at 999.5, which would otherwise be rounded to four digits.
   while (value >= 999.5 && unit < units.length - 1) {
     value /= 1024;
     unit++;

@@ -57,7 +57,7 @@ export function formatIp(bytes: Uint8Array | readonly number[]): string {
     throw new RangeError(`an IP address has 4 or 16 bytes, not ${bytes.length}`);
   }
   const words = Array.from({ length: 8 }, (_, i) => (bytes[2 * i]! << 8) | bytes[2 * i + 1]!);
-  // The longest run of zero groups (two at least, the first of equals) becomes "::".
+  // The longest run of two or more zero groups becomes "::". In a tie, the first run is used.
   let start = -1;
   let longest = 1;
   for (let i = 0; i < 8; i++) {

@@ -206,7 +206,10 @@ export interface FenceAgent {
   readonly monitorInterval: number;
 }
 
-/** One way to switch a node off or to reset it. With several devices, all of them must be off. */
+/**
+ * A method of powering off or resetting a node. If it has several devices, all of them must cut the
+ * power.
+ */
 export type FenceMethod = BoundedCommand | FenceAgent | { readonly devices: readonly FenceAgent[] };
 
 /** The commands or agents that a method consists of. */
@@ -407,13 +410,13 @@ export interface ReplicaConfig {
   readonly more?: readonly ReplicationAddress[];
 }
 
-/** Where a replica's data plane listens for its peer. */
+/** The address on which a replica's data plane listens for its peer. */
 export interface ReplicationAddress {
   readonly host: string;
   readonly port: number;
 }
 
-/** When a group goes back to a node that it prefers. */
+/** The policy that determines when a group moves back to a preferred node. */
 export type Failback = "never" | "now" | { readonly after: number };
 
 /** The settings in `[groups.NAME]`. */

@@ -54,7 +54,7 @@ interface PendingMeta {
 /** The reusable state of one outstanding disk operation. */
 class DiskOperation implements Completion {
   tag = 0;
-  /** Result that counts as success. */
+  /** The result that the operation returns if it succeeds. */
   expected = 0;
   kind: RequestKind = RequestKind.Read;
   /** Whether the completion proves that the disk works. See `DiskIo.completions`. */

@@ -17,7 +17,7 @@ export class ReplicaRecorder {
   /** Saves what is new in a report. */
   reported(before: VolumeReport | null, { cacheLost, disk, size }: VolumeReport): void {
     if (cacheLost && !before?.cacheLost) this.save("cacheLost", size);
-    // The content of a disk that has failed is not known to be durable.
+    // Do not record a failed disk as opened, because its content may not be durable.
     else if (before === null && disk !== "Diskless") this.save("opened", size);
     else if (before !== null && before.size !== size) this.save("grown", size);
   }

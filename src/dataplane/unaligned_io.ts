@@ -24,7 +24,7 @@ interface Part {
   readonly writes: boolean;
   /** The byte offset on the disk. */
   readonly position: number;
-  /** The caller's memory. */
+  /** The caller's buffer. */
   readonly bytes: Uint8Array;
   /** See `Engine.write`. */
   readonly durable: boolean;

@@ -27,7 +27,7 @@ import { entriesAfter, type JournalFollower, Timeline } from "./timeline.ts";
 const SIZE_MIB = 256;
 /** The timeout of each wait for the cluster. */
 const TIMEOUT_MS = 60_000;
-/** How long the client writes before and after the crash, milliseconds. */
+/** How long the client writes before and after the crash, in milliseconds. */
 const LOAD_TIME = 3000;
 
 /** Runs the demo; throws if a record was lost. `verbose`: also print the agents' event logs. */

@@ -36,7 +36,7 @@ export type LoadReport =
   /** Sent for the first acknowledgement after a gap that exceeds the request timeout. */
   | { readonly type: "answered"; readonly afterMs: number }
   | { readonly type: "paused"; readonly acknowledged: number }
-  /** Longest time between two acknowledgements since the last `mark`. */
+  /** Reports the longest time between two acknowledgements since the previous `mark`. */
   | { readonly type: "mark"; readonly longestGapMs: number }
   | {
     readonly type: "verified";
@@ -65,7 +65,10 @@ class LoadClient {
   readonly #hosts: readonly string[];
   readonly #port: number;
   readonly #capacity: number;
-  /** By record index: how often it was written, and the hash of what was acknowledged. */
+  /**
+   * Maps each record's index to the number of times it was written and the hash of its acknowledged
+   * content.
+   */
   readonly #acknowledged = new Map<number, { generation: number; hash: string }>();
   #conn: Deno.TcpConn | null = null;
   #next = 0;

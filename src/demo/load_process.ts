@@ -9,7 +9,7 @@ import type { DemoNetwork } from "./network.ts";
 
 type ReportOf<T extends LoadReport["type"]> = Extract<LoadReport, { type: T }>;
 
-/** A running client. */
+/** Controls the child process in which the demo's load client runs. */
 export class LoadProcess {
   readonly #child: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;

@@ -28,7 +28,10 @@ export function whyNoMount(): string | null {
   return isContainer ? "NBD devices are not available in a container" : null;
 }
 
-/** Formats, mounts, writes a file and moves the group; throws unless the other node has that file. */
+/**
+ * Formats and mounts a volume, writes a file, and moves the group. Throws if the file is then
+ * missing on the other node.
+ */
 export async function runMountDemo(verbose: boolean): Promise<void> {
   const files = new Files(await Deno.realPath(await Deno.makeTempDir({ prefix: "bascule-demo-" })));
   const network = loopbackNetwork();

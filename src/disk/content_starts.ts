@@ -36,7 +36,10 @@ function logicalVolumeStarts(path: string): number[] {
   }
 }
 
-/** Offsets of the data area and the first metadata area; null: the disk has no LVM label. */
+/**
+ * Returns the offsets of the data area and the first metadata area, or null if the disk has no LVM
+ * label.
+ */
 function areasOf(head: Uint8Array): { data: number; metadata: number } | null {
   const label = [0, 1, 2, 3].map((sector) => sector * SECTOR)
     .find((at) => new TextDecoder().decode(head.subarray(at, at + 8)) === "LABELONE");

@@ -44,14 +44,14 @@ export interface Disk {
   readonly fastZeroAllocated: boolean;
 }
 
-/** Where a replica's data and metadata are. */
+/** The location of a replica's data and metadata. */
 export interface ReplicaLocation {
   readonly volume: string;
   /** The configured size in bytes. */
   readonly size: number;
   readonly alExtents: number | "auto";
   readonly disk: string;
-  /** `internal` or a path. */
+  /** The path of the metadata, or `internal` if it follows the data on the same disk. */
   readonly metaDisk: string;
 }
 

@@ -12,7 +12,10 @@ const UNSUPPORTED = `the kernel has no NBD support. ${FIX}`;
 /** The timeout for loading the module, in milliseconds. */
 const TIMEOUT_MS = 20_000;
 
-/** Loads the module, unless the kernel has it. The error includes the fix. */
+/**
+ * Loads the nbd kernel module if it is not loaded yet. On failure, the error explains how to fix
+ * the problem.
+ */
 export async function loadNbdModule(): Promise<void> {
   if (isLoaded()) return;
   const signal = runningTimeout(TIMEOUT_MS);

@@ -65,7 +65,7 @@ export class ReplicaStateFile {
     return [size, next].filter((each) => each !== undefined);
   }
 
-  /** Whether the disk lost its cache in the last run. */
+  /** Whether the disk lost its write cache while the replica was last open. */
   get lostCache(): boolean {
     return this.#read()?.cacheLost ?? false;
   }

@@ -82,7 +82,10 @@ export class SectorWatch {
     return this.#table.length > 0;
   }
 
-  /** The agent is about to write `bytes` from index `at` on; null: to discard or zero the range. */
+  /**
+   * Called before the agent writes `bytes`, starting at index `at`. `bytes` is null if the range
+   * will be discarded or zeroed.
+   */
   writing(offset: number, length: number, bytes: Uint8Array | null, at: number): void {
     const table = this.#table;
     const end = offset + length;

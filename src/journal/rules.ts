@@ -37,7 +37,7 @@ type Chapter = typeof CHAPTERS[keyof typeof CHAPTERS];
 export type Rule = Chapter extends infer Each ? Each extends unknown ? keyof Each & string : never
   : never;
 
-/** All rules by their names. */
+/** The explanation of every event rule, keyed by the name of the rule. */
 export const RULES: ReadonlyMap<string, Explanation> = new Map(
   Object.values(CHAPTERS).flatMap((chapter) => Object.entries<Explanation>(chapter)),
 );

@@ -29,13 +29,15 @@ import {
   TlsStage,
 } from "./types.ts";
 
-/** Handshake flags that we set; a client may set the same bits and no others. */
+/** The handshake flags that the server offers. A client must not set any others. */
 const OFFERED_FLAGS = NBD_HANDSHAKE_FLAG.FIXED_NEWSTYLE | NBD_HANDSHAKE_FLAG.NO_ZEROES;
 
 /** The size of an option header, which holds the magic number, the option type and the length. */
 const OPTION_HEADER = 16;
 
-/** Zeroes after the reply to EXPORT_NAME, unless both sides agreed to leave them out. */
+/**
+ * The number of zero bytes after the reply to EXPORT_NAME, unless both sides agreed to omit them.
+ */
 const PADDING = 124;
 
 export type HandshakeOutcome =
@@ -101,12 +103,14 @@ export class Handshake {
       .uint16(OFFERED_FLAGS).takeMessage();
   }
 
-  /** Bytes to send since the last call; may be empty. */
+  /**
+   * Returns the bytes that were queued for sending since the last call. The result may be empty.
+   */
   takeOutput(): Uint8Array {
     return this.#output.takeMessage();
   }
 
-  /** Answer further options, ABORT excepted, with `NBD_REP_ERR_SHUTDOWN`. */
+  /** Makes the server answer all further options except ABORT with `NBD_REP_ERR_SHUTDOWN`. */
   shutdown(): void {
     this.#stopping = true;
   }

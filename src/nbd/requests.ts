@@ -135,7 +135,7 @@ interface CommandRule {
   readonly needs: number;
   /** The command flags that are valid for this command, in addition to FUA. */
   readonly flags: number;
-  /** Refused on a read-only export. */
+  /** Whether the command modifies data, and is therefore refused on a read-only export. */
   readonly writes: boolean;
   /** True if the request or its reply transfers `length` bytes of data. */
   readonly carriesData: boolean;
@@ -193,7 +193,7 @@ export class RequestRules {
       (has(NBD_FLAG.SEND_FAST_ZERO) ? 0 : NBD_CMD_FLAG.FAST_ZERO);
   }
 
-  /** OK, or the error that the request is to be answered with. Never throws. */
+  /** Validates a request, and returns OK or the error to reply with. It never throws. */
   check(request: NbdRequest): NbdError {
     if (request.type === NBD_CMD.FLUSH) return this.#checkFlush(request);
     const rule = RULES[request.type];

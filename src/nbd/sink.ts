@@ -8,7 +8,10 @@ import type { NbdNegotiated } from "./types.ts";
  * NbdSink.write}, which fills it in. The session uses it until the payload is complete.
  */
 export interface NbdTarget {
-  /** The sink's own number for the request, given back in {@link NbdSink.writeReady}. */
+  /**
+   * An identifier that the sink chooses for the request. It is passed back to {@link
+   * NbdSink.writeReady}.
+   */
   slot: number;
   buffer: Uint8Array;
   /** Index in `buffer` of the payload's first byte. */

@@ -1,7 +1,7 @@
 /** The types that configure an {@link NbdSession}, such as its exports and limits. */
 import type { HeaderStyle } from "./constants.ts";
 
-/** One export, as the data plane offers it. */
+/** The description of an export that the data plane offers to clients. */
 export interface NbdExport {
   readonly name: string;
   /** A human-readable text, which may be empty. */
@@ -41,13 +41,16 @@ export interface NbdExport {
 export interface ExportTable {
   /** Returns the exports in the order in which they are listed to clients. */
   list(): Iterable<NbdExport>;
-  /** The export of that name; `""` asks for the default one. */
+  /** Looks up an export by name. The empty name selects the default export. */
   find(name: string): NbdExport | undefined;
 }
 
 /** Limits on the resources that a client can consume during the handshake. */
 export interface NbdLimits {
-  /** Longest option data that is kept, in bytes; longer ones are skipped and answered TOO_BIG. */
+  /**
+   * The maximum length of an option's data, in bytes. Longer data is skipped, and the reply is
+   * TOO_BIG.
+   */
   readonly optionBytes: number;
   /** The connection is dropped if the client sends more than this number of options. */
   readonly options: number;
@@ -63,7 +66,7 @@ export interface NbdContext {
 export const enum TlsStage {
   /** TLS is not configured, so STARTTLS is refused. */
   None,
-  /** Every option but STARTTLS and ABORT is refused until TLS runs (FORCEDTLS). */
+  /** All options except STARTTLS and ABORT are refused until TLS is active (FORCEDTLS). */
   Required,
   /** TLS is active. */
   Running,

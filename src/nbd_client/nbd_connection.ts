@@ -132,7 +132,7 @@ export class NbdConnection {
     await this.#submit({ type: NBD_CMD.WRITE, flags: flagIf(fua, NBD_CMD_FLAG.FUA), offset, data });
   }
 
-  /** Put every write that was answered before this call on stable storage. */
+  /** Makes all writes durable that were acknowledged before this call. */
   async flush(): Promise<void> {
     await this.#submit({ type: NBD_CMD.FLUSH });
   }
@@ -166,7 +166,9 @@ export class NbdConnection {
     await this.#submit({ type: NBD_CMD.CACHE, offset, length });
   }
 
-  /** Extents of the range in the contexts that `open` selected; at least one for each. */
+  /**
+   * Returns the extents of the range, at least one for each metadata context that `open` selected.
+   */
   async blockStatus(
     offset: number,
     length: number,

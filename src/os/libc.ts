@@ -185,7 +185,7 @@ export const libc: Libc = {
   write: (fd, buffer, length) => raw.write(fd, buffer, wide(0, length)),
 };
 
-/** Size of a memory page, bytes: 4096, or up to 65536 on some aarch64 kernels. */
+/** The size of a memory page in bytes: 4096, or up to 65536 on some aarch64 kernels. */
 export const PAGE_SIZE = Number(libc.sysconf(30 /* _SC_PAGESIZE */));
 
 /**

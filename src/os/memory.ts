@@ -18,7 +18,7 @@ const MAP_ANONYMOUS = 0x20;
 const MAP_NORESERVE = 0x4000;
 const MAP_POPULATE = 0x8000;
 
-/** The largest length of one read or write that Linux carries out in one go (MAX_RW_COUNT). */
+/** The maximum number of bytes that Linux transfers in one read or write (MAX_RW_COUNT). */
 export const MAX_IO_LENGTH = 0x7ffff000;
 
 /** A mapped region: its address as a number (user addresses stay below 2^53) and its bytes. */
@@ -35,7 +35,10 @@ function map(length: number, flags: number, fd: number, offset: number, what: st
   return { address, buffer: Deno.UnsafePointerView.getArrayBuffer(pointer, length) };
 }
 
-/** Map `length` bytes of the file `fd` at `offset`, shared with the kernel, faulted in at once. */
+/**
+ * Maps `length` bytes of the file `fd` at `offset`. The memory is shared with the kernel, and its
+ * pages are faulted in immediately.
+ */
 export function mapShared(fd: number, offset: number, length: number, what: string): Mapping {
   return map(length, MAP_SHARED | MAP_POPULATE, fd, offset, what);
 }

@@ -16,9 +16,9 @@ export interface Enclosure {
 /** The properties of a unit that say where its processes are. */
 export type UnitPlace = Readonly<Record<"Id" | "LoadState" | "Slice" | "ControlGroup", string>>;
 
-/** The guard of a group, as its resources see it. */
+/** The interface through which resources use the guard of their group. */
 export interface ResourceGuard {
-  /** Resolves when the lease holds. Rejects when the signal is aborted. */
+  /** Waits until the group's lease is valid. Rejects if the signal is aborted. */
   admit(signal: AbortSignal): Promise<void>;
   /** Whether the lease is missing now, or was after this time of CLOCK_BOOTTIME. */
   lapsedSince(time: number): boolean;

@@ -51,7 +51,7 @@ export class Client {
     return this.#inFlight === 0;
   }
 
-  /** Reads a block; `done` is told whether it was answered in time. */
+  /** Reads a block, and calls `done` with true if the reply arrived in time or false otherwise. */
   read(block: number, done: (answered: boolean) => void): void {
     const plane = this.#serving();
     if (plane === null) return done(false);

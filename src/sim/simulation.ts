@@ -79,7 +79,7 @@ import { SnapshotUser } from "./snapshot_user.ts";
 /** The result and statistics of one simulation. */
 export interface Outcome {
   readonly seed: number;
-  /** Simulated milliseconds. */
+  /** The simulated time that has elapsed, in milliseconds. */
   readonly simulated: number;
   /** The number of scheduled tasks that ran. */
   readonly events: number;

@@ -70,7 +70,7 @@ export interface Script {
   readonly seed: number;
 }
 
-/** Plays a script; `tell` gets each line of the timeline in order. */
+/** Simulates a script, and calls `tell` with each entry of the timeline in order. */
 export function whatIf(config: Config, script: Script, tell: (entry: Entry) => void): EndState {
   const small = shrunkVolumes(config);
   const world = buildWorld(optionsFor(small, script), small, null);

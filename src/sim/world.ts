@@ -38,7 +38,7 @@ export class World {
   readonly schedule = new Schedule();
   readonly options: Options;
   readonly config: Config;
-  /** The configuration, and others that an operator may put in its place. */
+  /** The initial configuration, and the alternatives that an administrator may replace it with. */
   readonly variants: Config[];
   /** The file that the operator wrote last. It differs from `config` only in a world with a layout. */
   file: Config;
@@ -124,7 +124,7 @@ export class World {
     return this.variants.indexOf(this.file);
   }
 
-  /** What the clients of a volume saw. */
+  /** Returns the reads and writes that the clients of a volume have observed. */
   history(volume: string): History {
     return this.histories.get(volume)!;
   }

@@ -58,7 +58,6 @@ export interface Problem {
   readonly since: string | null;
   /** What is wrong, as one sentence. */
   readonly summary: string;
-  /** What follows from it. */
   readonly consequence: string;
   /** Alternatives, with the preferred one first. Empty if the problem resolves automatically. */
   readonly remedies: readonly Remedy[];

@@ -103,7 +103,10 @@ export class Journal {
     this.#watchers.push(watcher);
   }
 
-  /** A JSON array of the entries with an id above `after`, oldest first, at most {@linkcode PAGE}. */
+  /**
+   * Returns a JSON array of up to {@linkcode PAGE} entries whose id is greater than `after`, oldest
+   * first.
+   */
   async page(after: number): Promise<string> {
     const first = this.#recent[0]?.id ?? this.#nextId;
     if (after + 1 >= first) {

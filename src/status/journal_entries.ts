@@ -60,7 +60,7 @@ function endsBy(lines: Uint8Array, id: number): boolean {
   return entry !== undefined && entry.id <= id;
 }
 
-/** The entries of one file; none if it is missing. */
+/** Reads the entries of one file. Returns an empty array if the file is missing. */
 export function readEntries(path: string): JournalEntry[] {
   return parseJournal(readBytes(path));
 }

@@ -45,7 +45,7 @@ export class PageReader {
     this.#moduleUrl = moduleUrl;
   }
 
-  /** A JSON array of at most `most` entries above `after`. */
+  /** Returns a JSON array of up to `most` entries whose id is greater than `after`. */
   read(after: number, most: number): Promise<string> {
     const question = { dir: this.#dir, after, most };
     const waiting = { question, ...Promise.withResolvers<string>() };

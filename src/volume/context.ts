@@ -49,7 +49,7 @@ export const enum Detach {
 export class VolumeContext {
   readonly io: VolumeIo;
   init: VolumeInit;
-  /** Changes when the volume grows. */
+  /** The layout of the metadata region. It changes when the volume grows. */
   layout: Geometry;
   readonly superblock: SuperblockWriter;
   /** The blocks that the peer may be missing. A volume without a peer has a bitmap too. */
@@ -127,7 +127,7 @@ export class VolumeContext {
   /** The in-sync set according to the newest known-chosen record. */
   upToDate: readonly string[] = [];
   #join: JoinState = OUT;
-  /** Replicas other than this one that must have a write before it is answered. */
+  /** The other replicas that must receive a write before it is acknowledged. */
   others: readonly string[] = [];
   leaseEpoch = -1;
   leaseUntil = 0;
@@ -174,7 +174,9 @@ export class VolumeContext {
     this.bitmapWriter = new BitmapWriter(this.writeMetadata, this.lock, this.bitmap);
   }
 
-  /** Whether this replica is the only member of the known-chosen in-sync set. */
+  /**
+   * Whether this replica is the only member of the latest in-sync set that is known to be chosen.
+   */
   get isOnlyMember(): boolean {
     return this.upToDate.length === 1 && this.upToDate[0] === this.replicaId;
   }

@@ -49,7 +49,7 @@ export type JoinEvent =
   | { readonly type: "sent"; readonly replicaId: string | null; readonly generation: string }
   | { readonly type: "joined" }
   | { readonly type: "asked"; readonly version: number }
-  /** The newest known-chosen record of the epoch. */
+  /** The latest record of this epoch that is known to be chosen. */
   | { readonly type: "record"; readonly version: number; readonly upToDate: readonly string[] }
   | { readonly type: "lost" }
   | { readonly type: "ended" };

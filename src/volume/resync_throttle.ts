@@ -58,7 +58,7 @@ export class ResyncThrottle {
   #latency = 0;
   /** Whether any batch was in progress during this window. */
   #copied = false;
-  /** Windows since the last pause began or ended. */
+  /** The number of measurement windows since the last pause began or ended. */
   #windows = 0;
   /** The time until which clients count as active. */
   #busyUntil = 0;

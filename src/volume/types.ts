@@ -212,7 +212,7 @@ export interface GrowthReport {
   readonly problem: string | null;
 }
 
-/** One peer as this replica sees it. */
+/** The state of one peer, as reported by this replica. */
 export interface PeerReport {
   readonly node: string;
   readonly connection: ConnectionState;
@@ -375,7 +375,7 @@ export type ReplicaCommand =
   /** Closes the replica and marks its superblock clean. It should have been demoted first. */
   | { readonly type: "close" };
 
-/** What a volume needs to know at the start. */
+/** The parameters with which a volume is opened. */
 export interface VolumeInit {
   readonly name: string;
   readonly node: string;

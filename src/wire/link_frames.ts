@@ -77,7 +77,10 @@ export type ControlMessage =
     /** The ID that the Primary generated for this session. */
     readonly session: number;
   }
-  /** Replica → Primary: it has demoted itself, drained its disk and persisted the epoch. */
+  /**
+   * Replica → Primary: the replica has demoted itself, finished its pending disk I/O and stored the
+   * epoch durably.
+   */
   | {
     readonly type: "WELCOME";
     readonly epoch: number;

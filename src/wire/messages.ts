@@ -311,7 +311,7 @@ const MESSAGES: ReadonlyMap<string, Shape<Message>> = new Map<string, Shape<Mess
   ["REFUSED", refused],
 ]);
 
-/** Checks and rebuilds the body of a frame. Throws {@linkcode ShapeError}. */
+/** Returns a validated copy of a frame's body, or throws {@linkcode ShapeError}. */
 export function checkMessage(value: unknown): Message {
   const { type } = object({ type: text(1, NAME_MAX) }, "drop")(value, "message");
   const shape = MESSAGES.get(type);
@@ -319,7 +319,7 @@ export function checkMessage(value: unknown): Message {
   return shape(value, type);
 }
 
-/** Checks and rebuilds a record of the voter's log. Throws {@linkcode ShapeError}. */
+/** Returns a validated copy of a voter log record, or throws {@linkcode ShapeError}. */
 export function checkVoterLogRecord(value: unknown): VoterLogRecord {
   const { kind } = object({ kind: oneOf("identity", "promise", "accept") }, "drop")(
     value,

@@ -48,11 +48,11 @@ import { ATTACHMENT_SHAPES } from "./attachment_frames.ts";
 export const REPLICATION_HEADER_BYTES = 64;
 /** Version of the layout above and of the messages' meaning. */
 export const REPLICATION_VERSION = 1;
-/** Header kind of a control frame. */
+/** The value of the header's `kind` field in a control frame. */
 export const CONTROL_KIND = 0;
 /** Largest payload of a WRITE or RESYNC; a longer client write travels as several frames. */
 export const MAX_DATA_PAYLOAD = 1024 * 1024;
-/** Largest range of a TRIM or ZERO, bytes. */
+/** The maximum length of the range of a TRIM or ZERO, in bytes. */
 export const MAX_RANGE = 32 * 1024 * 1024;
 /** The maximum size of a control frame's JSON payload, in bytes. */
 export const MAX_CONTROL_PAYLOAD = 64 * 1024;

@@ -100,8 +100,8 @@ export function list<T>(shape: Shape<T>): Shape<readonly T[]> {
 }
 
 /**
- * A map from names to values, rebuilt without a prototype, so that looking up `constructor` in it
- * finds nothing that the sender did not put there.
+ * Accepts a map from names to values. The result has no prototype, so a lookup of a name such as
+ * `constructor` cannot return an inherited property.
  */
 export function map<K extends string, T>(
   key: Shape<K>,

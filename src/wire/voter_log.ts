@@ -66,7 +66,7 @@ export interface LogMark {
 /** The result of {@linkcode readLog}. */
 export interface LogReading {
   readonly records: readonly VoterLogRecord[];
-  /** Bytes up to the end of the last good record. */
+  /** The length of the log up to the end of the last valid record, in bytes. */
   readonly validLength: number;
   /**
    * `ok`: the whole log is valid. `torn`: the bytes after `validLength` were never acknowledged and
@@ -76,7 +76,7 @@ export interface LogReading {
   readonly verdict: "ok" | "torn" | "lost" | "foreign";
   /** The explanation for the administrator. It is empty for `ok`. */
   readonly detail: string;
-  /** Where to append, for `ok` and `torn`. */
+  /** The state needed to append to the log. It is present if the result is `ok` or `torn`. */
   readonly state?: LogState;
 }
 

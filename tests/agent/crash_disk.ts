@@ -211,7 +211,7 @@ function applyName(names: Map<string, number>, event: Operation): void {
   names.set(event.to, file);
 }
 
-/** What a file may hold after a power loss. */
+/** Yields each content that a file may have after a power loss. */
 function* contentsOf(done: readonly Operation[], file: number): Generator<Uint8Array> {
   const own = done.filter((each) => "file" in each && each.file === file);
   const synced = own.findLastIndex(({ what }) => what === "sync");
@@ -270,7 +270,9 @@ function* combine(
   }
 }
 
-/** Makes a directory that holds exactly these files; their paths are moved from `from` to `to`. */
+/**
+ * Recreates the directory `to` with exactly these files, replacing `from` with `to` in their paths.
+ */
 export function materialize(contents: Contents, from: string, to: string): void {
   Deno.removeSync(to, { recursive: true });
   Deno.mkdirSync(to);

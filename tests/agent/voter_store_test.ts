@@ -206,7 +206,7 @@ withDirectory("after a failed write nothing more is appended", async (dir) => {
 });
 
 withDirectory(
-  "the log gets version 2 with the first record that an older program cannot read",
+  "the log switches to version 2 only when it gets a record that older releases cannot read",
   async (dir) => {
     // Breaks when an older program considers the log damaged, or a downgrade is impossible although
     // no group was ever stopped.

@@ -11,7 +11,7 @@ function check(dir: string, text: string): ReturnType<typeof bascule> {
   return bascule("check", "-c", `${dir}/file`, "--node", "a", "--runtime-dir", dir);
 }
 
-withDirectory("check names ports that are in use, unless an agent runs", async (dir) => {
+withDirectory("check reports ports that are in use, unless an agent is running", async (dir) => {
   using tcp = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const udp = dgram.createSocket("udp4");
   await new Promise<void>((bound) => udp.bind(0, "127.0.0.1", bound));

@@ -132,7 +132,7 @@ test("check and run fail without OpenSSL on a node that has a TLS export", async
   assert.doesNotMatch((await bascule("check", "-c", file, "--node", "a")).err, /OpenSSL/);
 });
 
-test("check names fence programs that are not on this machine", async (directory) => {
+test("check reports fence programs that are missing on this machine", async (directory) => {
   const file = `${directory}/bascule.toml`;
   const text = edited(
     ['"majority"', '"fencing"'],
@@ -411,7 +411,7 @@ test("an agent that cannot start prints the reason and the fix in one line", asy
     return last;
   };
   const state = `${directory}/state`;
-  // Not even root can make a directory below a file.
+  // Use a path below a regular file, where even root cannot create a directory.
   assert.match(
     await run(`${file}/state`, `${directory}/run`),
     /^bascule: cannot store the agent's state in .*\/state .*--state-dir$/,

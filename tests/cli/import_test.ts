@@ -47,7 +47,7 @@ Deno.test("import follows includes, and never overwrites its output file", async
   }
 });
 
-Deno.test("import says which file it cannot read", async () => {
+Deno.test("import reports which file it cannot read", async () => {
   assert.deepEqual(await bascule("import", "/nonexistent/ha.cf"), [
     2,
     "",

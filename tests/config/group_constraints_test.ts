@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { parseConfig } from "../../src/config/parse.ts";
 import { configOf, edited } from "./sample.ts";
 
-/** The sample with the groups g0, g1, …, each with one of these lines. */
+/** Returns the sample configuration with one additional group (g0, g1, …) for each of `lines`. */
 function withGroups(lines: readonly string[]): string {
   return edited() +
     lines.map((line, n) => `\n[groups.g${n}]\n${line}\nresources = ["ip:192.0.2.${100 + n}/24"]\n`)

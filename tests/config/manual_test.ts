@@ -27,7 +27,7 @@ const toToml = (value: Value): string =>
     ? value
     : `{ ${Object.entries(value).map(([key, each]) => `${key} = ${toToml(each)}`).join(", ")} }`;
 
-/** `value`, with `change` merged into the table at `path`. */
+/** Returns `value` with `change` merged into the nested table at the given key path. */
 function merge(value: Value | undefined, [key, ...path]: readonly string[], change: Value): Value {
   const table = typeof value === "object" ? value : {};
   if (key !== undefined) return { ...table, [key]: merge(table[key], path, change) };
@@ -145,7 +145,7 @@ function errorsWith([heading, path, needs]: typeof PLACES[number], change: Value
     .map(({ message }) => message);
 }
 
-/** Keys with their examples, for each table of keys. */
+/** The manual's tables of configuration keys, with the example value of each key. */
 const TABLES = [...MANUAL.matchAll(/^\| Key \| .*\n.*\n((?:\|.*\n)+)/gm)].map((found) => {
   const heading = MANUAL.slice(0, found.index).match(/^#+ .*$/gm)!.at(-1)!;
   const rows = found[1]!.matchAll(/^\| `(\w+)` \| .* \| .* \| `(.*)` \|$/gm);

@@ -59,7 +59,7 @@ export async function withTls(
   }
 }
 
-/** Client flags and the option STARTTLS. */
+/** The bytes with which a client sends its handshake flags and requests STARTTLS. */
 export const STARTTLS = Uint8Array.fromHex("0000000349484156454f50540000000500000000");
 /** The length of the server's greeting and of its reply to STARTTLS. */
 const BEFORE_TLS = 18 + 20;

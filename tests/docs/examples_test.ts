@@ -107,8 +107,8 @@ Deno.test("every configuration fragment in the manual is valid within the refere
   const example = read(blocksOf("docs/reference/configuration.md")[0]!.text);
   // The examples of backups assume that snapshots have been enabled.
   const withStores = merged(example, read(blocksOf("docs/snapshots.md")[0]!.text));
-  // What the importer writes is compared with the importer, in `manual_test.ts`.
-  // `guides_test.ts` checks the configurations of the guides.
+  // `manual_test.ts` compares the import examples with the importer's output, and `guides_test.ts`
+  // checks the configurations of the guides.
   const pieces = blocksIn("toml")
     .filter(({ page }) => page !== "docs/migrate.md" && !page.startsWith("docs/guides/"));
   assert.ok(pieces.length >= 5);

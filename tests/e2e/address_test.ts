@@ -38,7 +38,8 @@ e2eTest(
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when an agent's start takes a server off its network, or two machines have one address.
+      // Breaks when starting an agent disconnects a server from its network, or two machines hold
+      // the same address.
       const { alpha, beta, network } = cluster;
       const owns = async (name: string) =>
         (await network.addresses(name)).includes(VIRTUAL_ADDRESS);

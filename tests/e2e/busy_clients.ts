@@ -17,7 +17,7 @@ export interface Transport {
   readonly uri: string;
   /** The server options for QEMU's NBD driver. */
   readonly server: string;
-  /** Directory of the clients' certificates; absent: no TLS. */
+  /** The directory of the clients' certificates. If it is absent, TLS is not used. */
   readonly certificates?: string;
 }
 
@@ -37,7 +37,7 @@ function scripts({ uri, server, certificates }: Transport): Record<ClientKind, s
     `fio --thread --name=load ${target} --rw=randwrite --bs=8k ` +
     `--iodepth=16 --offset=${part * PART} --size=${PART} --verify=pattern --verify_pattern=$n%o ` +
     `--verify_fatal=1 --verify_state_save=0 --fsync=64 --minimal >/dev/null`;
-  // `qemu-img bench` takes no certificates.
+  // `qemu-img bench` has no option for TLS certificates.
   const benched = certificates === undefined ? driver : "driver=nbd,path=bench.sock";
   return {
     libnbd: `/usr/bin/python3 ${PROGRAM} '${uri}' 0 ${PART} stop`,
@@ -82,7 +82,7 @@ export class BusyClients implements AsyncDisposable {
     }
   }
 
-  /** How often the program on libnbd lost its connection with requests under way. */
+  /** The number of times that the libnbd client lost its connection with requests in flight. */
   get interruptions(): number {
     return this.#lines("libnbd").filter((line) => /^again [1-9]/.test(line)).length;
   }

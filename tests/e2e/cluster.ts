@@ -25,7 +25,7 @@ import { basculeExecutable } from "../executable.ts";
 import { type HostPlan, must, Network } from "./network.ts";
 import { Node } from "./node.ts";
 
-/** The address that moves with group web. */
+/** The virtual IP address of group web. */
 export const VIRTUAL_ADDRESS = "10.88.0.10";
 /**
  * The deadtime in milliseconds. It is long enough that a busy machine does not declare a live node
@@ -52,18 +52,18 @@ export interface ClusterOptions {
   readonly sizeMiB?: number;
   /** The replication protocol. The default is C. */
   readonly protocol?: "A" | "B" | "C";
-  /** TOML of `export`, the same for all volumes; default: none. */
+  /** Returns the TOML value of `export` for all volumes. By default, the key is omitted. */
   readonly export?: (network: Network) => string;
   /** A second, small volume of the group. */
   readonly second?: string;
-  /** TOML of the resources after volume and address; default: none. */
+  /** Additional resources in TOML, which follow the volume and the address. The default is none. */
   readonly resources?: readonly string[];
-  /** More lines of `[cluster]` and of `[groups.web]`. */
+  /** Additional lines for the tables `[cluster]` and `[groups.web]`. */
   readonly cluster?: readonly string[];
   readonly group?: readonly string[];
   /** Creates a two-node cluster without a witness, in this quorum mode. */
   readonly pair?: "fencing" | "survivor";
-  /** One more machine, `spare`, that no configuration names yet. */
+  /** Whether to add a machine named `spare`, which is not yet in the configuration. */
   readonly spare?: boolean;
 }
 
@@ -163,7 +163,10 @@ sleep 0.2
     return this.spare === null ? three : [...three, this.spare];
   }
 
-  /** Edits the configuration, which all nodes read: as if it were copied to every one of them. */
+  /**
+   * Edits the configuration file. All nodes share it, so this is equivalent to copying it to each
+   * node.
+   */
   reconfigure(...edits: readonly (readonly [from: string, to: string])[]): void {
     let text = Deno.readTextFileSync(this.configuration);
     for (const [from, to] of edits) {
@@ -186,7 +189,10 @@ sleep 0.2
     return node === this.alpha ? this.beta : this.alpha;
   }
 
-  /** Makes the replicas, starts the agents, waits until alpha runs the group with both in sync. */
+  /**
+   * Creates the replicas and starts the agents. Waits until alpha runs the group and both replicas
+   * are in sync.
+   */
   async start(): Promise<void> {
     await this.createVolumes();
     for (const node of [this.alpha, this.beta, this.witness]) node.start();
@@ -194,14 +200,14 @@ sleep 0.2
     await this.waitInSync(this.alpha);
   }
 
-  /** Runs `bascule volume create data` on both nodes. */
+  /** Runs `bascule volume create` for each volume on both data nodes. */
   async createVolumes(): Promise<void> {
     for (const node of [this.alpha, this.beta]) {
       for (const volume of this.#volumes) await must(node.command("volume", "create", volume));
     }
   }
 
-  /** Waits until this node says that it runs the group. */
+  /** Waits until `node` reports that it is running the group. */
   waitForOwner(node: Node): Promise<void> {
     return this.until(`${node.name} runs the group`, async () => {
       const group = await node.group();
@@ -240,7 +246,10 @@ sleep 0.2
     return epoch;
   }
 
-  /** Whether the data of both replicas, the first bytes of their backing files, are the same. */
+  /**
+   * Whether both replicas have identical data. The metadata at the end of the backing files is
+   * ignored.
+   */
   async sameData(): Promise<boolean> {
     const { success } = await new Deno.Command("cmp", {
       args: ["--quiet", `--bytes=${this.size}`, this.alpha.disk, this.beta.disk],
@@ -263,7 +272,7 @@ sleep 0.2
     assert.fail(`waited ${PATIENCE / 1000} s in vain: ${what}`);
   }
 
-  /** The end of every agent's log. */
+  /** Returns the last lines of every agent's log. */
   logTails(): string {
     return this.nodes.map((node) => {
       return `--- log of ${node.name}\n${node.log.trimEnd().split("\n").slice(-25).join("\n")}`;

@@ -38,7 +38,7 @@ export async function services(
   }).length;
 }
 
-/** Runs a test with an init script of {@linkcode DAEMON} in its group. */
+/** Runs a test on a cluster whose group includes an init script for {@linkcode DAEMON}. */
 export async function withScript(
   text: string,
   body: (cluster: Cluster) => Promise<void>,

@@ -29,7 +29,8 @@ e2eTest(
   await databaseNeeds(),
   () =>
     withCluster({ sizeMiB: 192, resources: [database(SERVE_FILE)] }, async (cluster) => {
-      // Breaks when a COMMIT's FLUSH is answered before both replicas have what it covers.
+      // Breaks when the FLUSH of a COMMIT is acknowledged before both replicas have stored the
+      // preceding writes.
       await startDatabase(cluster);
       const writer = new Writer(cluster);
       try {

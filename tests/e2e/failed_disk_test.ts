@@ -1,4 +1,4 @@
-/** A disk that fails under a running group. */
+/** Tests the failure of a disk while its group is running. */
 import { withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";

@@ -14,13 +14,14 @@ e2eTest(
   ["arping", "tcpdump"],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a write is acknowledged too early, an announcement is missing, or too much is copied.
+      // Breaks when a write is acknowledged too early, the address is not announced, or the resync
+      // copies too much.
       const { alpha, beta, network } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
       const [macAlpha, macBeta] = [await network.mac("alpha"), await network.mac("beta")];
       const ledger = new Ledger();
-      // Two regions of one extent each: the rest of the volume is never to be copied.
+      // Write to only two extents. The resync must not copy the rest of the volume.
       const hot = [...blocks(0, 256), ...blocks(8192, 256)];
 
       await ArpWatch.during(network, async (watch) => {

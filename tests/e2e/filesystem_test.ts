@@ -1,4 +1,4 @@
-/** File systems on the volume, through a power cut of the node that writes. */
+/** Tests that file systems on the volume survive a power cut of the active node. */
 import assert from "node:assert/strict";
 import { type Cluster, withCluster } from "./cluster.ts";
 import { MOUNT_TOOLS, mounted, mountMissing } from "./mounts.ts";
@@ -17,7 +17,7 @@ const FILE_SYSTEMS: readonly FileSystem[] = [
   { type: "xfs", sizeMiB: 320, check: "xfs_repair -n" },
 ];
 
-/** Names and checksums of the files that were fsynced, from a list outside of the volume. */
+/** Returns the names and checksums of the fsynced files. The list is stored outside the volume. */
 function fsynced(cluster: Cluster): string[] {
   try {
     const text = Deno.readTextFileSync(`${cluster.alpha.directory}/fsynced`);

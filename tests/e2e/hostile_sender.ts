@@ -5,7 +5,7 @@
  */
 import dgram from "node:dgram";
 
-/** One datagram, or the bytes of one connection that is closed after them. */
+/** The data to send, either as one UDP datagram or over a TCP connection that is then closed. */
 export interface Message {
   readonly transport: "udp" | "tcp";
   readonly host: string;

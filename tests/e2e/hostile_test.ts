@@ -1,4 +1,4 @@
-/** Bad input to every socket of a running agent. */
+/** Tests how a running agent handles invalid input on each of its sockets. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { sealFrame } from "../../src/wire/frame.ts";
@@ -7,7 +7,10 @@ import type { Message } from "./hostile_sender.ts";
 import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
 
-/** Bytes before the first packet of a pcap file, before each packet, and of its headers. */
+/**
+ * The sizes in bytes of the pcap file header, the pcap packet header, and a packet's protocol
+ * headers.
+ */
 const [PCAP_HEADER, PACKET_HEADER, ETHERNET_IP_UDP] = [24, 16, 14 + 20 + 8];
 
 /** Captures ten real heartbeats from beta to alpha. */
@@ -56,7 +59,7 @@ function noise(length: number): Uint8Array {
   return randomBytes(length);
 }
 
-/** One client that sends garbage, and does not read what comes back. */
+/** Connects to a socket and sends invalid data without reading the reply. */
 async function spoil(socket: string, bytes: Uint8Array): Promise<void> {
   const connection = await Deno.connect({ transport: "unix", path: socket });
   try {

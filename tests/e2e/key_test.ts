@@ -1,4 +1,4 @@
-/** The cluster's key is changed while everything runs. */
+/** Tests the rotation of the cluster key while the cluster is running. */
 import assert from "node:assert/strict";
 import { withCluster } from "./cluster.ts";
 import { blocks, Ledger } from "./ledger.ts";

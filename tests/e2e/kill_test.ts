@@ -30,7 +30,9 @@ function fio(node: Node, ...args: string[]): string[] {
   return ["fio", ...fixed, `--uri=${uri}`, ...region, ...args];
 }
 
-/** Random writes that fio reads back and checks while it runs, until it is ended or cannot go on. */
+/**
+ * Runs fio, which writes random blocks and verifies them continuously until it is stopped or fails.
+ */
 class VerifiedLoad {
   readonly #child: Deno.ChildProcess;
   readonly #output: Promise<Deno.CommandOutput>;
@@ -98,7 +100,7 @@ async function round(
     if (victims.includes(owner)) {
       await running;
     } else {
-      // The load goes on without the Secondary, and while it is resynced.
+      // The load continues while the Secondary is down and during its resync.
       await cluster.waitInSync(owner);
       load.stop();
       await running;

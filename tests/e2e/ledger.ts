@@ -32,7 +32,7 @@ export class Ledger {
     this.acknowledged++;
   }
 
-  /** Writes these blocks once, some at a time. */
+  /** Writes each of these blocks once, in concurrent batches. */
   async writeAll(nbd: NbdConnection, blocks: readonly number[]): Promise<void> {
     for (let at = 0; at < blocks.length; at += 16) {
       await Promise.all(blocks.slice(at, at + 16).map((block) => this.write(nbd, block)));
@@ -40,8 +40,8 @@ export class Ledger {
   }
 
   /**
-   * Writes the blocks again and again, several at a time, never flushing, until the connection ends;
-   * then the newest version of some may or may not have been written.
+   * Rewrites the blocks concurrently, without flushing, until the connection ends. The writes that
+   * are in flight at that point may or may not have been stored.
    */
   async load(nbd: NbdConnection, blocks: readonly number[]): Promise<void> {
     const writers = 8;
@@ -82,7 +82,7 @@ export function blocks(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, index) => first + index);
 }
 
-/** A block full of its number and the version, so that a torn or misplaced one shows. */
+/** Fills a block with its number and version, so that a torn or misplaced write can be detected. */
 export function content(block: number, version: number): Uint8Array {
   const words = new DataView(new ArrayBuffer(BLOCK));
   for (let at = 0; at < BLOCK; at += 8) {

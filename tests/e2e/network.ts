@@ -66,7 +66,7 @@ export async function run(command: readonly string[], patience = TIMEOUT_MS): Pr
   }
 }
 
-/** Runs a program that must succeed; gives its standard output. */
+/** Runs a program and returns its standard output. Throws if the program fails. */
 export async function must(command: readonly string[], patience = TIMEOUT_MS): Promise<string> {
   const { code, stdout, stderr } = await run(command, patience);
   if (code !== 0) throw new Error(`${command.join(" ")}: exit code ${code}: ${stdout}${stderr}`);
@@ -118,12 +118,12 @@ export class Network {
       stdin: "piped",
       stdout: "null",
       stderr: "null",
-      // In a session of its own it outlives an interrupt from the terminal.
+      // A separate session lets the guardian survive an interrupt from the terminal.
       detached: true,
     }).spawn();
   }
 
-  /** Makes the hosts, cabled and with their addresses. */
+  /** Creates the hosts, connects them to their networks, and assigns their addresses. */
   static async create(hosts: readonly HostPlan[]): Promise<Network> {
     const directory = await Deno.makeTempDir({ prefix: "bsc-" });
     const network = new Network(directory, crypto.randomUUID().slice(0, 6), hosts);
@@ -165,7 +165,7 @@ export class Network {
     return [...shown.matchAll(/inet ([0-9.]+)/g)].map((found) => found[1]!);
   }
 
-  /** Pulls a host's cables, all of them or those named, or plugs them in again. */
+  /** Connects or disconnects a host's cables to the given networks, by default all of them. */
   async plug(host: string, up: boolean, networks = this.#plan(host).networks): Promise<void> {
     for (const network of networks) {
       await this.#ipSwitch("link", "set", `${host}-${network}`, up ? "up" : "down");

@@ -10,10 +10,10 @@ import type { JournalEntry } from "../../src/status/journal_entries.ts";
 import type { GroupStatus, StatusDocument, VolumeStatus } from "../../src/status/types.ts";
 import { type Network, type Outcome, run } from "./network.ts";
 
-/** How long an agent may take to hand over and end, milliseconds. */
+/** The time that an agent may take to hand over its groups and exit, in milliseconds. */
 const STOP_TIMEOUT_MS = 60_000;
 
-/** A node. Its agent can be started again after it ended. */
+/** A node of a test cluster. Its agent can be stopped and started repeatedly. */
 export class Node {
   readonly name: string;
   readonly directory: string;
@@ -90,7 +90,7 @@ export class Node {
     ];
   }
 
-  /** Runs `bascule` with these arguments on this node to its end. */
+  /** Runs `bascule` with these arguments on this node, and waits for it to exit. */
   bascule(...args: string[]): Promise<Outcome> {
     return run(this.command(...args), 120_000);
   }
@@ -195,7 +195,7 @@ export class Node {
     return NbdConnection.open(this.socket, "data");
   }
 
-  /** Ends the agent if it runs, whatever state it is in. */
+  /** Kills the agent with SIGKILL if it is running. */
   async discard(): Promise<void> {
     if (this.#agent !== null) await this.#end("SIGKILL");
   }

@@ -30,7 +30,7 @@ async function stateOf(node: Node, id: string): Promise<string | undefined> {
   return (await node.group())?.resources.find((resource) => resource.id === id)?.state;
 }
 
-/** Runs `bascule` on a node; it has to succeed. */
+/** Runs `bascule` on a node, asserts that it succeeds, and returns its standard output. */
 async function say(node: Node, ...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await node.bascule(...args);
   assert.equal(code, 0, `${args.join(" ")} on ${node.name}: ${stdout}${stderr}`);

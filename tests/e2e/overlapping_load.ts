@@ -34,7 +34,7 @@ interface PendingRead {
   readonly meanwhile: Change[];
 }
 
-/** Writes that overlap, and what each sector may hold after them. */
+/** Issues overlapping writes, and tracks the values that each sector may hold afterwards. */
 export class OverlappingLoad {
   /** The number of acknowledged changes. */
   answered = 0;
@@ -73,7 +73,7 @@ export class OverlappingLoad {
     await Promise.all(Array.from({ length: depth }, lane));
   }
 
-  /** Ends `run` after the requests under way. */
+  /** Makes `run` return once the requests in flight have finished. */
   stop(): void {
     this.#stopped = true;
   }

@@ -114,7 +114,7 @@ e2eTest(
       await cluster.waitInSync(winner);
       await cluster.waitForSameData();
 
-      // A planned stop fences nobody.
+      // A planned stop must not trigger fencing.
       assert.equal(await winner.stop(), 0);
       await cluster.waitForOwner(loser);
       assert.equal(cluster.fences.length, asked);

@@ -39,7 +39,8 @@ e2eTest(
   ["arping", "tcpdump"],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when an owner without a majority goes on serving, or acknowledges what the other lacks.
+      // Breaks when an owner keeps serving without a majority, or acknowledges writes that its peer
+      // has not received.
       const { alpha, beta, network } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);
@@ -135,7 +136,7 @@ e2eTest(
           return nodes.find(({ name }) => name === node.name)?.state === state;
         });
 
-      // Two data nodes that hear each other need no witness.
+      // The witness is not needed while the two data nodes can reach each other.
       await witness.powerCut();
       await sees(witness, "offline");
       await ledger.writeAll(client, blocks(0, 64));

@@ -10,7 +10,8 @@ for (const protocol of ["A", "B"] as const) {
     [],
     () =>
       withCluster({ protocol }, async (cluster) => {
-        // Breaks when a FLUSH is answered without the Secondary, as a write may be in this protocol.
+        // Breaks when a FLUSH is acknowledged without waiting for the Secondary's disk. This
+        // protocol allows that only for writes.
         const { alpha, beta } = cluster;
         await cluster.start();
         const ledger = new Ledger();

@@ -22,7 +22,7 @@ import { sized } from "../size.ts";
 const SECONDS = Number(Deno.env.get("BASCULE_FAULT_SECONDS") ?? sized(25, 45));
 const BLOCKS = blocks(0, 512);
 
-/** The client that asks who has the address. */
+/** Polls from the client host to find out which nodes respond on the virtual IP address. */
 class AddressPoll {
   readonly answers: Answers[] = [];
   readonly #child: Deno.ChildProcess;
@@ -126,7 +126,7 @@ class Writer {
   }
 }
 
-/** One fault: what it is, how it begins and how it ends. */
+/** A fault, with its description and the functions that inject and repair it. */
 interface Fault {
   readonly what: string;
   begin(): Promise<void>;
@@ -167,7 +167,7 @@ function fault(cluster: Cluster, node: Node, random: SeededRandom): Fault {
   };
 }
 
-/** Faults one after the other, some of them two at a time at different nodes. */
+/** Injects a series of faults. Sometimes two faults are active at once on different nodes. */
 async function injectFaults(
   cluster: Cluster,
   random: SeededRandom,

@@ -12,7 +12,7 @@ e2eTest(
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when two agents write one voter's promises.
+      // Breaks when two agents can write to the same voter log.
       const { alpha } = cluster;
       await cluster.start();
       const epoch = await cluster.epoch(alpha);

@@ -29,8 +29,8 @@ e2eTest(
       await before.disconnect();
       await load;
 
-      // The next growth begins while beta is away, and waits for it. Its agent finds a smaller replica
-      // than the configuration says.
+      // The next resize is requested while beta is down, so it must wait. When beta restarts, its
+      // replica is smaller than the configured size.
       assert.equal(await beta.stop(), 0);
       cluster.reconfigure(["96MiB", "128MiB"]);
       const waits = await alpha.bascule("volume", "resize", "data");

@@ -14,7 +14,7 @@ import { SERVE_FILE_RECONNECTING } from "./mounts.ts";
 import { e2eTest, must } from "./network.ts";
 import { install, ROUNDS, say, show, startByLink } from "./restarts.ts";
 
-/** Seconds after which the loads end by themselves. */
+/** The maximum running time of the workloads, in seconds. */
 const MAX_SECONDS = 1800;
 const PGBENCH = `${BIN}/pgbench -h ${VIRTUAL_ADDRESS} -U postgres`;
 const FIO = "fio --name=load --thread --filename=mnt/fio --size=2M --bs=4k --rw=randwrite " +

@@ -41,7 +41,7 @@ export async function say(node: Node, ...words: string[]): Promise<string> {
   return stdout;
 }
 
-/** Prints the median and the longest of some times. */
+/** Prints the median and the maximum of a list of durations. */
 export function show(what: string, times: number[]): void {
   times.sort((one, other) => one - other);
   const [median, most] = [times[times.length >> 1]!, times.at(-1)!].map(Math.round);

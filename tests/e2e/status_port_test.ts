@@ -19,11 +19,11 @@ async function ask(network: Network, host: string, url: string): Promise<string>
 }
 
 e2eTest(
-  "a pushed [status] opens the port, and one node at a time says that it runs the group",
+  "pushing [status] opens the status port, and only one node at a time reports that it runs the group",
   [],
   () =>
     withCluster({}, async (cluster) => {
-      // Breaks when a load balancer is sent to a node that does not serve, or to none though one does.
+      // Breaks when a load balancer is directed to a passive node, or cannot find the active node.
       const { alpha, beta, witness, network } = cluster;
       const web = (node: { readonly name: string }) =>
         ask(network, "client", `http://${network.address(node.name, 0)}:6940/health/groups/web`);

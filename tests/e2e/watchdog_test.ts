@@ -1,4 +1,4 @@
-/** A watchdog resets the machine of an agent that is dead, or could not stop its group. */
+/** Tests that the watchdog resets a machine whose agent has died or could not stop its group. */
 import assert from "node:assert/strict";
 import type { Cluster } from "./cluster.ts";
 import { SCRIPT, services, withScript } from "./daemon.ts";
@@ -82,7 +82,7 @@ e2eTest(
 );
 
 e2eTest(
-  "an agent that is stopped before it knows its cluster leaves no watchdog armed",
+  "an agent that is stopped before it has joined the cluster leaves the watchdog disarmed",
   [],
   () =>
     withWatchdog([], async (cluster, said) => {
@@ -101,7 +101,7 @@ e2eTest(
   [],
   () =>
     withWatchdog(['on_stop_failure = "self-fence"'], async (cluster, said) => {
-      // Breaks when a group is taken over though something of it may still run.
+      // Breaks when a group fails over although one of its resources may still be running.
       const { alpha, beta } = cluster;
       await cluster.start();
       await Deno.writeTextFile(`${alpha.directory}/run/stuck`, "");
@@ -123,7 +123,8 @@ e2eTest(
   [],
   () =>
     withWatchdog([], async (cluster, said) => {
-      // Breaks when a restart of the agent waits for a mail server, and its machine is reset.
+      // Breaks when a slow alert command delays a restart of the agent until the watchdog resets
+      // the machine.
       const { alpha, beta } = cluster;
       const alert = 'alert = { command = ["/bin/sleep", "60"] }';
       cluster.reconfigure(["watchdog =", `${alert}\nwatchdog =`]);
@@ -145,7 +146,7 @@ e2eTest(
   [],
   () =>
     withWatchdog(['on_stop_failure = "self-fence"'], async (cluster, said) => {
-      // Breaks when a mistyped path has both servers reset in turn, for ever.
+      // Breaks when a mistyped path causes both servers to be reset alternately and indefinitely.
       const { alpha } = cluster;
       cluster.reconfigure(['start = ["true"]', 'start = ["/nowhere"]'], [
         '"sh", "-c"',
@@ -165,7 +166,7 @@ e2eTest(
   [],
   () =>
     withScript(SCRIPT, async (cluster) => {
-      // Breaks when a required watchdog is missing and nobody notices before it is needed.
+      // Breaks when the absence of a required watchdog goes unnoticed until the watchdog is needed.
       const { alpha, beta } = cluster;
       await cluster.createVolumes();
       for (const node of cluster.nodes) node.start();

@@ -75,7 +75,9 @@ export class Guest {
     await this.poweredOff();
   }
 
-  /** Waits until it has powered itself off; rejects if the power has to be cut. */
+  /**
+   * Waits until the guest has shut down. Rejects if it does not do so in time and has to be killed.
+   */
   async poweredOff(): Promise<void> {
     const machine = this.#running;
     const timer = setTimeout(() => void machine.kill(), TIMEOUT_MS);

@@ -5,7 +5,7 @@
  */
 import type { Debian, System } from "./debian.ts";
 
-/** The address that moves with group web. */
+/** The virtual IP address of group web. */
 export const VIRTUAL_ADDRESS = "10.89.0.10";
 /** Long timeouts, because programs start slowly without hardware virtualization. */
 export const SLOW = 'start_timeout = "3m", stop_timeout = "1m", monitor_timeout = "1m", ' +

@@ -6,7 +6,7 @@
  */
 import { VIRTUAL_ADDRESS as ADDRESS } from "./plan.ts";
 
-/** One service, whatever kind of resource starts it. */
+/** Describes a service independently of the kind of resource that starts it. */
 export interface Service {
   readonly files?: Readonly<Record<string, string>>;
   /** The shell commands that configure the service on each server. */

@@ -312,7 +312,7 @@ Deno.test("concurrent requests that are answered in reverse order match a model 
         assert.ok(Buffer.compare(memory, model) === 0);
         for (const { type, offset, length, data, error } of events.finished) {
           assert.equal(error, 0);
-          // The server reads when it answers, after all writes.
+          // The server performs reads only when it replies, so they see all the writes.
           if (type !== NBD_CMD.READ) continue;
           assert.ok(Buffer.compare(data, model.subarray(offset, offset + length)) === 0);
         }

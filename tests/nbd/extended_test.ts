@@ -48,7 +48,10 @@ function request(
   return bytes("21e41c71", u16(flags), u16(type), cookie, u64(offset), u64(length));
 }
 
-/** A session in the transmission phase with extended headers, and both contexts unless told otherwise. */
+/**
+ * Returns a session that has negotiated extended headers and is in the transmission phase. Both
+ * metadata contexts are selected by default.
+ */
 function transmitting(
   contexts: readonly string[] = DATA.contexts,
   entry = DATA,

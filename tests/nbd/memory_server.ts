@@ -30,7 +30,10 @@ import { LIMITS } from "./fixtures.ts";
 /** The granularity of block status extents and sparse reads, in bytes. */
 const GRAIN = 4096;
 
-/** One connection to `memory`; replies go to `output` when `answer` is called, not before. */
+/**
+ * Serves `memory` over one NBD connection. Replies are held back until `answer` passes them to
+ * `output`.
+ */
 export class MemoryServer implements NbdSink {
   readonly session: NbdSession;
   readonly memory: Uint8Array;

@@ -87,7 +87,7 @@ Deno.test("an export that grew is served to its new end", () => {
   assert.equal(sink.calls[0]?.what, "request");
 });
 
-Deno.test("an empty range is EINVAL", () => {
+Deno.test("a request with an empty range gets EINVAL", () => {
   for (const type of RANGED) assert.equal(errorFor({ type, length: 0 }), EINVAL);
 });
 
@@ -109,7 +109,7 @@ Deno.test("a read-only export rejects modifying commands with EPERM", () => {
   assert.equal(errorFor({ type: FLUSH, length: 0 }, change), OK);
 });
 
-Deno.test("commands that the export does not offer are EINVAL", () => {
+Deno.test("commands that the export does not offer get EINVAL", () => {
   assert.equal(errorFor({ type: TRIM }, { trim: false }), EINVAL);
   assert.equal(errorFor({ type: WRITE_ZEROES }, { writeZeroes: false }), EINVAL);
   assert.equal(errorFor({ type: CACHE }, { cache: false }), EINVAL);
@@ -120,7 +120,7 @@ Deno.test("commands that the export does not offer are EINVAL", () => {
   assert.equal(sink.calls[0]?.error, EINVAL);
 });
 
-Deno.test("unknown commands are EINVAL and carry no payload", () => {
+Deno.test("unknown commands get EINVAL and are assumed to have no payload", () => {
   for (const type of [8, 9, 255, 65535]) assert.equal(errorFor({ type }), EINVAL);
 });
 

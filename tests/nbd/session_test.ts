@@ -48,7 +48,7 @@ function whole() {
   return sink;
 }
 
-Deno.test("a whole connection calls the sink in the order of the stream", () => {
+Deno.test("a session passes all messages of a connection to the sink in order", () => {
   const calls = whole().calls.map(({ what, cookie, error }) =>
     [what, cookie?.slice(-1), error].filter((part) => part !== undefined)
   );
@@ -146,7 +146,7 @@ Deno.test("a rejection by the sink affects only the offered request", () => {
   assert.deepEqual(sink.calls.slice(2).map(({ what }) => what), ["writeReady", "request"]);
 });
 
-Deno.test("a sink without room pauses the session, and resume repeats the call", () => {
+Deno.test("a full sink pauses the session, and resume offers the request again", () => {
   for (
     const [message, after] of [
       [request(READ, { length: 512 }), 0],

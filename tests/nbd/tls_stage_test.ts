@@ -87,7 +87,7 @@ Deno.test("plain-text data that directly follows STARTTLS drops the connection",
   assert.deepEqual(sink.calls.map(({ what }) => what), ["drop"]);
 });
 
-Deno.test("within TLS the handshake goes on without a greeting, and STARTTLS is invalid", () => {
+Deno.test("once TLS is active, the handshake continues without a greeting and STARTTLS is invalid", () => {
   const before = start(TlsStage.Required);
   feed(before.session, "00000003", option(5));
   const { session, sink } = within(before.session);

@@ -87,7 +87,7 @@ testBoth(
         );
       }
     }
-    // The first piece comes in parts.
+    // The data for the first buffer arrives in two separate sends.
     const late = two();
     assert.equal(h.do((tag) => h.engine.send(a, out, 0, 60_000, tag)), 60_000);
     h.expectPending(late);

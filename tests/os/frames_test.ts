@@ -96,7 +96,7 @@ Deno.test("only announcements, replies and probes from other hosts claim an addr
     }
   }
   assert.deepEqual(arpClaimant(arpProbe(OTHER, IP4), MAC, IP4), OTHER);
-  // Someone else who merely asks where the address is does not claim it.
+  // An ordinary ARP request for the address does not count as a claim to it.
   const question = arpAnnouncement(OTHER, ipBytes("192.0.2.99"));
   question.set(IP4, 38);
   assert.equal(arpClaimant(question, MAC, IP4), undefined);

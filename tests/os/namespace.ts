@@ -72,7 +72,7 @@ export class Side {
     return answer.value as T;
   }
 
-  /** End the agent and remove the namespace, as far as they exist. */
+  /** Kills the agent and removes the namespace, if they exist. */
   async remove(): Promise<void> {
     try {
       this.#child?.kill("SIGKILL");
@@ -86,7 +86,7 @@ export class Side {
   }
 }
 
-/** Make two namespaces with a cable between them, hand them to `run`, and remove them. */
+/** Creates two connected network namespaces, passes them to `run`, and removes them afterwards. */
 export async function withCable(run: (a: Side, b: Side) => Promise<void>): Promise<void> {
   const unique = crypto.randomUUID().slice(0, 8);
   const sides = [

@@ -88,7 +88,7 @@ testInNamespaces("interfaces and addresses are listed, added, renewed, deleted",
   );
 });
 
-testInNamespaces("an address whose lifetime is not renewed goes away by itself", async (a) => {
+testInNamespaces("an address expires if its lifetime is not renewed", async (a) => {
   await a.run({
     do: "add",
     on: a.cable,
@@ -100,24 +100,27 @@ testInNamespaces("an address whose lifetime is not renewed goes away by itself",
   await until("it is gone", async () => await addressOn(a, "10.77.0.10") === undefined);
 });
 
-testInNamespaces("the interface of a network is found by the addresses in it", async (a) => {
-  const find = (address: string, prefix: number) =>
-    a.run<string | null>({ do: "find", address, prefix });
-  await a.ip("link", "add", "other", "type", "veth", "peer", "name", "other-end");
-  await a.ip("link", "set", "other", "up");
-  await a.ip("address", "add", "10.78.0.1/16", "dev", "other");
-  await a.ip("address", "add", "10.77.0.1/24", "dev", a.cable);
-  await a.ip("address", "add", "fd77::1/64", "dev", a.cable, "nodad");
-  assert.equal(await find("10.77.0.10", 24), a.cable);
-  assert.equal(await find("10.78.9.9", 16), "other");
-  assert.equal(await find("fd77::ffff", 64), a.cable);
-  assert.equal(await find("192.0.2.1", 24), null);
-  assert.equal(await find("fd78::1", 64), null);
-  // A leftover copy of the address on another interface must not win over the interface in its
-  // subnet.
-  await a.ip("address", "add", "10.77.0.10/32", "dev", "other");
-  assert.equal(await find("10.77.0.10", 24), a.cable);
-});
+testInNamespaces(
+  "the interface for a network is the one that has an address in that network",
+  async (a) => {
+    const find = (address: string, prefix: number) =>
+      a.run<string | null>({ do: "find", address, prefix });
+    await a.ip("link", "add", "other", "type", "veth", "peer", "name", "other-end");
+    await a.ip("link", "set", "other", "up");
+    await a.ip("address", "add", "10.78.0.1/16", "dev", "other");
+    await a.ip("address", "add", "10.77.0.1/24", "dev", a.cable);
+    await a.ip("address", "add", "fd77::1/64", "dev", a.cable, "nodad");
+    assert.equal(await find("10.77.0.10", 24), a.cable);
+    assert.equal(await find("10.78.9.9", 16), "other");
+    assert.equal(await find("fd77::ffff", 64), a.cable);
+    assert.equal(await find("192.0.2.1", 24), null);
+    assert.equal(await find("fd78::1", 64), null);
+    // A leftover copy of the address on another interface must not win over the interface in its
+    // subnet.
+    await a.ip("address", "add", "10.77.0.10/32", "dev", "other");
+    assert.equal(await find("10.77.0.10", 24), a.cable);
+  },
+);
 
 testInNamespaces(
   "announcements arrive unchanged and update the peer's neighbour cache",

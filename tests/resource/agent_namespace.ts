@@ -35,7 +35,7 @@ const RESOURCES: Readonly<Record<string, ResourceConfig>> = {
   },
 };
 
-/** Registers the test of one of the resources above; `files` have to be installed for it. */
+/** Registers the test for one of the resources above. It runs only if `files` are installed. */
 export function namespaceTest(name: string, files: readonly string[]): void {
   testUnless(namespacesMissing(files), name, async () => {
     const network = "ip link add v0 type veth peer name v1 && ip link set v0 up && " +

@@ -9,7 +9,7 @@ function childThatThrows(error: Error): Deno.ChildProcess {
   return { unref } as unknown as Deno.ChildProcess;
 }
 
-// Breaks when a start script that ends at once counts as failed.
+// Breaks when a start script that exits immediately is treated as failed.
 Deno.test("letOutlive tolerates a child that has already exited", () => {
   letOutlive(childThatThrows(new Deno.errors.BadResource()));
   assert.throws(() => letOutlive(childThatThrows(new TypeError())), TypeError);

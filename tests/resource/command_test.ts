@@ -91,7 +91,7 @@ Deno.test("terminal control sequences are removed from a script's output", async
 });
 
 withDirectory("a flood of script output does not block the event loop", async (dir) => {
-  // Breaks when heartbeats are late because a service writes much.
+  // Breaks when a service that produces a lot of output delays heartbeats.
   let [lines, inTurn, most] = [0, 0, 0];
   const turns = setInterval(() => inTurn = 0);
   const onLine = () => {
@@ -301,7 +301,8 @@ Deno.test("a missing stop command is an error only if the service was started", 
 withDirectory(
   "a forced stop also kills processes with a cleared environment, as under `su -`",
   async (dir, ends) => {
-    // Breaks when a service with an environment of its own runs on beside the one that another node starts.
+    // Breaks when a service that clears its environment keeps running while another node starts a
+    // second copy.
     const start = sh(`(env -i sh -c 'echo $$ >${dir}/pid; sleep 300'; true) >/dev/null 2>&1 &`);
     const context = testContext({ instance: dir });
     const kind = new CommandKind(config({ start, stop: sh("exit 1") }), context);

@@ -1,4 +1,6 @@
-/** Containers against a stand-in for the engine's command line. The lab has Debian's podman. */
+/**
+ * Tests container resources with a fake engine command. The lab tests them with Debian's podman.
+ */
 import assert from "node:assert/strict";
 import type { ContainerResource, GroupConfig } from "../../src/config/types.ts";
 import { ContainerKind } from "../../src/resource/kinds/container.ts";
@@ -115,7 +117,7 @@ withDirectory(
   },
 );
 
-// Breaks when the pid of an engine on another machine is taken for one of this machine.
+// Breaks when a pid reported by a remote container engine is mistaken for a local process.
 withDirectory(
   "if the engine fails, a forced stop kills the container's process but never an unrelated one",
   async (dir, ends) => {

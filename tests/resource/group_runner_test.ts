@@ -350,7 +350,8 @@ withDirectory("a group starts only after its leftover resources have stopped", a
 withDirectory(
   "leftover resources are not stopped if the agent learns late that maintenance mode is on",
   async (dir) => {
-    // Breaks when an agent that starts stops what an operator has started by hand.
+    // Breaks when the agent's startup cleanup stops a service that an administrator started
+    // manually.
     const { runner, told } = stage([leftover(dir, `rm ${dir}/old; echo old is down`)]);
     const begins = Promise.withResolvers<boolean>();
     const sweep = runner.sweep(dir, Promise.resolve(), begins.promise);

@@ -91,7 +91,7 @@ function guardTest(
 guardTest(
   "a daemon is frozen without a lease and thawed when it returns, even if the guard was replaced",
   async (dir, make) => {
-    // Breaks when a lapse of the lease, or the death of a guard, costs a restart.
+    // Breaks when the service is restarted merely because the lease lapsed or the guard died.
     const group = make([daemon(dir)]);
     await group.start();
     const pid = await seenPid(dir);

@@ -30,7 +30,10 @@ export function guardsOf(dir: string): number[] {
   });
 }
 
-/** The command line of an agent that runs these resources, and writes its pid to the file `agent` then. */
+/**
+ * Returns the command line of an agent that starts these resources and then writes its pid to the
+ * file `agent`.
+ */
 export function agentCommand(dir: string, resources: readonly ResourceConfig[]): string[] {
   return [
     Deno.execPath(),

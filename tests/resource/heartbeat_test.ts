@@ -19,7 +19,7 @@ function script(dir: string, text: string, ...args: string[]): HeartbeatResource
   };
 }
 
-Deno.test("a status is judged by its words, as Heartbeat's ResourceManager does", () => {
+Deno.test("a script's status is determined from its output, as in Heartbeat's ResourceManager", () => {
   for (
     const [output, running] of [
       ["running", true],

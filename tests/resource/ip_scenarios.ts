@@ -296,7 +296,8 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   },
 
   async "an address is announced again when its interface's MAC address changes"() {
-    // Breaks when a bond switches, and neighbours send to the card that is dead.
+    // Breaks when neighbours keep sending to the failed interface's MAC address after a bond fails
+    // over.
     const kind = new IpKind(config("10.9.0.5", 24), testContext({ addressLifetime: 2 }));
     const senders = async (mac: string) => {
       await new Deno.Command("ip", { args: ["link", "set", "v0", "address", mac] }).output();
@@ -332,7 +333,8 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   },
 
   async "the neighbour advertisements of an IPv6 router have the router flag"() {
-    // Breaks when a pair of gateways takes itself out of the routing tables of the machines behind it.
+    // Breaks when a gateway's advertisement makes the hosts behind it remove it from their routing
+    // tables.
     const flags = async () => {
       const kind = new IpKind(config("fd00:9::5", 64), testContext());
       const isTold = (frame: Uint8Array) =>
@@ -409,7 +411,8 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   },
 
   async "a start shortly after a boot waits for its interface to appear"() {
-    // Breaks when a power cut of all nodes ends with a group that failed on each, as its bridge was not up.
+    // Breaks when a group fails on every node after a cluster-wide power cut, because the bridges
+    // were not up yet.
     const kind = new IpKind(config("192.0.2.5", 24), testContext(), () => 60_000);
     const started = kind.start(never());
     await sleep(300);

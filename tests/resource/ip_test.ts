@@ -17,7 +17,10 @@ async function run(...command: string[]): Promise<string> {
   return said;
 }
 
-/** One scenario of a script in a namespace of its own; needs root. */
+/**
+ * Registers a test that runs one scenario from `file` in its own network namespace. It requires
+ * root.
+ */
 function scenario(name: string, file = "ip_scenarios.ts"): void {
   const reason = namespacesMissing();
   Deno.test({

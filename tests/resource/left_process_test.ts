@@ -30,7 +30,7 @@ function copies(dir: string): number {
 
 for (const end of ["kill", "throw"] as const) {
   test(`a process outlives its agent (${end}) and is adopted`, async (dir, ends) => {
-    // Breaks when SIGPIPE or the runtime ends it, or a second copy is started.
+    // Breaks when SIGPIPE or the runtime kills the process, or a second copy is started.
     const pid = ends(await leftBy(dir, "process", end));
     await say(dir, "to nobody");
     const { kind, context } = afterAgentRestart(dir);
@@ -94,7 +94,7 @@ test(
   "a daemon's output is kept while no agent runs, and the next agent reads all of it",
   async (dir, ends) => {
     ends(await leftBy(dir, "script", "kill"));
-    // More than an ordinary pipe holds.
+    // This output exceeds the default capacity of a pipe.
     const said = Array.from({ length: 2000 }, (_, index) => `${index}`.padEnd(100, "."));
     await say(dir, said.join("\n"));
     const { context } = afterAgentRestart(dir);

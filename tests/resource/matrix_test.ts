@@ -1,4 +1,7 @@
-/** Each fault of a service under each kind. docs/internals/resources.md explains the outcomes. */
+/**
+ * Tests each service fault with each kind of resource. docs/internals/resources.md explains the
+ * outcomes.
+ */
 import assert from "node:assert/strict";
 import { textOf } from "../../tools/source_tree.ts";
 import { systemdTest } from "./with_systemd.ts";

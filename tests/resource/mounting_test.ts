@@ -21,7 +21,7 @@ const damage = ({ device }: LoopDevice, how: string) => must(["debugfs", "-w", "
 const mountOn = async ({ path }: LoopDevice) =>
   (await mountTable()).find((mount) => mount.path === path);
 
-/** Mounts and unmounts; gives what was logged. */
+/** Mounts and unmounts the file system, and returns the log output. */
 async function cycle(loop: LoopDevice, more: Partial<MountResource> = {}): Promise<string> {
   const context = testContext();
   const kind = new MountKind(configOf(loop, more), context);
@@ -35,7 +35,7 @@ Deno.test("the progress lines of e2fsck are distinguished from its other output"
   assert.equal(checkProgress("/dev/nbd0: clean, 11/8192 files"), null);
 });
 
-await deviceTest("ext4", "a file system is checked as its policy says", async (loop) => {
+await deviceTest("ext4", "a file system is checked according to its fsck setting", async (loop) => {
   const miscount = () => damage(loop, "set_inode_field lost+found links_count 7");
   await miscount();
   assert.doesNotMatch(await cycle(loop), /FIXED/);

@@ -43,7 +43,7 @@ function withAgent(name: string, text: string, body: (dir: string) => Promise<vo
 
 const THING = { provider: "test" } as const;
 
-/** A test with agents of the Debian package resource-agents. */
+/** Registers a test that requires the Debian package resource-agents. */
 function packageTest(name: string, body: (dir: string) => Promise<void>): void {
   let there = false;
   try {
@@ -252,7 +252,7 @@ withAgent(
   },
 );
 
-packageTest("agents that serve only where they are promoted are refused", async (dir) => {
+packageTest("resource agents that must be promoted in order to serve are refused", async (dir) => {
   const stateful = config("Stateful", { parameters: { state: `${dir}/state` } });
   const why = /is promotable: .* never promotes a resource\. Run the plain service/;
   await assert.rejects(new OcfKind(stateful, testContext()).start(never()), why);

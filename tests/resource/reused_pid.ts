@@ -11,7 +11,7 @@ import { eventually } from "./fixtures.ts";
 
 const NEXT = "/proc/sys/kernel/ns_last_pid";
 
-/** Registers the test. */
+/** Registers the test for a reused pid, or marks it as ignored if this machine cannot run it. */
 export function reusedPidTest(name: string): void {
   const why = Deno.uid() !== 0 ? "needs root" : exists(NEXT) ? "" : `needs ${NEXT}`;
   if (why !== "") return Deno.test.ignore(`not run here (${why}): ${name}`, () => {});

@@ -23,7 +23,7 @@ Deno.test("resources start in order and stop in reverse order", () => {
   );
 });
 
-Deno.test("a group without resources starts and stops at once; every stop is answered", () => {
+Deno.test("a group without resources starts and stops immediately, and confirms every stop request", () => {
   const s = new Script();
   table(
     [() => s.event(STOP), "stopped"],

@@ -72,7 +72,7 @@ export class Script {
     return this.event({ type: "died", resource: this.#ids.indexOf(id), reason: "exited with 1" });
   }
 
-  /** Lets time pass, waking only when the runner asked for it. */
+  /** Advances the clock, and delivers ticks only at the times that the runner requested. */
   pass(milliseconds: number): string {
     const end = this.#now + milliseconds;
     const words: string[] = [];

@@ -62,7 +62,7 @@ async function activeState(name: string): Promise<string> {
   return (await showUnit(name, never())).ActiveState;
 }
 
-/** Waits for the file that a test writes when the service is to end. */
+/** A shell loop that keeps a service running until the test creates /run/end. */
 const UNTIL_TOLD = "while [ ! -e /run/end ]; do sleep 0.05; done";
 const HANGS = "ExecStart=/bin/sh -c 'trap \"\" TERM; while :; do sleep 1; done'";
 

@@ -21,7 +21,7 @@ export interface Block {
   readonly output: readonly string[];
 }
 
-/** A comment or a blank line, or a block. */
+/** One element of a transcript: a comment, a blank line or a command block. */
 export type Piece = { readonly text: string } | Block;
 
 const SEPARATOR = "----";

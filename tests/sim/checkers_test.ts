@@ -103,7 +103,7 @@ Deno.test("after a loss of power an older value may come back, unless it was flu
   bad("w1 0-1, w2 2-3, r1 20-21, r2 22-23, r1 24-25", "power", [10]);
 });
 
-Deno.test("under protocol A a flush covers what the same Primary answered", () => {
+Deno.test("under protocol A, a flush covers only the writes that the same Primary acknowledged", () => {
   const history = (flushedBy: string) => {
     const one = new History("failover");
     one.end(one.begin("write", 7, 1, false, 0, "a"), 1);

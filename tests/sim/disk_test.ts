@@ -34,7 +34,7 @@ Deno.test("a completed write can be lost only if it is unflushed and the power f
   assert.deepEqual(after(true, false, false), new Set(["9"]));
 });
 
-Deno.test("a flush covers what was complete when it began, and only once it is done", () => {
+Deno.test("a flush takes effect when it completes, and covers the writes that finished before it began", () => {
   const seen = outcomes((seed) => {
     const one = disk(seed);
     one.beginWrite(0, Int32Array.of(1), false)();
@@ -86,7 +86,7 @@ Deno.test("a write that a crash interrupts is applied completely, partly or not 
   assert.deepEqual(seen, new Set(["0 0", "1 0", "0 2", "1 2"]));
 });
 
-Deno.test("lost power tears metadata between sectors, a killed agent does not", () => {
+Deno.test("a power loss can tear a metadata write at sector boundaries, but killing the agent cannot", () => {
   const after = (power: boolean) =>
     outcomes((seed) => {
       const one = disk(seed);

@@ -1,4 +1,7 @@
-/** Every checker finds the violation that is planted for it in an otherwise good world. */
+/**
+ * Tests that each checker detects a violation that is deliberately introduced into an otherwise
+ * correct world.
+ */
 import assert from "node:assert/strict";
 import { createRegister } from "../../src/cluster/state/register_state.ts";
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
@@ -124,7 +127,7 @@ Deno.test("P4 is violated if a node stays down, a group never runs or a failover
       };
     }
   };
-  // Each seed draws its own ending.
+  // The final fault depends on the seed, so try several seeds.
   const slow = Array.from({ length: 30 }, (_, seed) => outcomeOf(hang, { seed })).join("\n");
   assert.match(
     slow,

@@ -21,7 +21,7 @@ async function withFolder(step: (folder: string) => Promise<void>): Promise<void
   }
 }
 
-/** Starts the probe in `mode`, waits until it is ready, sends `signal`, returns how it ended. */
+/** Starts the probe in `mode`, sends it `signal` once it is ready, and returns its exit status. */
 async function signalled(
   probe: string,
   mode: string,

@@ -1,4 +1,7 @@
-/** bascule's data planes as contenders: a single one, or two that replicate over loopback TCP. */
+/**
+ * Sets up bascule for a benchmark, with either one data plane or two that replicate over loopback
+ * TCP.
+ */
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { createReplica } from "../../src/disk/volume_create.ts";
@@ -180,7 +183,7 @@ export function planeStarter(
   return (node) => {
     const state = `${volume.replicas.find((replica) => replica.node === node)!.disk}-state`;
     Deno.mkdirSync(state, { recursive: true });
-    // Data planes read nothing else of the configuration.
+    // The cast is safe because data planes read no other part of the configuration.
     const config = { cluster: { name: "bench" }, paths: { state, runtime: state } } as Config;
     return new Plane({ config, volume, node, key, bootId: "bench", sharesThread, ...chosen });
   };

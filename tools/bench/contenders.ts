@@ -57,7 +57,7 @@ export function bascule(
   };
 }
 
-/** Where a server is to listen: a socket in the directory, or a free port of loopback. */
+/** A server's listening address: a Unix socket in the directory, or a free loopback port. */
 interface Place {
   readonly path: string;
   readonly port: number;
@@ -160,7 +160,7 @@ export function nbdServer(settings: ContenderSettings): Contender {
         `[generic]\nlistenaddr = 127.0.0.1\nport = ${port}\n${socket}` +
           `[bench]\nexportname = ${image}\n`,
       );
-      // It always goes to the background, and serves each client in a process of its own.
+      // nbd-server always daemonizes, and forks a process for each client.
       await output("nbd-server", ["-C", file, "-p", pidFile]);
       return serving(await Daemon.of(pidFile), place, "page cache");
     },

@@ -11,7 +11,7 @@ export interface Workload {
 export interface Measurement {
   readonly iops: number;
   readonly mibPerSecond: number;
-  /** Percentiles of the completion latency, microseconds. */
+  /** Percentiles of the completion latency, in microseconds. */
   readonly p50: number;
   readonly p99: number;
 }

@@ -15,7 +15,7 @@ import { inNamespaces } from "./run.ts";
 
 const TIMEOUT_MS = 60_000;
 
-/** What differs between measurements. */
+/** The cluster settings that vary between measurements. */
 export interface LoadedClusterOptions {
   readonly name: string;
   /** The deadtime in milliseconds. The keepalive interval is a fifth of it. */
@@ -39,7 +39,10 @@ export class LoadedCluster {
     this.#options = options;
   }
 
-  /** Starts the agents; gives the node that serves the volume once both replicas are up to date. */
+  /**
+   * Starts the agents, waits until both replicas are up to date, and returns the node that serves
+   * the volume.
+   */
   async start(): Promise<HostName> {
     createKeyFile(`${this.#home}/key`);
     Deno.writeTextFileSync(`${this.#home}/bascule.toml`, this.#toml());
@@ -52,7 +55,7 @@ export class LoadedCluster {
     return request(runtimeOf(this.#home, host), "GET", "/v1/status") as Promise<StatusDocument>;
   }
 
-  /** The journal of an agent so far. */
+  /** Reads the complete entries of an agent's event log. */
   journal(host: HostName): JournalEntry[] {
     const text = Deno.readTextFileSync(`${this.#home}/${host}/state/journal.jsonl`);
     const whole = text.slice(0, text.lastIndexOf("\n") + 1).split("\n").filter((line) => line);
@@ -64,7 +67,10 @@ export class LoadedCluster {
     return Deno.readTextFileSync(`${this.#home}/${host}/agent.out`);
   }
 
-  /** Writes 4 KiB at random places, 16 at a time, for so long; gives writes per second. */
+  /**
+   * Runs random 4 KiB writes at a queue depth of 16 for `seconds`. Returns the number of writes per
+   * second.
+   */
   async write(owner: HostName, seconds: number, more: readonly string[] = []): Promise<number> {
     const uri = `nbd+unix:///data?socket=${runtimeOf(this.#home, owner)}/data.sock`;
     const said = await output("fio", [

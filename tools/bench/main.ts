@@ -17,7 +17,7 @@ import { suiteTable } from "./table.ts";
 
 interface Settings extends Run {
   readonly suite: SuiteName;
-  /** Only suites whose name contains this. */
+  /** Selects the suites whose name contains this string. */
   readonly among: string;
   readonly json: string | undefined;
   readonly variants: readonly Variant[];

@@ -20,9 +20,12 @@ const USAGE = "deno task bench:memory [--seconds N] [--size SIZE] [--directory D
  */
 const NOTICED = 5;
 const THREADS = ["agent", "data plane"];
-/** Writes 4 MiB in each GiB, so that every part of bitmap and log is used and the disk does not fill up. */
+/**
+ * These fio options write 4 MiB in each GiB, which uses every part of the bitmap and the activity
+ * log without filling the disk.
+ */
 const ALL_OVER = ["--zonemode=strided", "--zonerange=1g", "--zonesize=4m"];
-/** A program with one Worker that does nothing: the runtime's own memory. */
+/** A program with one idle Worker, for measuring the memory that the runtime itself uses. */
 const IDLE = `new Worker("data:application/javascript,", { type: "module" });
 setTimeout(() => {}, 60_000);`;
 
@@ -46,7 +49,7 @@ function settings(): Settings {
   return { seconds, size: values.size, directory: values.directory };
 }
 
-/** Resident memory of a process, MiB, proc_pid_status(5). */
+/** Returns the resident memory of a process in MiB. See proc_pid_status(5). */
 function residentMiB(pid: number): number {
   const found = Deno.readTextFileSync(`/proc/${pid}/status`).match(/VmRSS:\s+(\d+) kB/);
   return Number(found?.[1] ?? NaN) / 1024;

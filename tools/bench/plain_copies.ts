@@ -1,7 +1,7 @@
 /** Plain copies of files and blocks without a protocol, as the baseline for a resync. */
 import { freePort, output } from "./processes.ts";
 
-/** Copies the first bytes of a file over those of another. */
+/** Overwrites the beginning of `to` with the first `bytes` bytes of `from`. */
 export async function dd(from: string, to: string, bytes: number): Promise<void> {
   const how = ["bs=1M", "iflag=count_bytes,fullblock", "conv=fsync,notrunc", "status=none"];
   await output("dd", [`if=${from}`, `of=${to}`, `count=${bytes}`, ...how]);

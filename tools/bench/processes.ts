@@ -3,7 +3,7 @@
  */
 import { sleep } from "../../src/os/process/timers.ts";
 
-/** How long a server may take to listen, and to end, in milliseconds. */
+/** The time that a server may take to start listening or to exit, in milliseconds. */
 const TIMEOUT_MS = 20_000;
 const KERNEL_TICKS = 100;
 
@@ -33,7 +33,7 @@ export class Server {
     return own;
   }
 
-  /** Waits until the unix socket or TCP port takes connections. */
+  /** Waits until the Unix socket or TCP port accepts connections. */
   async listening(address: Address): Promise<void> {
     await answers(address, async () => {
       if (this.#ended) throw new Error(`${this.name} ended: ${await this.#said}`);
@@ -56,7 +56,7 @@ export class Server {
   }
 }
 
-/** A server that went to the background by itself. */
+/** A server process that has daemonized. */
 export class Daemon {
   readonly #pid: number;
 
@@ -84,7 +84,7 @@ export class Daemon {
     return own + children;
   }
 
-  /** Waits until the unix socket or TCP port takes connections. */
+  /** Waits until the Unix socket or TCP port accepts connections. */
   async listening(address: Address): Promise<void> {
     await answers(address, () => Promise.resolve());
   }
@@ -121,7 +121,8 @@ async function answers(address: Address, check: () => Promise<void>): Promise<vo
 /** User and system time of a process, and of its children that have ended. */
 function cpuSecondsOf(pid: number): { own: number; children: number } {
   const text = Deno.readTextFileSync(`/proc/${pid}/stat`);
-  // The name in parentheses may hold blanks; utime, stime, cutime and cstime are fields 14 to 17.
+  // The name in parentheses may contain spaces. Fields 14 to 17 are utime, stime, cutime and
+  // cstime.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ").map(Number);
   return {
     own: (fields[11]! + fields[12]!) / KERNEL_TICKS,
@@ -140,7 +141,7 @@ export async function output(command: string, args: readonly string[]): Promise<
   throw new Error(`${command} ${args.join(" ")}: exit code ${code}\n${text}${said}`);
 }
 
-/** Is this program installed? */
+/** Whether a program with this name exists in PATH. */
 export function installed(name: string): boolean {
   return (Deno.env.get("PATH") ?? "").split(":").some((directory) => {
     try {
@@ -168,6 +169,6 @@ export interface Running {
   /** A description of its settings, for the report. */
   readonly detail: string;
   readonly servers: readonly (Server | Daemon)[];
-  /** Ends its processes. */
+  /** Stops the server's processes. */
   stop(): Promise<void>;
 }

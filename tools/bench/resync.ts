@@ -24,7 +24,7 @@ import { runWith } from "./run.ts";
 
 const MIB = 1 << 20;
 const NODES = ["a", "b"] as const;
-/** A resync that takes longer than this has failed, milliseconds. */
+/** The time after which a resync counts as failed, in milliseconds. */
 const TIMEOUT_MS = 120_000;
 /**
  * The milliseconds to wait after the last client request, until the resync is no longer throttled

@@ -12,9 +12,9 @@ export interface Round {
   /** The percentiles of the completion latency in microseconds, or 0 if it is not measured. */
   readonly p50: number;
   readonly p99: number;
-  /** Processor time of the servers in the round, seconds. */
+  /** The CPU time that the servers used during the round. */
   readonly cpuSeconds: number;
-  /** Length of the round, seconds. */
+  /** The duration of the round. */
   readonly seconds: number;
 }
 
@@ -37,7 +37,7 @@ export interface Suite {
   readonly copies: boolean;
 }
 
-/** What all suites of a run share. */
+/** The settings that all suites of a benchmark run share. */
 export interface Run {
   readonly rounds: number;
   /** The duration of one workload in one round. */
@@ -45,7 +45,7 @@ export interface Run {
   /** The size of each export in bytes. */
   readonly size: number;
   readonly directory: string;
-  /** Only workloads whose name contains this. */
+  /** Selects the workloads whose name contains this string. */
   readonly only: string;
 }
 

@@ -22,7 +22,10 @@ export async function runWith<Settings>(
   return await measure(how);
 }
 
-/** Measures within namespaces that vanish with this process. Gives the exit code. */
+/**
+ * Runs `measure` in private namespaces, which are removed when this process exits. Returns the exit
+ * code.
+ */
 export async function inNamespaces(measure: () => Promise<number>): Promise<number> {
   if (insidePrivateNamespaces()) return await measure();
   const self = [Deno.execPath(), "run", "-A", "--quiet", Deno.mainModule, ...Deno.args];

@@ -23,7 +23,7 @@ export interface CompileOptions {
   readonly root: string;
   /** Path of the main module. */
   readonly entry: string;
-  /** Path of the executable to write; its folder is made. */
+  /** The path of the executable to write. Its folder is created if necessary. */
   readonly output: string;
   /** The settings that determine where to look for denort. */
   readonly surroundings: DenoInstallation;
@@ -83,7 +83,7 @@ async function denoCompile(options: CompileOptions): Promise<string | undefined>
   }
 }
 
-/** The deno executable that runs this very program. */
+/** Reads the Deno executable that is running this program. */
 async function readDeno(): Promise<Uint8Array> {
   const path = Deno.execPath();
   const bytes = await Deno.readFile(path);

@@ -96,9 +96,8 @@ const COMPILER_FLAGS = [
 ];
 
 /**
- * Compiles the launcher with the system's C compiler, or with one for another processor.
- *
- * @throws naming the Debian packages to install when there is no compiler
+ * Compiles the launcher with the system's C compiler or a cross-compiler.
+ * @throws if the compiler is missing. The message lists the Debian packages to install.
  */
 export async function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
   const source = new URL("../../src/native/launcher.c", import.meta.url).pathname;
@@ -130,7 +129,9 @@ export async function compileLauncher(compiler = "cc"): Promise<Uint8Array> {
   }
 }
 
-/** NUL-separated words in a field of fixed size, closed by an empty word. */
+/**
+ * Encodes words as NUL-terminated strings in a field of fixed size. An empty string ends the list.
+ */
 function wordField(words: readonly string[]): Uint8Array {
   const field = new Uint8Array(OPTIONS_BYTES);
   const text = new TextEncoder().encode(words.map((word) => `${word}\0`).join(""));

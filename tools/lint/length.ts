@@ -13,7 +13,6 @@ export const MAX_LINES = 69;
 const PROGRAM = /(^|\/)(src\/|tools\/|main\.ts$)/;
 const TESTS = /(^|\/)tests\//;
 
-/** The rule `bascule/length`. */
 export const lengthRule: Deno.lint.Rule = {
   create(ctx) {
     if (!PROGRAM.test(ctx.filename) || TESTS.test(ctx.filename)) return {};

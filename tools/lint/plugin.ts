@@ -8,7 +8,6 @@
 import { lengthRule } from "./length.ts";
 import { ffiRule, pureRule } from "./pure.ts";
 
-/** The plugin with all rules. */
 const plugin: Deno.lint.Plugin = {
   name: "bascule",
   rules: { pure: pureRule, ffi: ffiRule, length: lengthRule },

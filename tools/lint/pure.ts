@@ -225,7 +225,6 @@ function checkImport(node: AnyNode, importer: string, refuse: Refuse): void {
   }
 }
 
-/** The rule `bascule/pure`. */
 export const pureRule: Deno.lint.Rule = {
   create(ctx) {
     if (!PURE_PATHS.test(ctx.filename)) return {};

@@ -25,7 +25,7 @@ const WORLD_TIMEOUT_MS = 10_000;
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 
-/** Runs worlds in the tree in `folder`. */
+/** Simulates worlds with the copy of the source tree in `folder`. */
 async function runHunt(
   folder: string,
   from: number,

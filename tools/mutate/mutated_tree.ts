@@ -12,7 +12,10 @@ const WITHOUT_INVARIANTS = {
   after: "",
 };
 
-/** Makes the copy, calls `work` with its folder, and removes it again. */
+/**
+ * Creates a mutated copy of the source tree, calls `work` with its folder, and then removes the
+ * copy.
+ */
 export async function withMutatedTree<Result>(
   mutation: Mutation,
   work: (folder: string) => Promise<Result>,

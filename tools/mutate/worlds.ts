@@ -49,7 +49,7 @@ export const SLOW_LOG: DirectedWorld = {
   ],
 };
 
-/** A replica with a slow disk comes back. */
+/** A replica with a slow disk rejoins after a restart. */
 export const SLOW_JOIN: DirectedWorld = {
   options: { clients: 3, think: 100 },
   faults: [
@@ -119,7 +119,7 @@ export const JOINS_THEN_POWER: DirectedWorld = {
   },
   faults: [
     { at: 40_000, fault: "kill", node: "n2", down: 4000 },
-    // Before the Primary's next tick, at which the replica is flushed anyway.
+    // The power fails before the Primary's next tick, which would flush the replica anyway.
     { at: 44_690, fault: "power", node: "n1", down: 6300 },
     { at: 44_690, fault: "power", node: "n2", down: 600 },
     {
@@ -152,13 +152,19 @@ export const AWAY_WITHOUT_POWER: DirectedWorld = {
   ],
 };
 
-/** A replica loses writes that nobody has flushed, and is back before it has left the in-sync set. */
+/**
+ * A replica loses unflushed writes in a power failure, and restarts before it is removed from the
+ * in-sync set.
+ */
 export const LOSES_ITS_CACHE: DirectedWorld = {
   options: { duration: 60_000, power: "single", hotBlocks: 64, clients: 1, think: 700, writes: 1 },
   faults: [{ at: 56_000, fault: "power", node: "n2", down: 300 }],
 };
 
-/** An owner hears late that its release is chosen; the successor hears it at once. */
+/**
+ * An owner releases its group. The successor learns immediately that the release is chosen, but the
+ * owner learns it late.
+ */
 export const RELEASE_UNANSWERED: DirectedWorld = {
   options: {},
   faults: [
@@ -254,7 +260,10 @@ export const PROMISES_THEN_RESTARTS: DirectedWorld = {
   ],
 };
 
-/** The witness hears the owner again for a moment, between the taker's PREPARE and its ACCEPT. */
+/**
+ * The owner briefly reaches the witness again, between the PREPARE and the ACCEPT of the node that
+ * is taking over.
+ */
 export const GRANTED_AFTER_THE_PROMISE: DirectedWorld = {
   options: { duration: 60_000, writes: 0 },
   faults: [
@@ -275,7 +284,7 @@ export const UNANNOUNCED_CHANGE: DirectedWorld = {
     steady("n1>w1/0"),
     { at: 40_000, fault: "cut", routes: ["n1>n2/0"], for: 60_000 },
     { at: 40_000, fault: "command", node: "n1", command: { type: "move", group: "web" } },
-    // The ACCEPT is on its way.
+    // n1 is killed while the ACCEPT is in transit.
     { at: 42_100, fault: "kill", node: "n1", down: 60_000 },
   ],
 };

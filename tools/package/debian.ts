@@ -10,7 +10,7 @@ import type { Architecture } from "./executable.ts";
 import { manualPage } from "./manual_page.ts";
 import { outputOf } from "./programs.ts";
 
-/** What differs from one package to the next. The same release gives the same bytes. */
+/** The inputs of a package build. Identical inputs produce an identical package. */
 export interface Release {
   readonly version: string;
   readonly date: Date;

@@ -9,9 +9,9 @@ import { whyUnusable } from "../../config/values/fence_traits.ts";
 /** Milliseconds until a device that did not report `on` is checked again. */
 const RECHECK = 10_000;
 
-/** What the watch needs of the agent. */
+/** The parts of the agent that the monitoring of fence devices uses. */
 export interface DevicePorts {
-  /** When the last heartbeat of a node arrived, on the boot clock; null: never. */
+  /** Returns the boot clock time of a node's last heartbeat, or null if none has arrived. */
   lastHeard(node: string): number | null;
   /** A device has a new state. */
   changed(now: FenceDeviceStatus, before: FenceDeviceStatus): void;

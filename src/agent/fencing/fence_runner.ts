@@ -18,7 +18,7 @@ export interface FencePorts {
   event(event: ClusterEvent): void;
   /** Writes an event to the process log and the event log. */
   note(note: Note): void;
-  /** When the last heartbeat of a node arrived, on the boot clock; null: never. */
+  /** Returns the boot clock time of a node's last heartbeat, or null if none has arrived. */
   lastHeard(node: string): number | null;
 }
 

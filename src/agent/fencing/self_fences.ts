@@ -103,7 +103,7 @@ export class SelfFences {
   }
 }
 
-/** What a self-fence needs of the agent. */
+/** The parts of the agent that self-fencing uses. */
 export interface SelfFenceParts {
   readonly config: Config;
   readonly node: { readonly name: string };

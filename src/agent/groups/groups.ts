@@ -35,7 +35,7 @@ export interface RunningGroup {
 interface Managed extends RunningGroup {
   readonly leftovers: Leftovers;
   readonly migration: Migrations;
-  /** The record under which the group was last started. */
+  /** The group's record at the time of its latest start. */
   started: GroupRecord | null;
   /** Newest known-chosen record. */
   known: GroupRecord | null;

@@ -14,7 +14,7 @@ import { hostFilesOf } from "../../resource/vm/firmware_paths.ts";
 import { adoptionOf } from "../../resource/vm/marks.ts";
 import { transfer } from "../../resource/vm/transfer.ts";
 
-/** What migrations need of the agent. */
+/** The parts of the agent that migrations use. */
 export interface MigrationPorts {
   /** The attachment of a shared volume on this node. */
   volumes(name: string): VolumeControl;

@@ -8,7 +8,10 @@ import { takenExport } from "../network/taken_ports.ts";
 
 /** What the volumes of the agent offer to groups. */
 export interface VolumePorts {
-  /** Makes a volume Primary in the epoch of this record; rejects with the reason. */
+  /**
+   * Makes a volume Primary in the epoch of this record. On failure, the promise rejects with the
+   * reason.
+   */
   promote(volume: string, record: GroupRecord): Promise<void>;
   /**
    * Makes a volume Secondary. `clean` means that its requests were drained and every in-sync

@@ -20,7 +20,7 @@ const REOPEN_INTERVAL = 1000;
 
 /** The callbacks from the heartbeat links to the agent. */
 export interface LinkEvents {
-  /** A datagram came in over link number `link`. */
+  /** Called when a datagram arrives on link number `link`. */
   received(link: number, datagram: Uint8Array, reply?: Reply): void;
   /** A datagram of the event exchange arrived. It is no sign of life for the cluster core. */
   exchangeReceived?(datagram: Uint8Array): void;

@@ -26,7 +26,7 @@ import { InterfaceWatch } from "./interface_watch.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { every } from "../../os/process/periodic.ts";
 
-/** What the watch needs of the agent. */
+/** The parts of the agent that network monitoring uses. */
 export interface NetworkPorts {
   /** The name of this node. */
   readonly node: string;

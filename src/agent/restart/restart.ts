@@ -30,7 +30,7 @@ const PARK = 1500;
 const HAND_OVER = 'To restart with a switchover instead, run "bascule move" first, or run ' +
   '"systemctl restart bascule"';
 
-/** What a restart needs of the agent. */
+/** The parts of the agent that a restart uses. */
 export interface RestartParts {
   readonly state: ReadonlyState;
   readonly groups: Groups;

@@ -62,7 +62,7 @@ export class TlsRelay {
     this.#run().pipe.send({ type: "begin", fd, plain, tls });
   }
 
-  /** Ends the Worker and with it every connection. */
+  /** Stops the Worker, which closes all connections. */
   async close(): Promise<void> {
     const running = this.#running;
     if (running === null) return;

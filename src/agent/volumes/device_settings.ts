@@ -12,9 +12,9 @@ const RECONNECT = 10_000;
 
 /** The settings of one volume's kernel device. */
 export interface KernelDeviceSettings extends DeviceIdentity {
-  /** `/dev/nbdN`, or "auto" for any that is free. */
+  /** The configured device: `/dev/nbdN`, or "auto" to use any free device. */
   readonly device: string;
-  /** Devices that other volumes ask for by name. */
+  /** The devices that other volumes are explicitly configured to use. */
   readonly reserved: readonly string[];
   /** The symbolic link that points to the device while it belongs to this volume. */
   readonly link: string;

@@ -8,7 +8,7 @@ import type { AttachmentEvent } from "../../protocol/shared.ts";
 
 /** The callbacks from the volumes to the agent. */
 export interface VolumeEvents {
-  /** The state of a replica changed. */
+  /** Called when the state of a replica changes. */
   report(volume: string, report: VolumeReport): void;
   /**
    * Handles a request from a volume. `shrink`, `grow` and `minted` are passed to the cluster core.

@@ -125,12 +125,12 @@ export class Volumes {
     for (const managed of this.#managed.values()) managed.worker?.useKeys(this.#keysOf(managed));
   }
 
-  /** Newest report of a volume; null before the first one. */
+  /** Returns the latest report of a volume, or null if it has not reported yet. */
   report(volume: string): VolumeReport | null {
     return this.#managed.get(volume)?.report ?? null;
   }
 
-  /** Why a volume has no running Worker; null when it has one. */
+  /** Returns the reason why a volume's Worker is not running, or null if it is running. */
   failure(volume: string): string | null {
     return this.#managed.get(volume)?.failure ?? null;
   }

@@ -11,7 +11,7 @@ const NO_SUCH_COMMAND = 127;
 /** Where the manual installs the executable. The `secure_path` of sudo on RHEL omits it. */
 const INSTALLED = "/usr/local/bin/bascule";
 
-/** ssh itself has failed. */
+/** A failure of ssh itself, as opposed to a failure of the remote command. */
 class SshFailed extends CommandError {}
 
 /** The login has worked, but sudo has not run the program. */

@@ -48,7 +48,10 @@ function readText(name: string): string {
   }
 }
 
-/** The files that match a pattern with wildcards in its last part, relative to a folder. */
+/**
+ * Lists the files that match a path with wildcards in its last component. A relative path is
+ * resolved against `folder`.
+ */
 function expand(folder: string, pattern: string): string[] {
   const whole = pattern.startsWith("/") ? pattern : `${folder}/${pattern}`;
   const name = basename(whole).replace(/[.+^${}()|\\]/g, "\\$&").replaceAll("*", ".*").replaceAll(

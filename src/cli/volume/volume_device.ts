@@ -44,7 +44,10 @@ export interface VolumeLocation {
 /** What a command does with the device. */
 export type Work = (device: string, stillOurs: () => Promise<void>) => Promise<void>;
 
-/** Asks the agent where a volume is. */
+/**
+ * Asks the local agent for the status of a volume's group, the volume's device, and the nodes whose
+ * replicas are up to date.
+ */
 export async function locateVolume(config: Config, name: string): Promise<VolumeLocation> {
   const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
   const of = config.groups.find(({ resources }) =>

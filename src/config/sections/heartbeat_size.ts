@@ -59,7 +59,10 @@ function targetsOf(groups: readonly GroupConfig[]): string[] {
   return [...new Set([...groups.flatMap(({ ping }) => ping), ...checks])];
 }
 
-/** The most bytes that names and numbers may take in an uncompressed heartbeat of this cluster. */
+/**
+ * Returns the maximum number of bytes that names and numbers occupy in an uncompressed heartbeat of
+ * this cluster.
+ */
 export function heartbeatBytes({ nodes, volumes, groups }: Listed): number {
   const nodeNames = nodes.map(({ name }) => name);
   const longest = Math.max(0, ...nodeNames.map(({ length }) => length));

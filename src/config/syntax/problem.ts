@@ -24,7 +24,7 @@ export interface Problem extends Place {
   readonly message: string;
 }
 
-/** The place of problems that concern a file as a whole. */
+/** The position reported for problems that concern the whole file. */
 export const WHOLE_FILE: Place = { line: 0, column: 0, key: "" };
 
 /** Collects problems while a file is read. */

@@ -210,7 +210,7 @@ export function fail(value: TomlValue, message: string, problems: Problems): und
   return undefined;
 }
 
-/** The path of a key within a table. */
+/** Returns the full dotted path of a key in the table `parent`. */
 export function pathTo(parent: TomlTable, key: string): string {
   return parent.at.key === "" ? key : `${parent.at.key}.${key}`;
 }

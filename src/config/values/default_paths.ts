@@ -4,7 +4,10 @@ import type { PathsConfig } from "../types.ts";
 /** The default of `cluster.key_file`. */
 export const DEFAULT_KEY_FILE = "/etc/bascule/key";
 
-/** Where state and sockets live unless the file or the command line says otherwise. */
+/**
+ * The default directories for state and sockets. The configuration file and the command line can
+ * override them.
+ */
 export const DEFAULT_PATHS: PathsConfig = {
   state: "/var/lib/bascule",
   runtime: "/run/bascule",

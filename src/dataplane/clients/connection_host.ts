@@ -28,7 +28,7 @@ export interface SocketHost {
   ): number;
 }
 
-/** The server, as its connections see it. */
+/** The interface that the export server provides to its connections. */
 export interface ConnectionHost extends SocketHost {
   /** The exports that this socket currently offers, including those of other volumes. */
   readonly exports: ExportTable;

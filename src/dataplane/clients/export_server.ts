@@ -124,7 +124,7 @@ export class ExportServer implements ConnectionHost {
   /** The number of timed-out requests that the volume has not finished yet. */
   #overdue = 0;
   #serving = false;
-  /** When the volume froze; null while it serves. */
+  /** The time at which the volume froze, or null while it is serving. */
   #frozenAt: number | null = null;
   #refusal: NbdError = NBD_ERROR.OK;
   full = false;

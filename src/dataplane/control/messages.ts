@@ -31,7 +31,7 @@ import type { Roster } from "../../protocol/shared.ts";
  */
 export interface PeerAddress {
   readonly node: string;
-  /** In order of preference. */
+  /** The replication addresses, in order of preference. */
   readonly addresses: readonly ReplicationAddress[];
 }
 
@@ -60,7 +60,7 @@ export interface WorkerInit {
   readonly diskTimeout: number;
   readonly io: "direct" | "buffered";
   readonly disk: string;
-  /** `internal` or a path. */
+  /** The path of the metadata, or `internal` if it follows the data on the same disk. */
   readonly metaDisk: string;
   /** The snapshot store, if the replica has one. */
   readonly store?: string | undefined;
@@ -91,9 +91,9 @@ export interface WorkerInit {
   readonly lease: SharedArrayBuffer;
 }
 
-/** Where and how clients are served. */
+/** The address and settings of the export through which clients use the volume. */
 export interface ExportInit {
-  /** As written in the configuration. */
+  /** The export's address as written in the configuration. */
   readonly address: string;
   /** Path of the unix socket; empty for TCP. */
   readonly path: string;

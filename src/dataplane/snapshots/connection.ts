@@ -50,7 +50,6 @@ export class SnapshotConnection {
     this.#advance();
   }
 
-  /** Ends the connection. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -18,7 +18,9 @@ const SEEK_END = 2;
 const SEEK_DATA = 3;
 const SEEK_HOLE = 4;
 
-/** Whether a descriptor reads and writes through the page cache; false for one that is not open. */
+/**
+ * Whether a descriptor reads and writes through the page cache. Returns false if it is not open.
+ */
 export function isCached(fd: number): boolean {
   const flags = libc.fcntl(fd, F_GETFL, 0);
   return flags >= 0 && (flags & O_DIRECT) === 0;
@@ -84,7 +86,10 @@ export function closeDisk(fd: number): void {
   check(libc.close(fd), "close", `descriptor ${fd}`);
 }
 
-/** Size of an open file or block device, bytes. `subject` names it in the error. */
+/**
+ * Returns the size in bytes of an open file or block device. `subject` identifies it in error
+ * messages.
+ */
 export function diskSize(fd: number, subject = `descriptor ${fd}`): number {
   const size = new BigUint64Array(1);
   if (libc.ioctl(fd, BLKGETSIZE64, size) >= 0) return Number(size[0]);

@@ -54,7 +54,7 @@ export class BlockPool {
     this.#free.push(block);
   }
 
-  /** Unmap everything. */
+  /** Unmaps the memory of all blocks. */
   free(): void {
     for (const slab of this.#slabs) slab.free();
   }
@@ -129,13 +129,13 @@ export class Descriptor {
     return this.block!.address;
   }
 
-  /** Address of the first piece, after {@link gather}. */
+  /** The address of the first buffer in the iovec array. It is valid after {@link gather}. */
   get firstPieceAddress(): number {
     const words = this.block!.words;
     return words[IOVEC / 4]! + words[IOVEC / 4 + 1]! * TWO_32;
   }
 
-  /** Length of the first piece, after {@link gather}. */
+  /** The length of the first buffer in the iovec array. It is valid after {@link gather}. */
   get firstPieceLength(): number {
     return this.block!.words[IOVEC / 4 + 2]!;
   }

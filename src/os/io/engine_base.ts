@@ -61,7 +61,7 @@ export abstract class BaseEngine implements Engine {
   /** The address is in the descriptor's block; `position` of the slot is its length. */
   protected abstract startConnect(descriptor: Descriptor, slot: number): void;
   protected abstract startPoll(descriptor: Descriptor, slot: number): void;
-  /** Send what is in `outgoing`, as far as possible. */
+  /** Sends as much of the descriptor's `outgoing` queue as possible. */
   protected abstract startSends(descriptor: Descriptor): void;
   /**
    * Cancels all operations of the descriptor. They finish now or soon, normally with -ECANCELED.

@@ -71,7 +71,8 @@ class EpollEngine extends BaseEngine {
     if (!this.#register(descriptor)) return;
     const sockaddr = descriptor.sockaddr(this.ops.position[slot]!);
     const result = negErrno(libc.connect(descriptor.fd, sockaddr, sockaddr.length));
-    // An interrupted connect goes on in the background like one in progress (POSIX).
+    // POSIX specifies that an interrupted connect continues in the background, so EINTR is treated
+    // like EINPROGRESS.
     if (result !== -ERRNO.EINPROGRESS && result !== -ERRNO.EINTR) {
       this.#unwatch(descriptor, slot);
       this.finish(slot, result);

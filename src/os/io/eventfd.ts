@@ -20,7 +20,7 @@ const EFD_NONBLOCK = 0o4000;
 const one = new Uint32Array([1, 0]);
 const counter = new Uint32Array(2);
 
-/** Make an eventfd with count 0; close it with the engine that polls it. */
+/** Creates an eventfd with a count of 0. It must be closed through the engine that polls it. */
 export function createEvent(): number {
   return check(libc.eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK), "eventfd");
 }
@@ -31,7 +31,7 @@ export function signalEvent(fd: number): void {
   if (libc.write(fd, one, 8) < 0 && lastErrno() !== ERRNO.EAGAIN) throwErrno("write", "eventfd");
 }
 
-/** Reset the event; true if it had been signalled since the last time. */
+/** Resets the event. Returns true if it was signalled since the previous reset. */
 export function drainEvent(fd: number): boolean {
   if (libc.read(fd, counter, 8) >= 0) return true;
   if (lastErrno() !== ERRNO.EAGAIN) throwErrno("read", "eventfd");

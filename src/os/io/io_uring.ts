@@ -105,8 +105,8 @@ export class IoUring {
   }
 
   /**
-   * Set a ring up. `entries` is rounded up to a power of two and clamped by the kernel.
-   * `ladder` lists the sets of IORING_SETUP_* flags to try in order. Throws an OsError.
+   * Creates a ring. The kernel rounds `entries` up to a power of two and clamps it. `ladder` lists
+   * the sets of IORING_SETUP_* flags to try in order. Throws an OsError on failure.
    */
   constructor(entries: number, ladder: readonly number[] = FLAG_LADDER) {
     const control = this.#control;
@@ -285,7 +285,7 @@ export class IoUring {
   forEachCompletion(onCompletion: (tag: number, result: number, flags: number) => void): number {
     const rings = this.#rings;
     let count = 0;
-    // The bound keeps an endless stream of completions from holding the caller here.
+    // Limit the loop, so that it returns even if completions keep arriving.
     const most = 2 * (this.#cqMask + 1);
     while (count < most) {
       const head = rings[this.#cqHead]!;

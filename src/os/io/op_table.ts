@@ -98,7 +98,7 @@ export class OpTable {
     return this.kind[slot] === KIND.SEND_FILE && this.done[slot]! >= this.length[slot]!;
   }
 
-  /** Bytes that a send still has to send. */
+  /** Returns the number of bytes that a send operation has not transmitted yet. */
   remaining(slot: number): number {
     return this.length[slot]! + this.lengthB[slot]! - this.done[slot]!;
   }

@@ -204,7 +204,7 @@ function addressHeader(ip: Uint8Array, prefix: number, interfaceIndex: number): 
   const header = new Uint8Array(8);
   header[0] = ip.length === 4 ? AF_INET : AF_INET6;
   header[1] = prefix;
-  // Newer kernels take addresses of 127.0.0.0/8 in this scope only.
+  // Newer kernels accept addresses in 127.0.0.0/8 only with host scope.
   if (ip.length === 4 && ip[0] === 127) header[3] = RT_SCOPE_HOST;
   header.set(u32(interfaceIndex), 4);
   return header;
@@ -293,7 +293,7 @@ export function addressDeletion(
   return encodeMessage(RTM.DELADDR, NLM_F.REQUEST, 0, header, [[IFA.LOCAL, ip], [IFA.ADDRESS, ip]]);
 }
 
-/** Do two addresses agree in their first `prefix` bits? */
+/** Whether the first `prefix` bits of two addresses are equal. */
 export function sameNetwork(a: Uint8Array, b: Uint8Array, prefix: number): boolean {
   if (a.length !== b.length) return false;
   for (let index = 0; index < a.length; index++) {

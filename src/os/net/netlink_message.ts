@@ -21,7 +21,7 @@ export const NLMSG = { ERROR: 2, DONE: 3 } as const;
 
 /** The attribute of an extended acknowledgement that holds the kernel's error message. */
 const NLMSGERR_ATTR_MSG = 1;
-/** Flag of an acknowledgement: attributes follow. */
+/** The flag that marks an acknowledgement which is followed by attributes. */
 const NLM_F_ACK_TLVS = 0x200;
 /** Set in an acknowledgement that echoes only the header of the request. */
 const NLM_F_CAPPED = 0x100;

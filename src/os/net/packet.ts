@@ -220,9 +220,9 @@ export function announceAddress(networkInterface: NetworkInterface, address: str
 export interface ProbeOptions {
   /** Number of probes, spread evenly over the time. Default 3. */
   readonly count?: number;
-  /** How long to listen in all, milliseconds. Default 600. */
+  /** The total time to wait for replies to the probes, in milliseconds. The default is 600. */
   readonly timeoutMs?: number;
-  /** Stop early; the promise is rejected with the signal's reason. */
+  /** Cancels the probing. The promise is then rejected with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 

@@ -104,12 +104,15 @@ export function decodeInetSockaddr(sockaddr: Uint8Array<ArrayBuffer>): InetEndpo
   return { host: formatIp(ip), port: view.getUint16(2) };
 }
 
-/** Set an integer option; `what` names it in the error. */
+/** Sets an integer socket option. `what` identifies it in error messages. */
 function setOption(fd: number, level: number, option: number, value: number, what: string): void {
   check(libc.setsockopt(fd, level, option, new Int32Array([value]), 4), "setsockopt", what);
 }
 
-/** How a TCP connection notices that its other end is gone. All times in milliseconds. */
+/**
+ * The settings with which a TCP connection detects an unreachable peer. All times are in
+ * milliseconds.
+ */
 export interface TcpTuning {
   /**
    * The connection fails if sent data stays unacknowledged for this long (TCP_USER_TIMEOUT). On
@@ -154,7 +157,7 @@ export function setSendBuffer(fd: number, bytes: number): void {
   setOption(fd, SOL_SOCKET, SO_SNDBUF, bytes, "SO_SNDBUF");
 }
 
-/** Make a socket, hand it to `prepare`, and close it again if that throws. */
+/** Creates a socket and passes it to `prepare`. The socket is closed if `prepare` throws. */
 function withSocket(family: number, what: string, prepare: (fd: number) => void): number {
   const fd = check(libc.socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0), "socket", what);
   try {
@@ -263,7 +266,7 @@ function removeStaleSocket(path: string, sockaddr: Uint8Array<ArrayBuffer>): voi
   }
   const fd = unixSocket();
   try {
-    // A listener with a full backlog must not hold this up.
+    // A blocking connect would hang if the listener's backlog is full.
     setNonblocking(fd, true);
     const refused = libc.connect(fd, sockaddr, sockaddr.length) < 0 &&
       lastErrno() === ERRNO.ECONNREFUSED;

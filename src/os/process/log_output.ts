@@ -20,7 +20,7 @@ const RETRY = 20;
 /** How long `close` waits for the reader, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 500;
 
-/** Whether the other end of a pipe or a terminal has gone. */
+/** Whether the other end of a pipe or terminal has been closed. */
 export function hasLostReader(fd: number): boolean {
   return libc.poll(new Int32Array([fd, 0]), 1, 0) > 0;
 }
@@ -97,7 +97,7 @@ export class LogOutput {
     }
   }
 
-  /** How many bytes were written, or a negative error number. */
+  /** Returns the number of bytes written, or a negated errno. */
   #tryWrite(bytes: Uint8Array<ArrayBuffer>, end: number): number {
     const polled = new Uint8Array(8);
     const view = new DataView(polled.buffer);

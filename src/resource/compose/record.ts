@@ -22,7 +22,7 @@ export interface Started {
   readonly unconfirmed: readonly string[];
 }
 
-/** A file in the runtime directory. */
+/** Records the start of a Compose project in a file in the runtime directory. */
 export class StartRecord {
   readonly #path: string;
   #value: Started | null | undefined;

@@ -24,7 +24,8 @@ export async function stopProject(
   const { services = [], processes = [], unconfirmed = [], command = [] } = started ?? {};
   const deadline = runningMs() + (forced ? 0 : GRACE_SHARE * config.stopTimeout);
   if (forced) await kill(processes);
-  // An engine that is down must not hold up a group whose containers are known to have ended.
+  // If the containers are known to have exited, an unavailable container engine must not block the
+  // group's stop.
   const isOver = unconfirmed.length === 0 && !processes.some(isRunning);
   const patience = Math.min(config.monitorTimeout, config.stopTimeout / 2);
   const found = isOver

@@ -274,7 +274,7 @@ export class GroupGuard implements ResourceGuard {
     }
   }
 
-  /** True once for each time that the guard has fired. */
+  /** Returns true if the guard has fired and no earlier call has reported that. */
   takeFired(): boolean {
     if (this.#life === null || this.#life.isFiringReported || !this.#hasFired) return false;
     return this.#life.isFiringReported = true;

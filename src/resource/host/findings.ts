@@ -43,7 +43,7 @@ import { mayBringAnything } from "../preflight.ts";
 import { missingPrograms } from "../process/program_needs.ts";
 import { zoneOf } from "../../config/groups/link_local.ts";
 
-/** How long a program may take to answer, in milliseconds. */
+/** The timeout for a program that a check runs, in milliseconds. */
 const TIMEOUT_MS = 10_000;
 /** An address with a lifetime of more than this many seconds was not added by an agent. */
 const MAX_AGENT_LIFETIME = 3600;

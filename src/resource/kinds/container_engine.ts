@@ -31,14 +31,17 @@ const ANSWER = /^([0-9a-f]{12,}) (\w+) (\d+) (-?\d+) restart=(\S*) health=(\w*)$
 /** The state of a container as its engine reports it. */
 export interface ContainerState {
   readonly id: string;
-  /** `running`, `exited`, `paused`, … */
+  /** The container's state, such as `running`, `exited` or `paused`. */
   readonly status: string;
   /** The pid of the container's init process on the engine's host, or 0 if there is none. */
   readonly pid: number;
   readonly exitCode: number;
   /** The container's restart policy. */
   readonly restart: string;
-  /** `starting`, `healthy` or `unhealthy`; empty without a health check. */
+  /**
+   * The result of the container's health check: `starting`, `healthy` or `unhealthy`. It is empty
+   * if there is no check.
+   */
   readonly health: string;
 }
 

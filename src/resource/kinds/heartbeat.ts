@@ -12,7 +12,7 @@ import { findProgram } from "../process/program.ts";
 import type { Outcome, ScriptAction } from "./script.ts";
 import { StartMark } from "../process/start_mark.ts";
 
-/** Where Heartbeat looks for a script, in this order. */
+/** The directories in which Heartbeat looks for a script, in search order. */
 const DIRECTORIES = ["/etc/ha.d/resource.d", "/etc/init.d"];
 
 /** How many times a failed stop is retried, and the pause before each retry in milliseconds. */

@@ -239,7 +239,10 @@ export class IpKind implements ResourceKind {
     }
   }
 
-  /** The Ethernet address of another machine that has the address; undefined: none answers. */
+  /**
+   * Returns the MAC address of another machine that holds the IP address, or undefined if none
+   * responds.
+   */
   async #findHolder(on: NetworkInterface): Promise<string | undefined> {
     const holder = await findDuplicate(on, this.#config.address, PROBE);
     if (holder === undefined) return undefined;
@@ -301,7 +304,10 @@ function labelOf({ label }: IpResource, { name }: NetworkInterface): string | un
   return label && wholeLabel(label, name).slice(0, MAX_LABEL_LENGTH);
 }
 
-/** The interface of an address on this node; throws if there is none, or while it is down. */
+/**
+ * Returns the network interface for an address on this node. Throws if the interface is missing or
+ * down.
+ */
 export function usableInterface(resource: IpResource, node: string): NetworkInterface {
   const found = interfaceOf(resource, node);
   if (!found.up) {

@@ -42,7 +42,7 @@ export interface Outcome {
  */
 const REFUSALS: readonly number[] = [2, 3, 4, 5, 6];
 
-/** The outcome that an exit code stands for in LSB and OCF. */
+/** Interprets an exit code according to the LSB and OCF conventions. */
 export function outcomeOf(code: number, text: string): Outcome {
   return { why: code === 0 ? null : text, refused: REFUSALS.includes(code) };
 }
@@ -70,7 +70,7 @@ export abstract class ScriptKind implements ResourceKind {
   /** Whether the results of start and stop are verified with `status`. */
   protected abstract readonly confirms: boolean;
 
-  /** The command line of an action. Throws when there is no script. */
+  /** Returns the command line for an action. Throws if the script does not exist. */
   protected abstract command(action: string): readonly string[];
 
   /** Runs the script's start or stop action. */

@@ -195,7 +195,7 @@ function namesOfRunning(units: readonly UnitState[]): string[] {
   return units.filter((unit) => !isDown(unit)).map(({ Id }) => Id);
 }
 
-/** Why a unit does not run, as far as systemd knows. */
+/** Explains why a unit is not running, using the information that systemd has. */
 async function describe(unit: string, state: UnitState): Promise<string> {
   const { LoadState, ActiveState, SubState, Result, ExecMainCode, ExecMainStatus } = state;
   const down = isDown(state);

@@ -77,7 +77,10 @@ const TOOLS: Readonly<Record<typeof FILE_SYSTEMS[number], FileSystemTools>> = {
   },
 };
 
-/** The tools for a type as blkid(8) names it; undefined: none are known. */
+/**
+ * Returns the tools for a file system type as reported by blkid(8), or undefined if the type is not
+ * supported.
+ */
 export function toolsOf(type: string | undefined): FileSystemTools | undefined {
   const known = FILE_SYSTEMS.find((each) => each === type?.replace(/^ext[23]$/, "ext4"));
   return known && TOOLS[known];

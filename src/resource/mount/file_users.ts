@@ -25,7 +25,7 @@ const PRINT_DEVICE = ["-exec", ...STAT, "{}", "+"];
 /** After a blocked search, so many processes are checked at a time, each by so many links at most. */
 const RECHECK = { processes: 16, links: 1000 } as const;
 
-/** A file, or a directory with all that is below it. */
+/** A file, or a directory and all its contents. */
 export interface Place {
   readonly path: string;
   /**
@@ -50,7 +50,7 @@ export async function usersOf(
   complain: (text: string) => void,
   others: ReadonlySet<string> = new Set(),
 ): Promise<FileUser[]> {
-  /** Links in /proc, with the process of each. */
+  /** Maps the paths of symbolic links in /proc to the pids that they belong to. */
   const links = new Map<string, number>();
   const paths = [...new Set(places.map(({ path }) => path))];
   const sockets = await socketsIn(places, others);
@@ -161,7 +161,7 @@ function othersAmong(found: Iterable<number>): FileUser[] {
   });
 }
 
-/** Tests of find(1) for links to this path, or to what is below it. */
+/** Returns the find(1) arguments that match symbolic links to this path or to anything below it. */
 function linksTo(path: string): string[] {
   // Every path is below a container's "/", so its processes are matched by their root directory
   // alone. For other paths, deleted files must match too.
@@ -222,7 +222,7 @@ function knownSocketDevices(): Map<number, string> | undefined {
   }
 }
 
-/** The mount namespace of a process; undefined: it has ended. */
+/** Returns the mount namespace of a process, or undefined if the process has exited. */
 function namespaceOf(pid: string): string | undefined {
   try {
     return Deno.readLinkSync(`/proc/${pid}/ns/mnt`);

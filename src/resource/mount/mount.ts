@@ -296,7 +296,9 @@ export class MountKind implements ResourceKind {
     return own === undefined ? all : [own, ...all.filter((mount) => mount !== own)];
   }
 
-  /** Mounts of this file system in mount namespaces of other processes, as containers have. */
+  /**
+   * Lists the mounts of this file system in other mount namespaces, such as those of containers.
+   */
   async #foreign(): Promise<ForeignMount[]> {
     return await foreignMounts(await this.#belongs());
   }

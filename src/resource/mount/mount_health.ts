@@ -96,7 +96,7 @@ async function ext4Errors({ type, device }: Mount): Promise<string> {
     const name = (await Deno.readLink(`/sys/dev/block/${device}`)).replace(/.*\//, "");
     return (await Deno.readTextFile(`/sys/fs/ext4/${name}/errors_count`)).trim();
   } catch {
-    return "0"; // It was unmounted meanwhile, or there is no sysfs.
+    return "0"; // The file system has been unmounted, or sysfs is unavailable.
   }
 }
 

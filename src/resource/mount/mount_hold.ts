@@ -31,7 +31,10 @@ export function holdMount(runtime: string, volume: string): MountHold | null {
   return { isStartWaiting: () => file.statSync().size > 0, [Symbol.dispose]: () => file.close() };
 }
 
-/** Resolves when no command holds the mount of a volume. `waits` is called once if one does. */
+/**
+ * Waits until no command holds the lock that prevents mounting the volume. `waits` is called once
+ * if waiting is necessary.
+ */
 export async function whenNotHeld(
   runtime: string,
   volume: string,

@@ -12,7 +12,7 @@ export interface Mount {
   readonly path: string;
   /** The file system type. */
   readonly type: string;
-  /** The device as it was named to mount(8). */
+  /** The device name that was passed to mount(8). */
   readonly source: string;
   /** Options of the mount and of the file system itself. */
   readonly options: readonly string[];

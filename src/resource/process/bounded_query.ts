@@ -1,7 +1,7 @@
 /** Puts a time limit on queries that an unresponsive disk could block. */
 import { pause } from "../../os/process/timers.ts";
 
-/** How long an answer may take, in milliseconds. */
+/** The timeout of a query, in milliseconds. */
 const TIMEOUT_MS = 1_000;
 
 /**

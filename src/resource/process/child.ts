@@ -27,7 +27,7 @@ import { programOf, type Reaped } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 
-/** How long output is waited for after the child ended, in milliseconds. */
+/** The time to wait for remaining output after the child has exited, in milliseconds. */
 const OUTPUT_TIMEOUT_MS = 200;
 
 /**
@@ -162,7 +162,10 @@ export class Child {
     if (this.#hasLeader || this.members().length > 0) killGroup(this.pid, signal);
   }
 
-  /** Resolves to true once the group is gone, to false when the signal is aborted first. */
+  /**
+   * Resolves to true when the whole process group has exited, or to false if the signal is aborted
+   * first.
+   */
   async ended(signal: AbortSignal): Promise<boolean> {
     let told: Promise<unknown> | null = this.exited;
     while (!this.#gone) {
@@ -221,7 +224,8 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
     },
     ...(directory !== undefined && { cwd: directory }),
     stdin: options.input === undefined ? "null" : "piped",
-    // The runtime takes a descriptor here, as for node:child_process, though its types do not say so.
+    // Deno accepts a file descriptor here, as in node:child_process, although its type declarations
+    // do not allow one.
     stdout: (output ?? "piped") as "piped",
     stderr: (output ?? "piped") as "piped",
   } as const;

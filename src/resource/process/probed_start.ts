@@ -28,8 +28,8 @@ export class ProbedStart {
   readonly #begun: StartMark;
   readonly #done: StartMark;
   /**
-   * The progress of the last start that no stop has followed. `cut` means that an agent died during
-   * that start or the following stop.
+   * The progress of the latest start, or `none` if the resource has been stopped since. `cut` means
+   * that an agent died during that start or the following stop.
    */
   #last: "none" | "cut" | "begun" | "done";
 
@@ -41,7 +41,7 @@ export class ProbedStart {
     this.#last = this.#done.read() ? "done" : this.#begun.read() ? "cut" : "none";
   }
 
-  /** Whether there was a start that no stop has followed. */
+  /** Whether a start was attempted and the resource has not been stopped since. */
   get isOpen(): boolean {
     return this.#last !== "none";
   }

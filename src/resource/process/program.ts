@@ -5,7 +5,7 @@ export class ProgramNotFound extends Error {
   override readonly name = "ProgramNotFound";
 }
 
-/** Whether something could not be run because it is not there, or not executable. */
+/** Whether an error means that a program is missing or not executable. */
 export function isAbsence(error: unknown): boolean {
   const cause = error instanceof Error ? error.cause : undefined;
   return cause instanceof ProgramNotFound || cause instanceof Deno.errors.NotFound ||
@@ -37,11 +37,11 @@ export async function checkPresence(
 }
 
 /**
- * The path of a program. Throws {@linkcode ProgramNotFound}, or Deno's PermissionDenied for one that may not be
- * executed.
- *
- * @param path directories, separated by colons, in which a name without a slash is looked for
- * @param directory what a relative path with a slash starts from; default: the current one
+ * Returns the path of a program. Throws {@linkcode ProgramNotFound} if it is missing, or Deno's
+ * PermissionDenied if it is not executable.
+ * @param path the colon-separated directories to search for a name without a slash
+ * @param directory the base of a relative path that contains a slash, by default the current
+ * directory
  */
 export function findProgram(program: string, path: string, directory = "."): string {
   const search = searchProgram(program, path, directory);

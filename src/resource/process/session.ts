@@ -23,7 +23,7 @@ const LEAD_INTERVALS = { first: 1, most: 64 } as const;
  */
 const LEAD_TIMEOUT_MS = 30_000;
 
-/** Path of setsid(1); null: this system has none. */
+/** The path of setsid(1), or null if it is not installed. */
 export const SETSID = (() => {
   try {
     return findProgram("setsid", Deno.env.get("PATH") ?? "");

@@ -31,7 +31,6 @@ export class EffectCollector {
     this.#effects.push(effect);
   }
 
-  /** Begins an operation. */
   run(now: number, resource: number, action: Action): void {
     const slot = this.#slots[resource]!;
     const { kind, startTimeout: start, stopTimeout: stop, monitorTimeout: monitor } = slot.config;

@@ -48,7 +48,7 @@ export type GroupContext =
     readonly stopTime?: (resource: ResourceConfig) => number;
   };
 
-/** How a group is started. */
+/** The options for starting a group. */
 export interface StartOptions {
   /** Whether to adopt the resources, which the previous agent process left running. */
   readonly adopts?: boolean;

@@ -87,8 +87,8 @@ export class GroupRunner {
   }
 
   /**
-   * Starts the resources in order; answered by `started` or `startFailed`, the latter to be followed
-   * by a stop.
+   * Starts the resources in order, and reports `started` or `startFailed`. After `startFailed`, the
+   * caller must stop the group.
    */
   start(record: GroupRecord, options: StartOptions = {}): void {
     this.#wanted = true;

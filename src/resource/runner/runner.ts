@@ -76,7 +76,10 @@ export class Runner {
     return this.#out.take();
   }
 
-  /** When the next tick is due; Infinity when only events matter. */
+  /**
+   * Returns the time at which the next tick is due, or Infinity if the runner is only waiting for
+   * events.
+   */
   wakeAt(): number {
     const idle = this.#slots.every((slot) => slot.operation === null);
     const waits = idle && this.#goal === "up" && !this.#halted && !this.#suspended && !this.#held;

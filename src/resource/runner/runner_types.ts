@@ -6,7 +6,10 @@ import type { Caveat } from "../caveat.ts";
 
 /** Milliseconds for an aborted operation to finish before the runner stops waiting for it. */
 export const ABORT_GRACE = 5_000;
-/** Pause before the second restart in place, in milliseconds; doubles with each further one. */
+/**
+ * The delay before the second restart in place, in milliseconds. It doubles with each further
+ * restart.
+ */
 export const FIRST_BACKOFF_MS = 1_000;
 /** Longest pause before a restart in place, in milliseconds. */
 export const MAX_BACKOFF_MS = 30_000;
@@ -47,7 +50,7 @@ export interface ResourceStatus extends Caveat {
 
 /** The input events of the runner. */
 export type RunnerEvent =
-  /** `only`: indices of the resources that are to be started; absent: all. */
+  /** Starts the resources whose indices are in `only`, or all resources if it is absent. */
   | { readonly type: "start"; readonly only?: readonly number[] }
   | { readonly type: "stop"; readonly forced: boolean }
   /**
@@ -74,7 +77,7 @@ export type RunnerEvent =
     readonly hard?: boolean;
     readonly caveat?: Caveat;
   }
-  /** A running resource ended by itself, or could not be resumed. */
+  /** A running resource has exited unexpectedly, or could not be resumed. */
   | { readonly type: "died"; readonly resource: number; readonly reason: string }
   /**
    * These resources were killed or failed to start because the lease expired. They are restarted
@@ -91,7 +94,7 @@ export interface Replacement {
   readonly resources: readonly RunnerResource[];
 }
 
-/** How an operation ended. */
+/** The result of an operation. */
 export type Finished = Omit<Extract<RunnerEvent, { type: "finished" }>, "type" | "operation">;
 
 /** The event that starts a group. */
@@ -125,7 +128,7 @@ export interface Operation {
 export interface Slot {
   readonly config: RunnerResource;
   state: "stopped" | "left" | "running" | "failed" | "unclean";
-  /** Start or stop in progress. */
+  /** The start or stop that is in progress, if any. */
   operation: Operation | null;
   monitor: Operation | null;
   nextMonitor: number;
@@ -204,7 +207,7 @@ export type RunnerEffect =
     /** The resource was started by a previous agent process. */
     readonly left?: true;
   }
-  /** End this operation now; it still has to report that it finished. */
+  /** Aborts an operation. A `finished` event must still be delivered for it. */
   | { readonly type: "abort"; readonly operation: number; readonly reason: string }
   | { readonly type: "suspend" | "resume"; readonly resource: number }
   | { readonly type: "started" }

@@ -49,7 +49,7 @@ export interface UnitState {
   readonly Upholds: string;
   /** Units that it starts on demand, if it is a socket, timer or path unit. */
   readonly Triggers: string;
-  /** Units that start it on demand, such as a socket. */
+  /** The units that start this unit on demand, such as a socket unit. */
   readonly TriggeredBy: string;
   readonly After: string;
   readonly DropInPaths: string;
@@ -191,7 +191,10 @@ export function unitsIn(list: string): string[] {
     .map((word) => word.startsWith('"') ? word.slice(1, -1).replace(/\\(.)/g, "$1") : word);
 }
 
-/** The last line that the processes of a unit's last run left in the journal; empty where there is none. */
+/**
+ * Returns the last line that a unit's processes logged to journald during its latest invocation, or
+ * "" if there is none.
+ */
 export async function lastJournalLine({ InvocationID }: UnitState): Promise<string> {
   if (InvocationID === "") return "";
   let words = "";

@@ -7,7 +7,7 @@ import { hasNode } from "../ground/configuration.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Observed } from "./observed.ts";
 
-/** The newest chosen record of the cluster; undefined: there is none yet. */
+/** Returns the cluster's latest chosen record, or undefined if there is none yet. */
 export function clusterOf({ registers }: Observed): ClusterRecord | undefined {
   return registers.newest("cluster") as ClusterRecord | undefined;
 }
@@ -15,7 +15,7 @@ export function clusterOf({ registers }: Observed): ClusterRecord | undefined {
 /** The versions of era n begin above n times this constant. */
 const ERA_VERSIONS = 2 ** 28;
 
-/** The newest chosen record of a group; undefined: it has none in the present era. */
+/** Returns a group's latest chosen record, or undefined if it has none in the current era. */
 export function groupRecordOf(world: Observed, group: string): GroupRecord | undefined {
   const record = world.registers.newest(`group:${group}`) as GroupRecord | undefined;
   return (record?.version ?? 0) > (clusterOf(world)?.era ?? 0) * ERA_VERSIONS ? record : undefined;

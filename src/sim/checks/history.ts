@@ -66,7 +66,7 @@ export class History {
     this.#permittedLoss = permittedLoss;
   }
 
-  /** A value that no write had before. */
+  /** Returns a unique value for the next write. */
   nextValue(): number {
     return ++this.#value;
   }
@@ -175,7 +175,7 @@ export class History {
     if (this.#permittedLoss !== "nothing") this.#losses.push(now);
   }
 
-  /** A replica became Primary. */
+  /** Records that a replica has become Primary. */
   promoted(now: number, run: unknown): void {
     this.#promotions.push({ at: now, run });
     if (this.#permittedLoss === "failover") this.#losses.push(now);

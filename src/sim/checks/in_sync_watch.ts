@@ -11,7 +11,7 @@ import type { Disk } from "../hardware/disk.ts";
 import type { OpenReplica } from "../machine/plane_host.ts";
 import type { Observed } from "./observed.ts";
 
-/** Checks the disks of all replicas that an in-sync set names. */
+/** Checks the disks of all replicas that are members of an in-sync set. */
 export class InSyncWatch {
   readonly #world: Observed;
   /** The last checked record of each group. */

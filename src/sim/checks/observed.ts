@@ -14,7 +14,9 @@ import type { Machine } from "../machine/machine.ts";
 import type { History } from "./history.ts";
 import type { RegisterWatch } from "./register_watch.ts";
 
-/** The machines, what their voters have chosen, and what their clients saw. */
+/**
+ * The state that checkers can inspect: the machines, the chosen records and the clients' histories.
+ */
 export interface Observed extends Environment {
   readonly machines: readonly Machine[];
   /** The file that the operator wrote last. It differs from `config` only in a world with a layout. */
@@ -24,7 +26,7 @@ export interface Observed extends Environment {
   readonly network: Network;
   readonly registers: RegisterWatch;
   machine(name: string): Machine;
-  /** What the clients of a volume saw. */
+  /** Returns the reads and writes that the clients of a volume have observed. */
   history(volume: string): History;
 }
 

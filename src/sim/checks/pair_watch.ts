@@ -52,7 +52,10 @@ export class PairWatch {
     return agent !== null && solo === name && this.#joint.has(agent);
   }
 
-  /** Whether a machine may go on without its peer: it may fence, or a planned stop left it the vote. */
+  /**
+   * Whether a machine may continue without its peer, because it may fence the peer or received its
+   * vote in a planned stop.
+   */
   mayGoOnAlone(machine: Machine): boolean {
     const { leaver, heir } = this.#departure ?? {};
     const inherits = heir === machine.agent && leaver?.machine.agent === null &&

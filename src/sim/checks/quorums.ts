@@ -51,7 +51,10 @@ export class Quorums {
     this.#first = first;
   }
 
-  /** Whether those who accepted a value at a ballot make it chosen. */
+  /**
+   * Whether the voters that accepted a value at a ballot form a quorum, so that the value is
+   * chosen.
+   */
   chooses(
     register: RegisterName,
     ballot: Ballot,

@@ -47,8 +47,8 @@ export class RegisterWatch {
   readonly #proposed = new Map<string, Proposal>();
 
   /**
-   * @param voters how many voters there are
-   * @param apart whether voters may decide without each other
+   * @param voters the number of voters
+   * @param apart whether voters may decide independently during a partition
    */
   constructor(voters: number, apart = false) {
     this.#quorums = new Quorums(voters);

@@ -25,7 +25,9 @@ export interface Watched extends CheckedWorld {
   readonly harmed: ReadonlySet<string>;
 }
 
-/** A node that could serve the group now; undefined: the group need not run. */
+/**
+ * Returns a node that could serve the group now, or undefined if the group is not required to run.
+ */
 export function ableToRun(world: Watched, group: GroupConfig): Machine | undefined {
   // A `never_with` constraint may leave no node for the group beside a more important one.
   if (group.neverWith !== undefined || !isAgreedOn(world, group)) return undefined;
@@ -44,7 +46,7 @@ export function costOfChecks({ sensors }: Machine, { checks = [] }: GroupConfig)
     .reduce((sum, { weight = Infinity }) => sum + weight, 0);
 }
 
-/** Why a group must leave the machine that runs it; null: it may stay. */
+/** Returns the reason why a group must leave its current machine, or null if it may stay. */
 export function mustLeave(world: Watched, group: GroupConfig, owner: Machine): string | null {
   if (world.options.theme === "cables") return whyUnreachable(world, group, owner);
   const cost = costOfChecks(owner, group);
@@ -131,7 +133,7 @@ function canServe(world: Watched, machine: Machine, group: GroupConfig): boolean
   if (costOfChecks(machine, group) === Infinity) return false;
   // A group that failed on a node without any injected fault is still required to run.
   if (own.failures.ban !== null && world.harmed.has(machine.name)) return false;
-  // In maintenance nothing is started, but what runs must go on.
+  // In maintenance mode, no group is started, but running groups must keep running.
   if (cluster.maintenance && (own.phase !== "running" || own.epoch !== record.epoch)) return false;
   if (cluster.maintenance && (own.volumeSubset !== null || own.deferredFailure !== null)) {
     return false;

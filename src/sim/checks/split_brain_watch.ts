@@ -53,7 +53,7 @@ export class SplitBrainWatch {
    * must then converge.
    */
   decided = false;
-  /** Volumes in which a write was acknowledged that the newer epoch does not hold. */
+  /** The volumes with an acknowledged write that is missing from the data of a newer epoch. */
   readonly diverged = new Set<string>();
 
   constructor(world: Observed) {
@@ -125,7 +125,7 @@ export class SplitBrainWatch {
     for (const each of resources) if (each.kind === "volume") this.servedTwice.add(each.volume);
   }
 
-  /** A replica became Primary. */
+  /** Called when a replica becomes Primary. */
   promoted(plane: OpenReplica, epoch: number): void {
     const before = this.#newest.get(plane.volume);
     for (const { agent } of this.#world.machines) {
@@ -158,7 +158,7 @@ export class SplitBrainWatch {
     });
   }
 
-  /** A write was acknowledged by a Primary of this epoch. */
+  /** Called when the Primary of `epoch` acknowledges a write. */
   acknowledged(plane: OpenReplica, epoch: number, block: number, value: number): void {
     const { volume, machine } = plane;
     const newest = this.#newest.get(volume);

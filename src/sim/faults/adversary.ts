@@ -105,7 +105,7 @@ class Adversary {
   /** The weights of the kinds that are enabled in this world. */
   readonly #weights: ReadonlyMap<FaultName, number>;
   readonly #total: number;
-  /** Mean time between two of its faults. */
+  /** The mean interval between the faults that the adversary generates. */
   readonly #interval: number;
   #over = false;
 

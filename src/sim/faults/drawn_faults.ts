@@ -312,7 +312,10 @@ function serviceFault(how: "fails" | "hangs" | "lies"): Draw {
   ];
 }
 
-/** An operator copies another file to the nodes, perhaps not to all, and then pushes it. */
+/**
+ * An administrator copies a variant of the configuration to the nodes, possibly missing some, and
+ * then pushes it.
+ */
 function configure({ world, random, node, later }: FaultContext): readonly Fault[] {
   const { machines, variants, options } = world;
   const settled = settledVariant(world);

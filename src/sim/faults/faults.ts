@@ -29,7 +29,7 @@ export type Fault =
   | { readonly fault: "kill" | "power"; readonly node: string; readonly down: Duration }
   /** The agent restarts in place, and the new program starts after `down`. */
   | { readonly fault: "restart"; readonly node: string; readonly down: number }
-  /** A machine's agent is started, if none runs. */
+  /** Starts a machine's agent, unless it is already running. */
   | { readonly fault: "start"; readonly node: string }
   /**
    * The agent is killed after this number of further effects. With `power`, the machine also loses
@@ -65,7 +65,7 @@ export type Fault =
     readonly delay: readonly [number, number];
     readonly for: Duration;
   }
-  /** Threads of the agent are not scheduled: `both` stands for a stopped process. */
+  /** Pauses one or both threads of the agent. `both` simulates a stopped process. */
   | {
     readonly fault: "pause";
     readonly node: string;
@@ -214,7 +214,7 @@ export type Fault =
     readonly share: number;
     readonly down: number;
   }
-  /** The agent is killed and the disk of a replica replaced by a used one. */
+  /** The agent is killed, and a replica's disk is replaced by one that contains unrelated data. */
   | {
     readonly fault: "diskLoss";
     readonly node: string;

@@ -21,7 +21,10 @@ export function copyFile(world: World, { nodes, layout }: Extract<Fault, { fault
   for (const node of nodes) world.machine(node).replaceFile(variant);
 }
 
-/** Why the daemon refuses a push before it asks its core; null: it does not. */
+/**
+ * Returns the reason why the daemon would refuse a push before consulting the core, or null if
+ * there is none.
+ */
 export function refusalOfPush({ state, machine }: Agent, hash: string): string | null {
   if (state.file?.config.hash !== hash) return null;
   const { refused } = diffConfigs(state.pushed, state.file.config, machine.name);

@@ -113,7 +113,7 @@ const FAILURES: readonly Step[] = [
   ({ node }) => cut(`${node}-*`),
   ({ owner, standby }) => cut(`${owner}-${standby}`),
   ({ node }) => cut(`*>${node}`),
-  // A firewall rule drops the heartbeats, while replication goes on.
+  // A firewall rule drops the heartbeats, while replication continues.
   ({ world, node }) =>
     cut(...Array.from({ length: world.options.links }, (_, link) => `*>${node}/${link}`)),
   cutSomeWays,

@@ -31,7 +31,9 @@ export function changeDisk(world: World, machine: Machine, fault: DiskChange): v
   }
 }
 
-/** A replica's disk is replaced by a used one, with a new replica on it. */
+/**
+ * Replaces a replica's disk with one that contains unrelated data, and creates a new replica on it.
+ */
 function replaceDisk(machine: Machine, volume: string, seed: number, down: number): void {
   const { world } = machine;
   const before = machine.disks.get(volume);

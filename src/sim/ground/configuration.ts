@@ -15,7 +15,7 @@ import { withInstances } from "../../config/groups/everywhere.ts";
 import type { CheckUse } from "../../config/check_types.ts";
 import { withPrimaryGroups } from "../../config/groups/primary_groups.ts";
 
-/** Names of the groups that have volumes, in order; `aux` has none. */
+/** The names of the groups that have volumes, in order. The group `aux` has no volumes. */
 const GROUPS = ["web", "files"];
 /** The checks of group web, in worlds that have any. The weights outweigh the ping targets. */
 export const CHECKS: readonly CheckUse[] = [{ name: "link" }, { name: "proxy", weight: 10 }, {
@@ -26,8 +26,8 @@ export const CHECKS: readonly CheckUse[] = [{ name: "link" }, { name: "proxy", w
 const ADDRESSED = [...GROUPS, "aux", "app", "batch"];
 
 /**
- * Makes the configuration that every simulated node has. With a layout it lists all volumes that exist,
- * and the files of the nodes ({@linkcode fileOf}) list those that are used.
+ * Builds the configuration that all simulated nodes share. In a world with a layout, it lists every
+ * existing volume, and the nodes' files ({@linkcode fileOf}) list only the volumes in use.
  */
 export function simulatedConfig(options: Options): Config {
   const { keepalive, deadtime, runners, witnesses } = options;

@@ -24,7 +24,7 @@ export interface Environment {
   readonly random: SeededRandom;
   readonly options: Options;
   readonly config: Config;
-  /** The configuration, and others that an operator may put in its place. */
+  /** The initial configuration, and the alternatives that an administrator may replace it with. */
   readonly variants: readonly Config[];
   /** The nodes of all variants, beginning with those of `config`. */
   readonly nodes: readonly NodeConfig[];

@@ -87,7 +87,7 @@ export interface Options {
   readonly codecs: boolean;
   /** Whether resources outlive their agent under a guard, so that the next agent can adopt them. */
   readonly guards: boolean;
-  /** Witnesses vote as the first release does. */
+  /** Whether witnesses use the voting behaviour of the first release. */
   readonly releasedWitnesses: boolean;
   /**
    * The constraints between groups, such as `app:after:web,batch:neverWith:web`. A group that

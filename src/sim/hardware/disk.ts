@@ -144,12 +144,15 @@ export class Disk {
     else this.#held.push(answer);
   }
 
-  /** How long the next operation takes. */
+  /** Returns a random latency for the next operation. */
   delay(): number {
     return this.#random.between(this.latency[0], this.latency[1]);
   }
 
-  /** Begins to write `values` from block `first` on; the returned function completes it. */
+  /**
+   * Begins a write of `values`, starting at block `first`. Returns a function that completes the
+   * write.
+   */
   beginWrite(first: number, values: Int32Array, durable: boolean): Complete {
     const apply = (partly: boolean) => {
       const write = ++this.#writes;
@@ -216,7 +219,7 @@ export class Disk {
     this.#kept[block] = write;
   }
 
-  /** Begins to write metadata; the returned function completes it, durably. */
+  /** Begins a metadata write. Returns a function that completes the write and makes it durable. */
   beginMetadata(offset: number, bytes: Uint8Array): Complete {
     const copy = bytes.slice();
     const begin = this.place.at(offset);
@@ -250,7 +253,7 @@ export class Disk {
     return this.place.find(bytes);
   }
 
-  /** The agent was killed or the power was lost. */
+  /** Simulates the effect on the disk of a killed agent or, if `power` is true, of a power loss. */
   crash(power: boolean): void {
     const entries = [...this.#inFlight];
     this.#inFlight.clear();

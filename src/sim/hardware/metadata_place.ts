@@ -36,7 +36,7 @@ export class MetadataPlace {
     this.#next = size;
   }
 
-  /** A copy for another disk, as `dd` makes it. */
+  /** Returns an exact copy for another disk, as `dd` would produce. */
   copy(): MetadataPlace {
     const copy = new MetadataPlace(
       this.bytes.slice(),

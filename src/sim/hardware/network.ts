@@ -15,7 +15,7 @@ import type { SeededRandom } from "../ground/seeded_random.ts";
 import type { Environment } from "../ground/environment.ts";
 import { type Route, routesOf, type Topology } from "./routes.ts";
 
-/** A machine, as the network knows it. */
+/** The interface through which the network delivers datagrams to a machine. */
 export interface Endpoint {
   readonly name: string;
   /** The machine's index in the list of nodes. */
@@ -92,7 +92,7 @@ export class Network {
     this.#conditions = new Array<RouteConditions>(count).fill(fine);
   }
 
-  /** Path that a volume is replicated on. */
+  /** Returns the network path that carries a volume's replication traffic. */
   replicationPath(volume: string): number {
     return this.#replication.get(volume)!;
   }

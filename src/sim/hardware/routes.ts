@@ -3,7 +3,7 @@
  * all paths) and `a-*\/r` (all replication traffic of a). Node names may contain dashes.
  */
 
-/** One direction on one path. */
+/** One direction of a network path between two machines. */
 export interface Route {
   readonly from: number;
   readonly to: number;

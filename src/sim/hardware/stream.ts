@@ -40,11 +40,11 @@ export interface StreamWorld extends Environment {
 /** The owner of one end of a connection, such as a data plane. */
 export interface EndHolder {
   readonly machine: Endpoint;
-  /** Name of the volume, which decides the path. */
+  /** The name of the volume, which determines the network path of the connection. */
   readonly volume: string;
   /** Runs an action on the owner's thread. */
   turn(action: () => void): void;
-  /** A packet arrived at one of its ends. */
+  /** Called when a packet arrives on one of the owner's connections. */
   received(end: End, packet: Packet): void;
   /** Called for a packet that was in flight when its connection broke. */
   heldUp(packet: Packet): void;
@@ -79,7 +79,7 @@ export class End {
     return this.#peer!.#holder.machine.name;
   }
 
-  /** Nothing arrives here before this time. */
+  /** Delays the delivery of further packets to this end until time `at`. */
   holdUntil(at: number): void {
     this.#last = Math.max(this.#last, at);
   }

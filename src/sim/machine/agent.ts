@@ -129,7 +129,7 @@ export class Agent {
     this.#wakeLater();
   }
 
-  /** The configuration file changed. */
+  /** Notifies the core that the configuration file has changed. */
   fileChanged(config: Config): void {
     const same = config.hash === this.state.config.hash;
     const { restart, refused } = diffConfigs(this.state.pushed, config, this.machine.name);
@@ -144,12 +144,12 @@ export class Agent {
     this.dispatch({ type: "command", id, command });
   }
 
-  /** Whether the address of a group is up here. */
+  /** Whether a group's address is up on this machine. */
   holdsAddress(group: string): boolean {
     return this.groups.get(group)?.holdsAddress ?? false;
   }
 
-  /** The agent was killed. */
+  /** Called when the agent is killed or, if `power` is true, its machine loses power. */
   crashed(power: boolean): void {
     this.#over = true;
     // Any prefix of the votes that were being written may have reached the disk.
@@ -166,7 +166,10 @@ export class Agent {
     return this.#over;
   }
 
-  /** Wakes the core when it asks for it, or for its next ordinary tick, as the daemon does. */
+  /**
+   * Schedules the core's next wake-up, at the time that it requested or at the next periodic tick.
+   * The daemon does the same.
+   */
   #wakeLater(): void {
     const { machine } = this;
     const { world, rate } = machine;

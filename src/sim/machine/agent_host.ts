@@ -39,7 +39,7 @@ export interface FenceDevices {
   fence(agent: Fencer, node: string, attempt: number): void;
 }
 
-/** What an agent needs of its world. */
+/** The parts of the simulated world that an agent uses. */
 export interface AgentWorld extends GroupWorld, PlaneWorld {
   readonly consensus: ConsensusObserver;
   readonly fences: FenceDevices;
@@ -71,7 +71,7 @@ export interface AgentHost extends GroupHost, PlaneHost {
   readonly fuse: number;
   /** Kills the agent. With `power`, the machine also loses power. */
   kill(power: boolean): void;
-  /** The agent ends with an error. */
+  /** Makes the agent exit with an error. */
   fail(why: string): never;
   /**
    * Ends the agent and discards its voter state, after the other voters have shown that state to be

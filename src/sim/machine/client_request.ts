@@ -7,6 +7,9 @@ export interface ClientRequest {
   readonly blocks: number;
   readonly value: number;
   readonly fua: boolean;
-  /** Called once with the outcome; `values` are those of the blocks that were read. */
+  /**
+   * Called once with the result of the request. For a read, `values` holds the content of the
+   * blocks.
+   */
   answered(errno: number, values: Int32Array): void;
 }

@@ -343,7 +343,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#end?.send({ control });
   }
 
-  /** A packet arrived at an end of this plane. */
+  /** Handles a packet that has arrived on one of this data plane's connections. */
   received(end: End, packet: Packet): void {
     if (end !== this.#end) return;
     if (packet.control !== undefined) return this.#volume.control(0, packet.control);

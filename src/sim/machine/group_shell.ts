@@ -37,7 +37,7 @@ export interface OrderObserver {
   look(): void;
 }
 
-/** What a group needs of its world. */
+/** The parts of the simulated world that a group uses. */
 export interface GroupWorld extends Environment {
   readonly order: OrderObserver;
   /** The rule names of all events logged so far. */
@@ -46,7 +46,7 @@ export interface GroupWorld extends Environment {
   readonly guests: Map<string, Guest>;
 }
 
-/** What a group needs of its machine. */
+/** The parts of the simulated machine that a group uses. */
 export interface GroupHost extends ServiceHost {
   readonly world: GroupWorld;
   readonly guards: Guards;
@@ -78,7 +78,7 @@ export class GroupShell {
   #wake = 0;
   #startEpoch = 0;
   #stopEpoch = 0;
-  /** The record under which the group was started last. */
+  /** The group's record at the time of its latest start. */
   #started: GroupRecord | null = null;
   /**
    * The group's state according to the runner's commands and replies. Starting only its volumes
@@ -90,7 +90,7 @@ export class GroupShell {
   /** The lease is lost, so the guard has frozen the processes or killed them. */
   #frozen = false;
   services: Service[] = [];
-  /** Names of its volumes. */
+  /** The names of the group's volumes. */
   readonly volumes: readonly string[];
   #addresses: Service[] = [];
 
@@ -239,13 +239,13 @@ export class GroupShell {
     this.#order({ type: "resume" });
   }
 
-  /** Maintenance begins or ends. */
+  /** Turns maintenance mode on or off. The runner also stays on hold while starts are deferred. */
   hold(on: boolean): void {
     this.#held = on;
     this.#feed({ type: "hold", on: on || this.#deferred });
   }
 
-  /** Starts wait for the search for stray copies, or no longer do. */
+  /** Sets whether starts must wait until the search for stray copies has finished. */
   deferStarts(on: boolean): void {
     this.#deferred = on;
     this.hold(this.#held);

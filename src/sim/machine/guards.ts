@@ -18,7 +18,7 @@ export interface GuardWorld extends Environment {
   readonly guests: Map<string, Guest>;
 }
 
-/** What guards need of their machine. */
+/** The parts of the simulated machine that guards use. */
 export interface GuardHost extends Host {
   readonly world: GuardWorld;
 }
@@ -103,7 +103,7 @@ export class Guards {
     return this.#machine.now < (this.#leases.get(group)?.until ?? 0);
   }
 
-  /** The lease of a group has changed. */
+  /** Records the new lease of a group. */
   lease(group: string, until: number, kept: number): void {
     this.#leases.set(group, { until, kept });
   }
@@ -133,7 +133,7 @@ export class Guards {
     });
   }
 
-  /** The group has stopped. */
+  /** Called when a group has stopped. */
   stopped(group: string): void {
     if (this.#cells.get(group)?.state === "tended") this.#cells.delete(group);
   }

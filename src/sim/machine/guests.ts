@@ -10,7 +10,7 @@ import { Violation } from "../ground/violation.ts";
 import type { Core, Host } from "./host.ts";
 import type { SimulatedResource } from "./simulated_resource.ts";
 
-/** What a guest needs of its machine. */
+/** The parts of the simulated machine that a guest uses. */
 export interface GuestHost extends Host {
   readonly bootId: string;
   readonly guards: { permits(group: string): boolean };

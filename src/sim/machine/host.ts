@@ -25,7 +25,7 @@ export interface Core {
 export interface Host {
   readonly world: Environment;
   readonly name: string;
-  /** This machine's clock, milliseconds. */
+  /** The time on this machine's clock, in milliseconds. */
   readonly now: number;
   /** The speed of the machine's clock relative to simulated time. */
   readonly rate: number;

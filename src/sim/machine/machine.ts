@@ -19,7 +19,7 @@ import { Sensors } from "./sensors.ts";
 import type { ServiceFaults } from "./service.ts";
 import { Thread } from "./thread.ts";
 
-/** What a machine needs of its world. */
+/** The parts of the simulated world that a machine uses. */
 export interface MachineWorld extends AgentWorld, GuardWorld {
   /** Checks that no group runs twice. It is called after every action on a main thread. */
   checkOneOwner(): void;
@@ -28,7 +28,7 @@ export interface MachineWorld extends AgentWorld, GuardWorld {
 /** The wall-clock time at the start of a simulation, in milliseconds. */
 const WALL = 1.8e12;
 
-/** Milliseconds until an agent that ended with an error is started again. */
+/** The delay before an agent that exited with an error is restarted, in milliseconds. */
 const RESTART = 1000;
 
 /** Thrown to unwind the stack when the agent is killed in the middle of an action. */
@@ -42,9 +42,9 @@ export class Machine {
   readonly witness: boolean;
   /** The replicas' disks, keyed by volume name. */
   readonly disks: Map<string, Disk>;
-  /** What the disks held at the last backup, by volume. */
+  /** The latest backup of each disk, keyed by volume name. */
   readonly backups = new Map<string, Disk>();
-  /** How many disks it has had. */
+  /** A counter that gives each new or copied disk of this machine a unique number. */
   diskCount: number;
   /** The speed of the machine's clock, which shows offset + rate × simulated time. */
   readonly rate: number;
@@ -80,7 +80,7 @@ export class Machine {
    * reused if it is lost.
    */
   incarnation = 0;
-  /** Milliseconds by which the wall clock is wrong. */
+  /** The error of the wall clock, in milliseconds. */
   wallOffset = 0;
   /** The index of the configuration variant in this machine's file. */
   variant = 0;
@@ -114,7 +114,7 @@ export class Machine {
     this.variant = world.variants.findIndex((each) => hasNode(each, node.name));
   }
 
-  /** This machine's clock, milliseconds. */
+  /** The time on this machine's clock, in milliseconds. */
   get now(): number {
     return this.#offset + this.rate * (this.#frozenAt ?? this.world.now);
   }
@@ -135,7 +135,6 @@ export class Machine {
     return newGroup && now <= deadtime ? beforeNewGroup(config) : config;
   }
 
-  /** Starts an agent. */
   start(): void {
     if (this.agent !== null) throw new Error(`the agent on ${this.name} is already running`);
     if (copiedVoter(this.voterLog, this.name, this.world.nodes) !== null) this.voterLog = [];
@@ -152,7 +151,7 @@ export class Machine {
     if (this.world.options.newGroup) this.replaceFile(this.variant);
   }
 
-  /** Starts an agent after this many milliseconds, if none runs by then. */
+  /** Starts the agent after `delay` milliseconds, unless it is already running by then. */
   startAfter(delay: number): void {
     this.world.schedule.after(delay, () => {
       if (this.agent === null) this.start();
@@ -413,7 +412,7 @@ export class Machine {
     return agent !== null && world.now >= main.heldUntil && agent.steppedAt >= main.heldUntil;
   }
 
-  /** Whether it answers for the address of a group. */
+  /** Whether this machine currently responds on a group's address. */
   holdsAddress(group: string): boolean {
     return this.isAwake && this.agent!.holdsAddress(group);
   }

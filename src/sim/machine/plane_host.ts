@@ -31,7 +31,7 @@ export interface ReplicaObserver {
    * Called when a disk operation has failed. `flushes` means that it should have flushed the cache.
    */
   diskFailed(replica: OpenReplica, flushes: boolean): void;
-  /** The state of the replica on this node changed. */
+  /** Called when the state of the replica on `node` changes. */
   reported(node: string, report: VolumeReport): void;
 }
 
@@ -69,7 +69,7 @@ export interface Listener extends EndHolder {
   accept(end: End): void;
 }
 
-/** What a data plane needs of its world. */
+/** The parts of the simulated world that a data plane uses. */
 export interface PlaneWorld extends StreamWorld {
   readonly replicas: ReplicaObserver;
   machine(name: string): Endpoint;
@@ -97,7 +97,7 @@ export interface PlaneHost extends Host, Endpoint, Server {
   onWorker(action: () => void): void;
 }
 
-/** The main thread, as the volume's thread knows it. */
+/** The interface through which the volume's thread communicates with the main thread. */
 export interface MainThread {
   readonly agent: Core;
   readonly config: VolumeConfig;
@@ -107,6 +107,6 @@ export interface MainThread {
   post(action: () => void): void;
   /** Handles a request or a command result from the volume. It must be called through `post`. */
   asked(ask: VolumeMessage): void;
-  /** The volume's state changed. */
+  /** Called when the volume's state changes. */
   reported(report: VolumeReport): void;
 }

@@ -17,7 +17,7 @@ export interface ServiceFaults {
   lies: number;
 }
 
-/** What a service needs of its machine. */
+/** The parts of the simulated machine that a service uses. */
 export interface ServiceHost extends Host {
   readonly ailment: ServiceFaults;
 }
@@ -43,7 +43,7 @@ export class Service implements SimulatedResource {
     this.#died = died;
   }
 
-  /** Whether it is up and not suspended. */
+  /** Whether the service is running and not suspended. */
   get answers(): boolean {
     return this.#up && !this.#suspended;
   }

@@ -1,7 +1,7 @@
 /** A service or volume that the runner of a simulated group starts, stops and monitors. */
 import type { Action } from "../../resource/runner/runner_types.ts";
 
-/** How an operation ended. */
+/** The result of an operation on a simulated resource. */
 export interface Result {
   readonly failure?: string;
   readonly unclean?: boolean;

@@ -93,7 +93,10 @@ export class VolumeShell implements MainThread {
     this.#later("orders", () => this.plane?.turn(() => {}));
   }
 
-  /** Makes the replica Primary; one of the callbacks is called, unless another order comes first. */
+  /**
+   * Promotes the replica to Primary. Calls `resolve` or `reject`, unless another command supersedes
+   * the promotion.
+   */
   promote(
     { epoch, version, bare }: GroupRecord,
     lineage: string | null,
@@ -133,7 +136,7 @@ export class VolumeShell implements MainThread {
     });
   }
 
-  /** The agent was killed. */
+  /** Called when the agent is killed or, if `power` is true, its machine loses power. */
   crashed(power: boolean): void {
     this.plane?.end(power);
   }

@@ -5,7 +5,6 @@
  * @module
  */
 
-/** A text or an element. */
 export type Tree = string | Element;
 export type Element = readonly [
   tag: string,

@@ -305,7 +305,9 @@ export abstract class BlockWalk {
   }
 }
 
-/** The runs of those blocks for which `picks` is 1. */
+/**
+ * Selects the blocks whose entry in `picks` is 1, and returns them as runs of consecutive blocks.
+ */
 export function selectBlocks(runs: Runs, picks: Uint8Array): Runs {
   const picked: number[] = [];
   let n = 0;

@@ -5,7 +5,7 @@ import { type Op, OpKind, OpState, type OpTable } from "../requests/operations.t
 import { Resync, type ResyncHost } from "./resync.ts";
 import { Verify, type VerifyHost } from "./verify.ts";
 
-/** What both walks need of the link. */
+/** The parts of the replication link that the resync and the verification use. */
 export type WalksHost = ResyncHost & VerifyHost;
 
 /** Dispatches events to the resync or the verification. See `BlockWalk` for the methods. */

@@ -18,7 +18,7 @@ import { encodeSuperblock, NO_MAGIC, readSuperblocks, type Superblock } from "./
 /** The parameters of a new replica. The caller generates the ids as random hexadecimal digits. */
 export interface FormatInit {
   readonly volume: string;
-  /** Bytes, a multiple of 4096. */
+  /** The volume's size in bytes, a multiple of 4096. */
   readonly size: number;
   readonly alExtents: number | "auto";
   readonly replicaId: string;

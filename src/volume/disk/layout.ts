@@ -118,7 +118,9 @@ export function geometry(size: number, logSlots: number, maxPeers = 1): Geometry
   };
 }
 
-/** Bytes of the metadata region: about 33 MiB per TiB and peer. */
+/**
+ * Returns the size of the metadata region in bytes. Each peer needs about 33 MiB per TiB of data.
+ */
 export function metadataSize(size: number, alExtents: number | "auto", maxPeers = 1): number {
   return geometry(size, alExtents === "auto" ? autoLogExtents(size) : alExtents, maxPeers).bytes;
 }

@@ -399,7 +399,8 @@ export class ActivityLog {
   #writeBatch(): void {
     const batch = this.#updates.splice(0, LOG_UPDATES_MAX);
     if (batch.length === 0) {
-      // The log was reset while the region moved.
+      // There is nothing to write, because the log was reset while the metadata region was being
+      // moved.
       this.#writing = false;
       this.#lock.unshare();
       return;

@@ -27,7 +27,7 @@ const FULL_RETRY = 500;
  */
 export const ASYNC_BYTES = 4 * 1024 * 1024;
 
-/** The connection to the replica, as the write path sees it. */
+/** The interface through which the write path uses the connection to the peer replica. */
 export interface Replication {
   /** Whether data frames may be sent in the current session. */
   readonly streaming: boolean;

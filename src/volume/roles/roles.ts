@@ -41,7 +41,7 @@ export interface RoleParts {
   readonly detachment: Detachment;
 }
 
-/** Promotes and demotes this replica, one change after the other. */
+/** Promotes and demotes this replica. Only one role change runs at a time. */
 export class Roles {
   readonly #context: VolumeContext;
   readonly #parts: RoleParts;

@@ -29,7 +29,6 @@ export interface ResizeLink {
   /** Whether data frames may be sent in the current session. */
   readonly streaming: boolean;
   readonly session: number;
-  /** Sends a control frame. */
   sendControl(message: ControlMessage): void;
 }
 

@@ -22,7 +22,7 @@ import type { WritePath } from "../requests/write.ts";
 export interface DetachLink {
   /** Whether the peer is connected and in sync, so that it can replace the local disk. */
   readonly isPeerInSync: boolean;
-  /** A session is open for data frames. */
+  /** Whether data frames may be sent in the current session. */
   readonly streaming: boolean;
   /** Whether a session is open or was lost only recently. */
   readonly wasRecentlyUp: boolean;

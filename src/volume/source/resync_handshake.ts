@@ -17,9 +17,7 @@ export type Welcome = Extract<ControlMessage, { type: "WELCOME" }>;
 /** The parts of the replication link that the handshake uses. */
 export interface HandshakeHost {
   readonly session: number;
-  /** Sends a control frame. */
   sendControl(message: ControlMessage): void;
-  /** Ends the connection. */
   close(why: string): void;
   /** The peer and the session number, as facts for the event log. */
   logFacts(): Record<string, string | number | boolean>;

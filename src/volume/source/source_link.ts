@@ -355,7 +355,6 @@ export class SourceLink implements Replication, JoiningLink, DetachLink {
     return this.#session === session && this.#state === LinkState.Preparing;
   }
 
-  /** Sends a control frame. */
   sendControl(message: ControlMessage): void {
     this.#sentAt = this.#context.now;
     this.#context.io.sendControl(PEER, message);

@@ -44,7 +44,9 @@ export interface ComparerHost {
   differs(seq: number, offset: number, length: number, head: Uint8Array, equal: number): void;
 }
 
-/** Answers the Primary's checksums with the blocks that differ here. */
+/**
+ * Compares the Primary's checksums with the local data, and replies with the blocks that differ.
+ */
 export class Comparer {
   readonly #context: VolumeContext;
   readonly #host: ComparerHost;

@@ -1,11 +1,11 @@
 /** The interface that a cluster must implement to be measured. */
 import type { NodeName, Site } from "./site.ts";
 
-/** One kind of cluster with its settings. */
+/** A cluster manager to benchmark, together with its settings. */
 export interface Contender {
   /** The name shown in the results. */
   readonly name: string;
-  /** Configured dead time, milliseconds. */
+  /** The configured failure detection timeout, in milliseconds. */
   readonly deadtime: number;
   /**
    * Whether the cluster starts and stops the service. Otherwise the service always runs on both
@@ -16,7 +16,10 @@ export interface Contender {
   readonly needs: readonly string[];
   /** Returns the product's version as one line. */
   version(): Promise<string>;
-  /** Makes its files in `directory` and prepares it to run at the site. Starts nothing. */
+  /**
+   * Creates the cluster's files in `directory` and prepares it to run at the site, without starting
+   * it.
+   */
   prepare(site: Site, directory: string): Promise<Cluster>;
 }
 
@@ -26,11 +29,11 @@ export interface Cluster {
   start(node: NodeName): Promise<void>;
   /** Performs the remaining setup after both nodes have started, such as starting a witness. */
   startRest(): Promise<void>;
-  /** Whether `active` has the address and `standby` is able to take it. */
+  /** Whether `active` holds the virtual IP address and `standby` is ready to take it over. */
   ready(active: NodeName, standby: NodeName): Promise<boolean>;
   /** Performs a switchover of the address to the other node. */
   handOver(active: NodeName): Promise<void>;
-  /** The node that handed over becomes a standby again. */
+  /** Brings a node back as the standby after a switchover. */
   rejoin(node: NodeName): Promise<void>;
   /** Begins to restart the node's agent, as a package upgrade would. */
   upgrade(node: NodeName): Promise<void>;

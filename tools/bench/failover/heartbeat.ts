@@ -8,7 +8,7 @@ import { type NodeName, NODES, otherNode, type Site } from "./site.ts";
 const PROGRAM = "/usr/libexec/heartbeat/heartbeat";
 const OWN = ["/etc/ha.d", "/var/lib/heartbeat", "/var/log"];
 
-/** Heartbeat with this keepalive and dead time, milliseconds. */
+/** Returns the contender for Heartbeat. `keepalive` and `deadtime` are in milliseconds. */
 export function heartbeat(keepalive: number, deadtime: number): Contender {
   return {
     name: "heartbeat",

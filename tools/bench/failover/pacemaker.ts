@@ -21,7 +21,7 @@ n=0
 until corosync-cfgtool -s >/dev/null 2>&1 || [ $n = 50 ]; do sleep 0.1; n=$((n + 1)); done
 exec pacemakerd -f`;
 
-/** Pacemaker on Corosync with this token time, milliseconds. */
+/** Returns the contender for Pacemaker. `token` is Corosync's token timeout in milliseconds. */
 export function pacemaker(token: number): Contender {
   return {
     name: "pacemaker",

@@ -73,7 +73,7 @@ export class Probe {
     }
   }
 
-  /** Ends the process. */
+  /** Tells the probing process to exit, and waits for it. */
   async end(): Promise<void> {
     await this.#orders.close().catch(() => {});
     await this.#child.status;

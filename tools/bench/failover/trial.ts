@@ -32,7 +32,7 @@ export interface Disruption {
    */
   readonly dark: number;
   readonly darkAfter: number;
-  /** For how long both nodes had the address, milliseconds. */
+  /** The time during which both nodes held the address, in milliseconds. */
   readonly both: number;
   /** How often the replying node changed. */
   readonly switches: number;
@@ -88,7 +88,7 @@ export class Trial {
     return this.#probe.end();
   }
 
-  /** Power cut of the active node. */
+  /** Cuts the power of the active node, and measures the failover. */
   async crash(): Promise<Measured> {
     const victim = this.#active;
     const measured = await this.#measure(() => this.#site.powerCut(victim));
@@ -127,14 +127,14 @@ export class Trial {
     return end;
   }
 
-  /** Both nodes reach the client but not each other. */
+  /** Temporarily isolates the nodes from each other. Both can still reach the client. */
   partition(milliseconds: number): Promise<Disruption> {
     return this.#disrupt(milliseconds, () => this.#site.isolate(true), () => {
       return this.#site.isolate(false);
     });
   }
 
-  /** SIGSTOP for the agent of the active node. */
+  /** Temporarily pauses the agent of the active node with SIGSTOP. */
   async pause(milliseconds: number): Promise<Disruption> {
     const agents = await this.#cluster.agents(this.#active);
     const signal = (which: Deno.Signal) => Promise.resolve(signalAll(agents, which));
@@ -295,7 +295,10 @@ function commandOf(pid: number): string {
   return readOr(`/proc/${pid}/cmdline`, "");
 }
 
-/** CPU time of all threads, nanoseconds: the ticks of `stat` are too coarse for idle processes. */
+/**
+ * Returns the CPU time of all threads in nanoseconds. The clock ticks in `stat` are too coarse for
+ * idle processes.
+ */
 function runTime(pid: number): number {
   let sum = 0;
   try {

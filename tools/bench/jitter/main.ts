@@ -84,7 +84,7 @@ async function play({ seconds, deadtime }: Settings, home: string, site: Site): 
   return fatal.length === 0 ? 0 : 1;
 }
 
-/** Does something while every processor is busy. */
+/** Runs `work` while busy loops saturate all processors. */
 async function saturated<T>(work: () => Promise<T>): Promise<T> {
   const hogs = Array.from(
     { length: navigator.hardwareConcurrency },

@@ -33,7 +33,7 @@ export class Lines {
     this.#longest = longest;
   }
 
-  /** The lines that these bytes complete. */
+  /** Appends bytes to the buffered text, and returns the non-empty lines that are now complete. */
   add(bytes: Uint8Array): string[] {
     const lines = (this.#rest + this.#decoder.decode(bytes, { stream: true })).split("\n");
     this.#rest = (lines.pop() ?? "").slice(0, this.#longest);
