@@ -1,7 +1,7 @@
 /** Tests faults of the link between two data planes, and a hung main thread. */
 import assert from "node:assert/strict";
 import { NbdConnection } from "../../src/nbd_client/nbd_connection.ts";
-import { monotonicMs } from "../../src/os/clock.ts";
+import { boottimeMs } from "../../src/os/clock.ts";
 import { sleep } from "../../src/os/process/timers.ts";
 import { MAIN_MODULE, MIB, randomBytes, Replica, Rig, VOLUME_WORKER, withRig } from "./fixtures.ts";
 import { LinkProxy } from "./link_proxy.ts";
@@ -219,9 +219,9 @@ Deno.test("I/O freezes when the lease expires, even if the main thread hangs, an
     const { a } = pair;
     const client = await NbdConnection.open(a.socket, "data");
     try {
-      a.worker.lease(1, monotonicMs() + 60_000);
+      a.worker.lease(1, boottimeMs() + 60_000);
       await client.write(0, new Uint8Array(4096).fill(3));
-      a.worker.lease(1, monotonicMs() + 100);
+      a.worker.lease(1, boottimeMs() + 100);
       // Block the main thread, so that the Worker receives no further messages.
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
       let answers = 0;
@@ -230,10 +230,10 @@ Deno.test("I/O freezes when the lease expires, even if the main thread hangs, an
       await a.until("it is frozen", () => a.report.frozen);
       await refusedBehind(client, a);
       assert.equal(answers, 0, "it was answered without a lease");
-      a.worker.lease(1, monotonicMs() + 60_000);
+      a.worker.lease(1, boottimeMs() + 60_000);
       await Promise.all([reading, writing]);
       // A lease for another epoch does not allow this epoch to serve.
-      a.worker.lease(2, monotonicMs() + 60_000);
+      a.worker.lease(2, boottimeMs() + 60_000);
       const other = client.read(0, 4096).then(() => answers++);
       await a.until("it is frozen again", () => a.report.frozen);
       await refusedBehind(client, a);

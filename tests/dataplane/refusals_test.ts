@@ -1,16 +1,8 @@
 /** Tests the errors for disks and addresses that cannot be used. */
 import assert from "node:assert/strict";
 import { metadataSize } from "../../src/volume/disk/layout.ts";
-import {
-  formatReplica,
-  MIB,
-  must,
-  type ReplicaOptions,
-  Rig,
-  run,
-  toolTest,
-  withRig,
-} from "./fixtures.ts";
+import { formatReplica, MIB, must, type ReplicaOptions, Rig, run, withRig } from "./fixtures.ts";
+import { testUnless, whyNot } from "../needs.ts";
 
 async function refusal(rig: Rig, options: ReplicaOptions): Promise<string> {
   const replica = rig.start({ keepDisk: true, ...options });
@@ -54,8 +46,12 @@ Deno.test("a disk that is too small is refused with the required size", () =>
     );
   }));
 
-toolTest(
-  ["losetup"],
+/** Kernels before 6.15 cannot create such a loop device. */
+const LARGE_SECTORS = 'f=$(mktemp); trap \'rm "$f"\' EXIT; truncate -s 1M "$f"; ' +
+  'losetup -d "$(losetup --find --show --sector-size 16384 "$f")"';
+
+testUnless(
+  whyNot(["root", "losetup"], [LARGE_SECTORS, "loop devices with sectors of 16 KiB"]),
   "direct I/O is refused on a disk whose sectors are larger than 4 KiB",
   () =>
     withRig(async (rig) => {
@@ -63,8 +59,7 @@ toolTest(
       formatReplica(image, 64 * MIB);
       const args = ["--find", "--show", "--sector-size", "16384", image];
       const { code, stdout } = await run("losetup", args);
-      // Kernels before 6.15 cannot create such a loop device.
-      if (code !== 0) return;
+      assert.equal(code, 0);
       const disk = stdout.trim();
       try {
         const said = await refusal(rig, { disk, io: "direct" });

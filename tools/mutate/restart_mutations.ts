@@ -155,7 +155,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     patches: [{
       file: LIFE,
       before: '"taken" && holdsLease(state, group)',
-      after: '"taken" && (isAdoptable(group) || holdsLease(state, group))',
+      after: '"taken" && (typeof group.leftoverEpoch === "number" || holdsLease(state, group))',
     }],
   },
   {
