@@ -14,7 +14,7 @@
  */
 import { errorMessage } from "../base/errors.ts";
 import { formatChange } from "../config/changes/change_text.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import { UnfitProgram } from "../protocol/versions.ts";
 import type { Config } from "../config/types.ts";
 import { bootId, boottimeMs } from "../os/clock.ts";
@@ -441,7 +441,7 @@ export class Agent {
     this.#dispatch({ type: "file", found: found === null ? null : { config: found, live } });
   }
 
-  #note(level: Note["level"], rule: Rule, text: string): void {
+  #note(level: LogEvent["level"], rule: Rule, text: string): void {
     this.#init.note({ level, rule, node: this.#init.node.name, text, known: {} });
   }
 

@@ -5,7 +5,7 @@ import type { VoterStoreOpening } from "./state/voter_store.ts";
 import type { Journal } from "../status/journal.ts";
 import type { Program } from "./restart/program.ts";
 import type { ScriptArguments } from "../status/script_arguments.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { NoticeCarrier } from "./links/reception.ts";
 import type { Notifications } from "./notify/notifications.ts";
 import type { CrashRecord } from "./state/crash_record.ts";
@@ -20,7 +20,7 @@ export interface AgentInit {
   readonly program: Program;
   readonly secrets: ScriptArguments;
   /** Writes an event to the process log and the event log. */
-  readonly note: (note: Note) => void;
+  readonly note: (note: LogEvent) => void;
   readonly alerts: NoticeCarrier & Pick<Notifications, "follow" | "status">;
   readonly crashes: CrashRecord;
   /** The scheduling policy of this process, which the status reports. */

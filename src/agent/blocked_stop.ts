@@ -1,6 +1,6 @@
 /** Completes the stop of an agent whose process cannot exit because a disk hangs. */
 import { withTimeout } from "../os/process/timers.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { ServiceManager } from "../os/process/notify.ts";
 import { runCommand } from "../resource/process/child.ts";
 
@@ -10,7 +10,7 @@ const STAND_IN = ["/bin/sh", "-c", "sleep 3 >/dev/null 2>&1 & echo $!"];
 const TIMEOUT_MS = 5000;
 
 /** The event that tells the administrator why the process remains. */
-export function blockedExitNote(node: string): Note {
+export function blockedExitNote(node: string): LogEvent {
   const text =
     `The agent on ${node} has stopped, but the kernel keeps process ${Deno.pid} until a hung disk ` +
     `or snapshot store responds. Repair the device, or reboot ${node}`;

@@ -20,8 +20,8 @@ import type { MigrationEffect } from "../protocol/migration.ts";
 import type {
   Frame,
   GroupRecord,
-  Mint,
-  Note,
+  LogEvent,
+  PendingGeneration,
   SeenVotes,
   VoterLogRecord,
 } from "../protocol/messages.ts";
@@ -63,7 +63,7 @@ export interface ClusterPorts {
   /** Sends a frame over every link, to one node or to all nodes (`*`). */
   send(to: string, frame: Frame): void;
   /** Stores a pending generation durably in the superblock. A `minted` event reports the result. */
-  mint(mint: Mint): void;
+  mint(mint: PendingGeneration): void;
   /** Tells a replica that its disk is a copy of another node's, or that it may be overwritten. */
   order(volume: string, order: Extract<ClusterEffect, { type: "disown" | "giveWay" }>): void;
   /** Passes a record to the volumes and resources of its group, once it is known to be chosen. */
@@ -107,7 +107,7 @@ export interface ClusterPorts {
   /** Reports that all groups have been stopped and released, or that the shutdown has timed out. */
   shutdownDone(): void;
   /** Writes an event to the process log and the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }
 
 /** The cluster core, together with its queues of pending events and effects. */

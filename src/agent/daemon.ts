@@ -5,7 +5,7 @@
  */
 import { errorMessage } from "../base/errors.ts";
 import { pause } from "../os/process/timers.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import { copiedVoter } from "../cluster/queries.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
@@ -47,7 +47,7 @@ export interface DaemonOptions {
   readonly config: Config;
   readonly node: NodeConfig;
   readonly keys: ClusterKeys;
-  readonly logLevel: Note["level"];
+  readonly logLevel: LogEvent["level"];
 }
 
 /**
@@ -141,7 +141,7 @@ function hangText(node: string): string {
     `"kill -KILL ${Deno.pid}" on ${node}, and start the agent again`;
 }
 
-function warnOfRisks({ config, node }: DaemonOptions, note: (note: Note) => void): void {
+function warnOfRisks({ config, node }: DaemonOptions, note: (note: LogEvent) => void): void {
   const warning = { level: "warning", node: node.name, known: {} } as const;
   const { quorum, bootAlone } = config.cluster;
   if (quorum === "survivor") note({ ...warning, rule: "survivor-mode", text: SURVIVOR_RISK });
@@ -194,7 +194,7 @@ function openState({ config, node }: DaemonOptions) {
     }),
   }));
   const logs = new ResourceLogs(state, (level, text) => logText(level, secrets.hide(text)));
-  const note = (full: Note) => {
+  const note = (full: LogEvent) => {
     if (!logs.handle(full)) return;
     const entry = secrets.hide(full);
     writeEventToLog(entry);
@@ -235,7 +235,7 @@ function notifySystemd({ notify }: ServiceManager, state: string, complains = tr
  * A page of the program that the kernel has evicted makes the heartbeats wait for the disk. With a kernel
  * device this is essential, because memory that waits for that device is freed only while the agent runs.
  */
-function stayResident(config: Config, node: string, note: (entry: Note) => void): void {
+function stayResident(config: Config, node: string, note: (entry: LogEvent) => void): void {
   const isDisk = volumesServedOn(config, node).some(({ device }) => device !== undefined);
   const refused = isDisk || config.cluster.realtime ? lockProgramText() : null;
   if (!isDisk) return;
@@ -257,7 +257,7 @@ function stayResident(config: Config, node: string, note: (entry: Note) => void)
 function setUpScheduling(
   wanted: boolean,
   node: string,
-  note: (entry: Note) => void,
+  note: (entry: LogEvent) => void,
 ): "real-time" | "ordinary" {
   const refused = wanted ? runInRealTime() : null;
   if (wanted && refused === null) return "real-time";

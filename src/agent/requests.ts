@@ -3,7 +3,7 @@ import type { AgentCommand } from "../api/commands.ts";
 import type { Change } from "../config/changes/change.ts";
 import { formatChange } from "../config/changes/change_text.ts";
 import type { ClusterEvent } from "../protocol/events.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { OperatorCommand } from "../protocol/operator_command.ts";
 import { restartsItself } from "../config/changes/self_restart.ts";
 import type { Config } from "../config/types.ts";
@@ -30,7 +30,7 @@ export interface RequestParts extends Omit<RestartParts, "hold"> {
   readonly fences: Pick<FenceRunner, "fenceManually">;
   readonly crashes: { clear(): void };
   readonly event: (event: ClusterEvent) => void;
-  readonly note: (level: Note["level"], rule: Note["rule"], text: string) => void;
+  readonly note: (level: LogEvent["level"], rule: LogEvent["rule"], text: string) => void;
 }
 
 /**

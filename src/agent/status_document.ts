@@ -199,7 +199,7 @@ function surroundings(
 ): Pick<GroupStatus, "searching" | "ties" | "requiresFence" | "checks" | "instanceOf"> {
   const group = state.groups.get(name)!;
   const searching = searchingNodes(state, group);
-  const { placed, partners, rivals } = group.ties;
+  const { placed, partners, rivals } = group.constraints;
   return {
     ...(group.config.requiresFence && { requiresFence: true }),
     ...(group.config.checks && { checks: group.config.checks }),

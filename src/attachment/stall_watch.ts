@@ -1,5 +1,5 @@
 /** Detects that the I/O thread of a shared volume's Primary is blocked, which it cannot report itself. */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { VolumeReport } from "../volume/types.ts";
 import { type AttachmentSettings, noteAbout } from "./types.ts";
 
@@ -11,7 +11,7 @@ export interface StallListener {
   /** The replica's last report, with `blocked` changed. */
   onReport(report: VolumeReport): void;
   /** Logs an event. */
-  onNote(note: Note): void;
+  onNote(note: LogEvent): void;
 }
 
 /** Runs on the main thread. */

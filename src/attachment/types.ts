@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { ClusterConfig, VolumeConfig } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
 import { FrameKind } from "../wire/link_frames.ts";
@@ -97,9 +97,9 @@ export function changesData(kind: RequestKind): boolean {
 /** An entry for the event log about a shared volume. */
 export function noteAbout(
   { volume, node }: Pick<AttachmentSettings, "volume" | "node">,
-  level: Note["level"],
-  rule: Note["rule"],
+  level: LogEvent["level"],
+  rule: LogEvent["rule"],
   text: string,
-): Note {
+): LogEvent {
   return { level, rule, node, text: `volume ${volume}: ${text}`, known: { volume } };
 }

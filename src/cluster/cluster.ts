@@ -34,7 +34,7 @@
 import type { ClusterEffect, ClusterEvent } from "../protocol/events.ts";
 import type { Frame, Message, RegisterName } from "../protocol/messages.ts";
 import { createRandom, nextBetween } from "../protocol/random.ts";
-import { SUPPORTED_PROTOCOLS, unfitFor, UnfitProgram } from "../protocol/versions.ts";
+import { protocolMismatch, SUPPORTED_PROTOCOLS, UnfitProgram } from "../protocol/versions.ts";
 import { drive } from "./drive.ts";
 import { noteEviction } from "./groups/eviction.ts";
 import {
@@ -43,17 +43,17 @@ import {
   handleSwept,
   recordLeftovers,
 } from "./groups/failures/adoption.ts";
-import { failedBefore, failureMended } from "./groups/failures/failures.ts";
+import { handlePrerequisiteRestored, restoreBan } from "./groups/failures/failures.ts";
 import { handleSearched } from "./groups/failures/search.ts";
 import { requestMember } from "./groups/in_sync_set.ts";
 import { updateLease } from "./groups/lease/lease.ts";
 import { handleEnforced } from "./groups/lease/lease_enforcement.ts";
 import { handleMigration } from "./groups/migration/migration_target.ts";
-import { groupOutcome } from "./groups/proposals.ts";
+import { handleGroupOutcome } from "./groups/proposals.ts";
 import { handleAttachment } from "./groups/shared_volumes.ts";
 import { handleUps } from "./groups/stopping/battery_shutdown.ts";
 import { beginShutdown } from "./groups/stopping/shutdown_plan.ts";
-import { runnerAnswered } from "./groups/tenure.ts";
+import { handleRunnerReport } from "./groups/tenure.ts";
 import { handleHeartbeat, heartbeatDue, sendHeartbeat } from "./heartbeat.ts";
 import { receiveFrame, tickMembership } from "./liveness.ts";
 import { handleNetwork } from "./network_events.ts";
@@ -102,7 +102,7 @@ import { handleVoteTime } from "./vote_time.ts";
 import { handleFile } from "./voters/config_push.ts";
 import { acceptAndFollowEra } from "./voters/era_change.ts";
 import { handleFenced } from "./voters/fencing.ts";
-import { votesOf } from "./voters/seen_votes.ts";
+import { voterProgress } from "./voters/seen_votes.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { EffectQueue, type PromptEffect } from "./effect_queue.ts";
@@ -131,7 +131,7 @@ export function createCluster(init: ClusterInit): ClusterState {
   const acceptor = createAcceptor(init.log, init.voterId, now + Math.max(deadtime, hold), hold > 0);
   restoreReservations(acceptor, init.files?.reservations ?? []);
   const accepted = acceptedCluster(acceptor);
-  const unfit = unfitFor(accepted, speaks);
+  const unfit = protocolMismatch(accepted, speaks);
   if (unfit !== null) throw new UnfitProgram(`${node}: ${unfit}`);
   // Until the record has been read, rely on the local voter's copy, so that an administrator's work
   // is not disturbed.
@@ -155,7 +155,7 @@ export function createCluster(init: ClusterInit): ClusterState {
     membership: createMembership(config.nodes, node, now),
     acceptor,
     voteTime: 0,
-    votesBegun: votesOf(acceptor),
+    votesBegun: voterProgress(acceptor),
     seenVotes: new Map(Object.entries(init.seenVotes ?? {})),
     pair: createPair(),
     fencing: createFencing(),
@@ -282,9 +282,9 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "startFailed":
     case "stopped":
     case "failed":
-      return runnerAnswered(state, event);
+      return handleRunnerReport(state, event);
     case "mended":
-      return failureMended(state, event.group);
+      return handlePrerequisiteRestored(state, event.group);
     case "attachmentFailed":
     case "primaryReached":
       return handleAttachment(state, event);
@@ -300,7 +300,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "ups":
       return handleUps(state, event.id, event.report);
     case "failedBefore":
-      return failedBefore(state, event);
+      return restoreBan(state, event);
     case "voted":
       return handleVoteTime(state, event.took);
     case "unfit":
@@ -337,7 +337,7 @@ function handleFrame(state: ClusterState, link: number, frame: Frame): void {
   if (body.type === "HEARTBEAT") return handleHeartbeat(state, peer, frame.seq, body);
   // Ignore a peer that has lost votes. Its own vote must not count, and it would form a quorum from
   // that vote and this node's answer.
-  if (!peer.forgetful) handleMessage(state, frame.node, body);
+  if (!peer.hasLostVotes) handleMessage(state, frame.node, body);
 }
 
 function handleMessage(state: ClusterState, from: string, message: Message): void {
@@ -389,7 +389,7 @@ function handleOutcome(state: ClusterState, outcome: Outcome): void {
     return;
   }
   const group = groupOfRegister(state, outcome.register);
-  if (group !== undefined) groupOutcome(state, group, outcome);
+  if (group !== undefined) handleGroupOutcome(state, group, outcome);
 }
 
 /**

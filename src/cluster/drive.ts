@@ -22,7 +22,7 @@ import {
 import { followPush } from "./voters/config_push.ts";
 import { driveFencing } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
-import { askNowAndThen } from "./voters/seen_votes.ts";
+import { refreshPromises } from "./voters/seen_votes.ts";
 import { driveRead, driveVoters } from "./voters/voters.ts";
 
 /** Applies the rules of the groups in the scope and, in a full step, those of the whole node. */
@@ -49,7 +49,7 @@ function driveNode(state: ClusterState): void {
   followPush(state);
   driveMissedPush(state);
   followMaintenance(state);
-  askNowAndThen(state);
+  refreshPromises(state);
   drivePower(state);
   driveInterfaces(state);
   const have = hasQuorum(state);

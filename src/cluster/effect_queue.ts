@@ -41,7 +41,7 @@ const WAITS_FOR_NONE: ReadonlySet<ClusterEffect["type"]> = new Set([
  * An owner's agent exits if a vote takes this many milliseconds or three deadtimes, whichever is
  * longer.
  */
-const PATIENCE = 5000;
+const VOTE_TIMEOUT_MS = 5000;
 
 /** Holds back the core's effects until the votes on which they depend are durable. */
 export class EffectQueue {
@@ -109,7 +109,7 @@ export class EffectQueue {
 
   /** Whether the current write has taken so long that the disk appears to hang. */
   get stalls(): boolean {
-    return this.waitsFor >= 2 * PATIENCE;
+    return this.waitsFor >= 2 * VOTE_TIMEOUT_MS;
   }
 
   /**
@@ -118,7 +118,7 @@ export class EffectQueue {
    */
   get isTooLate(): boolean {
     const { groups, timing: { deadtime } } = this.#state;
-    return this.waitsFor >= Math.max(PATIENCE, 3 * deadtime) &&
+    return this.waitsFor >= Math.max(VOTE_TIMEOUT_MS, 3 * deadtime) &&
       [...groups.values()].some(({ phase }) => phase !== "idle");
   }
 
@@ -147,7 +147,7 @@ export class EffectQueue {
       else this.#carryOut(this.#effects.splice(next, 1)[0] as PromptEffect);
     }
     if (this.#unsent !== null && this.#now() >= this.dueAt) {
-      if (this.#saysAlive(this.#unsent)) this.#replaced.add(this.#unsent);
+      if (this.#sendSubstitute(this.#unsent)) this.#replaced.add(this.#unsent);
       this.#unsent = null;
     }
     if (this.#effects.length > 0 || this.#late === null) return;
@@ -263,7 +263,7 @@ export class EffectQueue {
    * Nothing is sent if the disk seems to hang, or by an owner whose voters or configuration are
    * changing.
    */
-  #saysAlive({ to, frame }: Send): boolean {
+  #sendSubstitute({ to, frame }: Send): boolean {
     const { body } = frame;
     const said = this.#heartbeat;
     const { deadtime } = this.#state.timing;
@@ -278,7 +278,7 @@ export class EffectQueue {
       (this.#needsNoVote(group, body.asks[group]!) || !this.#holdsBack(groupRegister(group)))
     );
     if (!isSame && Object.keys({ ...said.asks, ...body.asks }).length > 0) return false;
-    const asked = asksMeanwhile(said, body, free);
+    const asked = substituteLeaseRequests(said, body, free);
     const { replicas, heard, grants, reservations, layout } = body;
     // A grant must never leave without the reservations that stand against it.
     const granted = isSame &&
@@ -314,7 +314,7 @@ function subjectOf(state: ReadonlyState, effect: ClusterEffect): RegisterName | 
  * are still wanted, and those of the `free` groups. A group counts as starting until a full
  * heartbeat has described it.
  */
-function asksMeanwhile(said: Heartbeat, now: Heartbeat, free: readonly string[]) {
+function substituteLeaseRequests(said: Heartbeat, now: Heartbeat, free: readonly string[]) {
   const added = free.filter((group) => said.asks[group] !== now.asks[group]);
   const asks = Object.entries(now.asks).filter(([group, epoch]) =>
     said.asks[group] === epoch || added.includes(group)

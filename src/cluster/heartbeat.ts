@@ -8,21 +8,21 @@ import { hearNetwork, statedNetwork } from "./groups/conditions/interface_faults
 import { statedPush } from "./groups/conditions/missed_push.ts";
 import { powerOf } from "./groups/conditions/power_risk.ts";
 import { statedSearches } from "./groups/failures/search.ts";
-import { seeMembers } from "./groups/in_sync_set.ts";
-import { askedHold, handleGrants, leaseAsks, voteForOwn } from "./groups/lease/lease.ts";
+import { recordSeenReplicas } from "./groups/in_sync_set.ts";
+import { askedHold, handleGrants, leaseRequests, voteForOwn } from "./groups/lease/lease.ts";
 import { statedEnforcement } from "./groups/lease/lease_enforcement.ts";
-import { hearLaterEpochs } from "./groups/lease/superseded.ts";
+import { detectLaterEpochs } from "./groups/lease/superseded.ts";
 import { statedMigrations } from "./groups/migration/migration_hints.ts";
 import {
+  MAX_REASON_LENGTH,
   ownReplicas,
-  REASON_MOST,
   statedFailures,
   statedUnready,
 } from "./groups/placement/facts.ts";
 import { statedGroups } from "./groups/placement/group_location.ts";
 import { statedVolumeUses } from "./groups/record/volume_uses.ts";
 import { hearShutdown } from "./groups/stopping/shutdown_plan.ts";
-import { grantAsked, statedGrants } from "./register/acceptor.ts";
+import { grantRequestedLeases, statedGrants } from "./register/acceptor.ts";
 import { scheduleAttempt } from "./register/attempts.ts";
 import { statedClaims } from "./register/claims.ts";
 import { ownEra } from "./register/era.ts";
@@ -30,19 +30,19 @@ import { recordReportedVersion } from "./register/known.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { statedReservations } from "./register/reservations.ts";
 import { readRank } from "./register/retry.ts";
-import { noteParted } from "./register/reunion.ts";
+import { logSplitBrain } from "./register/reunion.ts";
 import {
   broadcast,
   type ClusterState,
   groupOfRegister,
   isRetired,
-  note,
+  logEvent,
   type ReadonlyState,
   recordHeartbeat,
 } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 import type { ReadonlyRegister } from "./state/register_state.ts";
-import { hearVotes, statedVotes } from "./voters/seen_votes.ts";
+import { checkVoterProgress, statedVotes } from "./voters/seen_votes.ts";
 
 /**
  * The milliseconds between heartbeats that request a hold, so that the restart begins with a nearly
@@ -67,7 +67,7 @@ export function heartbeatDue(state: ReadonlyState): boolean {
 
 /** Sends a heartbeat to all peers, and submits its lease requests to the local voter. */
 export function sendHeartbeat(state: ClusterState): void {
-  const asks = leaseAsks(state);
+  const asks = leaseRequests(state);
   const { endpoints } = state.network;
   const power = powerOf(state, state.self.node);
   const heartbeat: Heartbeat = {
@@ -106,7 +106,7 @@ export function sendHeartbeat(state: ClusterState): void {
     ...(power && { power }),
     ...statedVotes(state),
     ...(state.voteTime < state.timing.keepalive / 4 ? {} : { voteTime: Math.ceil(state.voteTime) }),
-    ...(state.unfit === null ? {} : { unfit: state.unfit.slice(0, REASON_MOST) }),
+    ...(state.unfit === null ? {} : { unfit: state.unfit.slice(0, MAX_REASON_LENGTH) }),
   };
   const seq = broadcast(state, heartbeat);
   voteForOwn(state, asks, seq);
@@ -152,16 +152,16 @@ export function handleHeartbeat(
 ): void {
   if (seq !== peer.heartbeatSeq) return;
   const run: NodeIncarnation = { node: peer.node, incarnation: peer.incarnation };
-  hearVotes(state, peer, heartbeat);
-  seeMembers(state, heartbeat);
+  checkVoterProgress(state, peer, heartbeat);
+  recordSeenReplicas(state, heartbeat);
   hearShutdown(state, heartbeat);
   hearNetwork(state, peer);
   if ((heartbeat.era ?? 0) !== ownEra(state)) return;
-  noteParted(state, peer, heartbeat);
+  logSplitBrain(state, peer, heartbeat);
   noteUnfit(state, peer, heartbeat);
-  grantAsked(state, run, seq, heartbeat);
-  hearLaterEpochs(state, heartbeat);
-  if (!peer.forgetful) handleGrants(state, peer, heartbeat);
+  grantRequestedLeases(state, run, seq, heartbeat);
+  detectLaterEpochs(state, heartbeat);
+  if (!peer.hasLostVotes) handleGrants(state, peer, heartbeat);
   for (const [name, { version }] of Object.entries(heartbeat.known)) {
     hearVersion(state, name as RegisterName, version);
   }
@@ -177,10 +177,17 @@ function noteUnfit(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void 
   peer.unfit = unfit;
   const { node } = peer;
   if (unfit === null) {
-    note(state, "info", "peer-fit", `Node ${node} can run groups again`, {}, { node });
-  } else {note(state, "warning", "peer-unfit", `Node ${node} cannot run any group: ${unfit}`, {}, {
-      node,
-    });}
+    logEvent(state, "info", "peer-fit", `Node ${node} can run groups again`, {}, { node });
+  } else {logEvent(
+      state,
+      "warning",
+      "peer-unfit",
+      `Node ${node} cannot run any group: ${unfit}`,
+      {},
+      {
+        node,
+      },
+    );}
 }
 
 /** Schedules a read if a peer reports a newer version of a register than this node knows. */

@@ -9,19 +9,19 @@
  */
 import type { Frame, Heartbeat } from "../protocol/messages.ts";
 import {
+  confirmSecondMachine,
   forgetSecondMachine,
-  heardBeside,
+  logDuplicateSelf,
   rejectSecondMachine,
-  sayOtherSelf,
 } from "./other_self.ts";
-import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
+import { type ClusterState, logEvent, requestHeartbeat } from "./state/cluster_state.ts";
 import {
   createLinks,
   createPeer,
   isAlive,
   type Liveness,
   type Peer,
-  WINDOW,
+  REPLAY_WINDOW,
 } from "./state/peer_state.ts";
 import { formatSeconds } from "../base/format.ts";
 
@@ -67,7 +67,7 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
   const { speaks } = state;
   if (frame.protocol < speaks.least || frame.protocol > speaks.newest) {
     counters.otherProtocol++;
-    sayOtherProtocol(state, peer, frame.protocol);
+    logProtocolMismatch(state, peer, frame.protocol);
     return null;
   }
   if (frame.incarnation < peer.incarnation) {
@@ -82,7 +82,7 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
     counters.otherDeadtime++;
     return null;
   }
-  if (frame.body.type === "HEARTBEAT") sayOtherSelf(state, peer, frame.body);
+  if (frame.body.type === "HEARTBEAT") logDuplicateSelf(state, peer, frame.body);
   if (!acceptSequenceNumber(state, peer, link, frame.seq)) return null;
   const newest = frame.seq > peer.highest;
   if (newest) peer.highest = frame.seq;
@@ -96,7 +96,7 @@ export function receiveFrame(state: ClusterState, link: number, frame: Frame): P
   if (newest) {
     countSilence(state, peer);
     peer.lastHeard = state.now;
-    heardBeside(state, peer);
+    confirmSecondMachine(state, peer);
   }
   return peer;
 }
@@ -130,13 +130,13 @@ function rejectOtherDeadtime(state: ClusterState, peer: Peer, { body }: Frame): 
     `${deadtime} ms. ${state.self.node} rejects the heartbeats of ${peer.node}, because ` +
     "different values could let both nodes run a group. Stop all agents, copy the same " +
     "configuration file to every node, and start the agents again";
-  note(state, "error", "other-deadtime", text, { deadtime: body.deadtime, own: deadtime }, {
+  logEvent(state, "error", "other-deadtime", text, { deadtime: body.deadtime, own: deadtime }, {
     node: peer.node,
   });
   return true;
 }
 
-function sayOtherProtocol(state: ClusterState, peer: Peer, protocol: number): void {
+function logProtocolMismatch(state: ClusterState, peer: Peer, protocol: number): void {
   if (peer.refusedProtocol === protocol) return;
   peer.refusedProtocol = protocol;
   const { least, newest } = state.speaks;
@@ -145,7 +145,9 @@ function sayOtherProtocol(state: ClusterState, peer: Peer, protocol: number): vo
     `${peer.node} uses version ${protocol} of the cluster protocol, but ${state.self.node} ` +
     `supports versions ${least} to ${newest} and rejects its heartbeats. Upgrade bascule on ` +
     `${older}`;
-  note(state, "error", "other-protocol", text, { protocol, least, newest }, { node: peer.node });
+  logEvent(state, "error", "other-protocol", text, { protocol, least, newest }, {
+    node: peer.node,
+  });
 }
 
 /** Returns the width in milliseconds of one bucket of a peer's `silences` histogram. */
@@ -173,7 +175,7 @@ function beginRun(
   ended = false,
 ): void {
   if (peer.incarnation > 0 && !ended) {
-    note(
+    logEvent(
       state,
       "info",
       "peer-restarted",
@@ -216,11 +218,11 @@ function acceptSequenceNumber(state: ClusterState, peer: Peer, link: number, seq
     via.lastSeq = seq;
     if (peer.heartbeat !== null) via.lastHeard = state.now;
   }
-  if (seq <= peer.highest - WINDOW || seq < 1) {
+  if (seq <= peer.highest - REPLAY_WINDOW || seq < 1) {
     counters.replayed++;
     return false;
   }
-  const slot = seq % WINDOW;
+  const slot = seq % REPLAY_WINDOW;
   if (peer.seen[slot] === seq) {
     if (again) counters.replayed++;
     else counters.duplicate++;
@@ -261,21 +263,21 @@ function changeLiveness(state: ClusterState, peer: Peer, liveness: Liveness): vo
   const about = { node: peer.node };
   if (liveness === "dead" && peer.heartbeat?.phase === "stopping") {
     const text = `Node ${peer.node} has shut down`;
-    note(state, "info", "peer-stopped", text, known, about);
+    logEvent(state, "info", "peer-stopped", text, known, about);
   } else if (liveness === "late" && peer.heartbeat?.phase === "stopping") {
-    note(state, "debug", "peer-stopping", `Node ${peer.node} is shutting down`, known, about);
+    logEvent(state, "debug", "peer-stopping", `Node ${peer.node} is shutting down`, known, about);
   } else if (liveness === "dead") {
     const text = `Node ${peer.node} is down: no heartbeat on any link for ` +
       `${formatSeconds(state.timing.deadtime)} (deadtime)`;
-    note(state, "warning", "peer-dead", text, known, about);
+    logEvent(state, "warning", "peer-dead", text, known, about);
   } else if (liveness === "late") {
     const text = `Node ${peer.node} is late: no heartbeat on any link for ` +
       `${formatSeconds(state.timing.warntime)} (warntime)`;
-    note(state, "warning", "peer-late", text, known, about);
+    logEvent(state, "warning", "peer-late", text, known, about);
   } else if (peer.liveness === "late") {
-    note(state, "info", "peer-back", `Node ${peer.node} is responding again`, known, about);
+    logEvent(state, "info", "peer-back", `Node ${peer.node} is responding again`, known, about);
   } else {
-    note(state, "info", "peer-alive", `Node ${peer.node} is online`, known, about);
+    logEvent(state, "info", "peer-alive", `Node ${peer.node} is online`, known, about);
   }
   if (!isAlive(peer)) peer.aliveSince = state.now;
   peer.liveness = liveness;
@@ -289,7 +291,7 @@ function tickLinks(state: ClusterState, peer: Peer): void {
     if (up === link.up) return;
     link.up = up;
     const text = `Link ${index} from ${state.self.node} to ${peer.node} is ${up ? "up" : "down"}`;
-    note(state, up ? "info" : "warning", up ? "link-up" : "link-down", text, { link: index }, {
+    logEvent(state, up ? "info" : "warning", up ? "link-up" : "link-down", text, { link: index }, {
       node: peer.node,
     });
   });
@@ -299,7 +301,7 @@ function tickLinks(state: ClusterState, peer: Peer): void {
  * Restarts the timers of all live peers after a pause of this agent. They would otherwise appear
  * dead, although their frames are waiting in the sockets.
  */
-export function forgivePause(state: ClusterState): void {
+export function resetPeerTimers(state: ClusterState): void {
   for (const peer of state.membership.peers.values()) {
     if (!isAlive(peer)) continue;
     peer.lastHeard = peer.answeredAt = state.now;

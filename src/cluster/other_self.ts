@@ -5,7 +5,7 @@
  * continues.
  */
 import type { Frame, Heartbeat } from "../protocol/messages.ts";
-import { type ClusterState, note } from "./state/cluster_state.ts";
+import { type ClusterState, logEvent } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 
 /**
@@ -41,7 +41,7 @@ export function rejectSecondMachine(
       `${state.self.node} accepts the first and rejects the heartbeats of the second. Stop the ` +
       "agent on the clone, or give the clone its own node name";
     const known = { run: peer.incarnation, later: incarnation };
-    note(state, "error", "two-machines", text, known, { node: peer.node });
+    logEvent(state, "error", "two-machines", text, known, { node: peer.node });
   }
   return true;
 }
@@ -50,7 +50,10 @@ export function rejectSecondMachine(
  * Confirms a second machine if the current agent process is still sending well after a newer one
  * appeared. Earlier frames may merely have been in transit.
  */
-export function heardBeside({ now, timing: { keepalive } }: ClusterState, peer: Peer): void {
+export function confirmSecondMachine(
+  { now, timing: { keepalive } }: ClusterState,
+  peer: Peer,
+): void {
   const { second } = peer;
   if (second !== null && now - second.since >= SILENT * keepalive) second.proven = true;
 }
@@ -59,7 +62,7 @@ export function heardBeside({ now, timing: { keepalive } }: ClusterState, peer: 
  * Logs an error if a peer's heartbeat shows that it accepts a different agent under this node's
  * name. This agent would otherwise never learn why it is ignored.
  */
-export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Heartbeat): void {
+export function logDuplicateSelf(state: ClusterState, { node }: Peer, { heard }: Heartbeat): void {
   const { self, membership, now, startedAt, timing } = state;
   const other = heard[self.node];
   if (other === undefined || other.incarnation === self.incarnation) return;
@@ -77,7 +80,7 @@ export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Hea
         `${node} rejects this agent of ${self.node}, because another machine was already ` +
         `running as ${self.node}. Stop the agent on the machine that logged this message, or ` +
         "give that machine its own node name";
-      note(state, "error", "earlier-run", text, known, { node });
+      logEvent(state, "error", "earlier-run", text, known, { node });
     }
     return;
   }
@@ -89,7 +92,7 @@ export function sayOtherSelf(state: ClusterState, { node }: Peer, { heard }: Hea
     `${self.node} was set back and its state directory was lost. In the second case, stop the ` +
     `agent on ${self.node}, write ${other.incarnation} to the file "incarnation" in its state ` +
     "directory, and start the agent";
-  note(state, "error", "later-run", text, known, { node });
+  logEvent(state, "error", "later-run", text, known, { node });
 }
 
 /** Forgets a rejected agent process, because a newer process of the peer has been accepted. */

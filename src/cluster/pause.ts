@@ -5,11 +5,11 @@
  */
 import { isSole } from "./groups/lease/lease.ts";
 import { setAwaitingRead } from "./groups/lease/suspension.ts";
-import { forgivePause } from "./liveness.ts";
+import { resetPeerTimers } from "./liveness.ts";
 import { requestRead } from "./register/attempts.ts";
 import { abandonAttempt } from "./register/proposer.ts";
 import { refuseTakesFor } from "./register/windows.ts";
-import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
+import { type ClusterState, logEvent, requestHeartbeat } from "./state/cluster_state.ts";
 import { isServing } from "./state/group_state.ts";
 import { decidesApart } from "./state/quorum_policy.ts";
 
@@ -26,9 +26,9 @@ export function handlePause(state: ClusterState, gap: number): void {
   const text =
     `The agent on ${state.self.node} was paused for ${Math.round(gap)} ms, which is longer ` +
     "than its lease. It serves nothing until it has contacted the other nodes";
-  note(state, "warning", "own-pause", text, known, { node: state.self.node });
+  logEvent(state, "warning", "own-pause", text, known, { node: state.self.node });
   refuseTakesFor(state, deadtime);
-  forgivePause(state);
+  resetPeerTimers(state);
   for (const register of state.registers.values()) {
     abandonAttempt(state, register);
     requestRead(register);

@@ -9,16 +9,16 @@ export { powerOf } from "./groups/conditions/power_risk.ts";
 export { searchingNodes } from "./groups/failures/search.ts";
 export type { RunHistory } from "./groups/failures/withdrawal.ts";
 export { ownerLostSince } from "./groups/lease/owner_loss.ts";
-export { gatherFacts, isComingUp, lineageOf, runsAt } from "./groups/placement/facts.ts";
-export { holderOf, says } from "./groups/placement/group_location.ts";
+export { gatherFacts, isStartingOnPeer, lineageOf, runsAt } from "./groups/placement/facts.ts";
+export { holderOf, nodeReports } from "./groups/placement/group_location.ts";
 export { factsOf, riskOf } from "./ownership/candidates.ts";
 export { whyLessConnected } from "./ownership/lost_network.ts";
 export { hasJustStarted } from "./register/silent_voters.ts";
 export { HOLD } from "./register/windows.ts";
 export {
+  activeProtocol,
   knownCluster,
   knownGroup,
-  protocolInForce,
   type ReadonlyState,
 } from "./state/cluster_state.ts";
 export {

@@ -20,7 +20,7 @@ import {
   emit,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "./state/cluster_state.ts";
 import type { ReadonlyGroup } from "./state/group_state.ts";
@@ -45,11 +45,11 @@ export function driveShutdown(state: ClusterState): void {
   const hasLeftovers = isUnleased(state);
   if (busy.length === 0 && !hasLeftovers && !takesInFlight(state)) {
     shutdown.idleAt ??= now;
-    const isSettled = handOver(state) && !isCounted(state);
+    const isSettled = handOver(state) && !isStillInSyncSet(state);
     if (!isSettled && now - shutdown.idleAt < 3 * timing.deadtime) return;
     const waits = isNeeded(state) || awaitsTurn(state) || staysForSurvivor(state);
-    if (waits && now - shutdown.at < patienceOf(state)) return;
-    if (groups.some((group) => now - shutdown.at < staysFor(state, group))) return;
+    if (waits && now - shutdown.at < shutdownTimeout(state)) return;
+    if (groups.some((group) => now - shutdown.at < lingerTime(state, group))) return;
     concludePlan(state);
     // Send a final heartbeat first, or the other nodes would learn of the release only after
     // `deadtime`.
@@ -62,7 +62,7 @@ export function driveShutdown(state: ClusterState): void {
   const running = hasLeftovers || busy.some(({ phase }) => phase !== "releasing");
   if (!running) shutdown.stoppedAt ??= now;
   const late = shutdown.stoppedAt !== null && now - shutdown.stoppedAt >= 3 * timing.deadtime;
-  if (!late && now - shutdown.at < patienceOf(state)) return;
+  if (!late && now - shutdown.at < shutdownTimeout(state)) return;
   shutdown.done = true;
   concludePlan(state);
   const names = busy.map(({ config }) => config.name).join(", ") ||
@@ -72,7 +72,7 @@ export function driveShutdown(state: ClusterState): void {
     : `${names} could not be released in time by ${state.self.node}. Another node can take ` +
       `over after ${formatSeconds(timing.deadtime)} (deadtime)`;
   const { votes, needed } = countVotes(state);
-  note(state, "warning", "shutdown-unreleased", text, { votes, needed }, {
+  logEvent(state, "warning", "shutdown-unreleased", text, { votes, needed }, {
     node: state.self.node,
   });
   emit(state, { type: "shutdownDone" });
@@ -86,7 +86,7 @@ function concludePlan(state: ClusterState): void {
 }
 
 /** Returns the time limit for stopping all groups, in milliseconds. */
-function patienceOf({ groups, timing }: ReadonlyState): number {
+function shutdownTimeout({ groups, timing }: ReadonlyState): number {
   return totalStopTime(groups.values()) + 10 * timing.deadtime;
 }
 
@@ -94,7 +94,7 @@ function patienceOf({ groups, timing }: ReadonlyState): number {
  * Whether a local replica is still in the in-sync set of an owner that keeps running. Its writes
  * would stall if this agent exited before the replica is removed.
  */
-function isCounted(state: ReadonlyState): boolean {
+function isStillInSyncSet(state: ReadonlyState): boolean {
   return [...state.groups.values()].some((group) => {
     const isGoingOn = ownerOf(state, group)?.phase === "running";
     const volumes = knownGroup(state, group)?.volumes ?? {};
@@ -128,7 +128,7 @@ function isNeeded(state: ReadonlyState): boolean {
  * with a replica of the group does not stay, because the replica would rejoin and the owner could
  * not become sole.
  */
-function staysFor(state: ReadonlyState, group: ReadonlyGroup): number {
+function lingerTime(state: ReadonlyState, group: ReadonlyGroup): number {
   const { timing, self, config, membership } = state;
   const record = knownGroup(state, group);
   const voters = knownCluster(state)?.voters ?? [];

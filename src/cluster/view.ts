@@ -15,28 +15,28 @@ import { ownerLostSince } from "./groups/lease/owner_loss.ts";
 import { departureOf, describeDeparture } from "./groups/migration/migration_hints.ts";
 import {
   gatherFacts,
-  gatherStanding,
-  isComingUp,
+  gatherGroupFacts,
+  isStartingOnPeer,
   ownReplicas,
   statedUnready,
 } from "./groups/placement/facts.ts";
-import { says } from "./groups/placement/group_location.ts";
-import { isUnread, withTies } from "./groups/placement/places.ts";
+import { nodeReports } from "./groups/placement/group_location.ts";
+import { isUnread, withConstraints } from "./groups/placement/places.ts";
 import { silenceStep } from "./liveness.ts";
-import { rankCandidates, type Ranked } from "./ownership/candidates.ts";
-import { decideByStanding } from "./ownership/decide.ts";
+import { rankCandidates, type RankedCandidate } from "./ownership/candidates.ts";
+import { decideFromGroupFacts } from "./ownership/decide.ts";
 import { countVotes, hasQuorum, type Votes } from "./register/quorum.ts";
 import { silentVotersProblem } from "./register/silent_voters.ts";
 import {
-  awaitedAtFirst,
-  awaitedToAdmit,
+  admissionProblem,
+  foreignVoterState,
+  formationProblem,
   remedyOf,
-  strangeState,
 } from "./register/strange_state.ts";
 import {
+  activeProtocol,
   knownCluster,
   knownGroup,
-  protocolInForce,
   type ReadonlyState,
 } from "./state/cluster_state.ts";
 import { isLeaving, isServing, type ReadonlyGroup } from "./state/group_state.ts";
@@ -119,7 +119,7 @@ export interface GroupView {
   /** The prerequisites of the group that are missing on each reachable node. */
   readonly unready: Readonly<Record<string, string>>;
   /** The candidates, best first, each with any reason why it cannot run the group. */
-  readonly candidates: readonly Ranked[];
+  readonly candidates: readonly RankedCandidate[];
 }
 
 /** A fence as `status` shows it. */
@@ -189,10 +189,11 @@ export interface ConfigView {
 export function view(state: ReadonlyState, now: number): ClusterView {
   const { config, self, groups } = state;
   const { have, votes, expected, needed, missing } = countVotes(state);
-  const strange = strangeState(state);
+  const strange = foreignVoterState(state);
   const problem = strange !== null
     ? remedyOf(strange)
-    : silentVotersProblem(state) ?? awaitedAtFirst(state) ?? (have ? null : awaitedToAdmit(state));
+    : silentVotersProblem(state) ?? formationProblem(state) ??
+      (have ? null : admissionProblem(state));
   const records: Record<string, GroupRecord | null> = {};
   for (const [name, group] of groups) records[name] = knownGroup(state, group);
   return {
@@ -215,7 +216,7 @@ export function view(state: ReadonlyState, now: number): ClusterView {
     records: { cluster: knownCluster(state), groups: records },
     frames: { ...state.membership.counters },
     maintenance: state.maintenance,
-    protocol: { inForce: protocolInForce(state), speaks: state.speaks },
+    protocol: { inForce: activeProtocol(state), speaks: state.speaks },
     config: {
       running: state.pushed.hash,
       file: state.file?.config.hash ?? null,
@@ -331,7 +332,7 @@ function groupView(state: ReadonlyState, group: ReadonlyGroup, now: number): Gro
     failures,
     oldFile: facts.nodes.filter(({ alive, oldFile }) => alive && oldFile).map(({ node }) => node),
     unready,
-    candidates: rankCandidates(withTies(state, group, facts)),
+    candidates: rankCandidates(withConstraints(state, group, facts)),
   };
 }
 
@@ -364,8 +365,8 @@ function decisionNow(state: ReadonlyState, group: ReadonlyGroup, now: number): D
     const text = "No quorum, so the state of the group is unknown";
     return { action: "wait", why: { rule: "no-quorum", text, known: {} } };
   }
-  return decideByStanding({
-    ...gatherStanding(state, group),
+  return decideFromGroupFacts({
+    ...gatherGroupFacts(state, group),
     sole: group.lease.until === Infinity,
   })!;
 }
@@ -393,9 +394,9 @@ function groupStateOf(
       const owned = record !== null && record.owner !== null &&
         record.owner.node !== state.self.node && ownerLostSince(state, group, record) === null;
       if (owned && record.stopped) {
-        return says(state, record.owner.node, "volumesOnly", group) ? "stopped" : "stopping";
+        return nodeReports(state, record.owner.node, "volumesOnly", group) ? "stopped" : "stopping";
       }
-      if (owned) return isComingUp(state, group, record) ? "starting" : "running";
+      if (owned) return isStartingOnPeer(state, group, record) ? "starting" : "running";
       if (mayServeUnheard(state, group, record)) return "unknown";
       return group.failures.ban || hasFailedEverywhere(state, group) ? "failed" : "stopped";
     }

@@ -1,5 +1,5 @@
 /** Tracks how long the local voter takes to make a vote durable. */
-import { type ClusterState, note, requestHeartbeat } from "./state/cluster_state.ts";
+import { type ClusterState, logEvent, requestHeartbeat } from "./state/cluster_state.ts";
 
 /**
  * Records the duration of a vote. After a slow one, it requests the heartbeat for which the peers
@@ -14,5 +14,5 @@ export function handleVoteTime(state: ClusterState, took: number): void {
   const text =
     `Writing a vote to ${paths.state} on ${node} took ${ms} ms. A slow disk delays failovers. ` +
     'If this recurs, move the state directory ("state" in [paths]) to a less busy disk';
-  note(state, "warning", "slow-effect", text, { effect: "persist", tookMs: ms }, { node });
+  logEvent(state, "warning", "slow-effect", text, { effect: "persist", tookMs: ms }, { node });
 }

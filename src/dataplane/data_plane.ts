@@ -1,5 +1,5 @@
 /** Connects one volume to its disk, its clients and its peer, and dispatches its events. */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import { NBD_STATE, type NbdExport } from "../nbd/mod.ts";
 import { boottimeMs } from "../os/clock.ts";
 import type { EngineChoice } from "../os/io/create_engine.ts";
@@ -388,9 +388,14 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
     this.#post({ type: "ask", ask });
   }
 
-  note(note: Note): void;
-  note(level: Note["level"], rule: Note["rule"], text: string, peer?: string): void;
-  note(noteOrLevel: Note | Note["level"], rule?: Note["rule"], text = "", peer = ""): void {
+  note(note: LogEvent): void;
+  note(level: LogEvent["level"], rule: LogEvent["rule"], text: string, peer?: string): void;
+  note(
+    noteOrLevel: LogEvent | LogEvent["level"],
+    rule?: LogEvent["rule"],
+    text = "",
+    peer = "",
+  ): void {
     if (typeof noteOrLevel === "object") return this.#post({ type: "note", note: noteOrLevel });
     const { node, volume } = this.#init;
     const known = peer === "" ? { volume } : { volume, peer };

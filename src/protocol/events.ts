@@ -10,8 +10,8 @@ import type { FileMemory } from "./config_hints.ts";
 import type {
   Frame,
   GroupRecord,
-  Mint,
-  Note,
+  LogEvent,
+  PendingGeneration,
   ReplicaReport,
   SeenVotes,
   VoterLogRecord,
@@ -187,7 +187,7 @@ export type ClusterEffect =
    * Write the pending generation to the superblock, and answer with `minted`. If it is for a take,
    * the replica stops accepting a Primary of an epoch before `epoch`.
    */
-  | ({ readonly type: "mint" } & Mint)
+  | ({ readonly type: "mint" } & PendingGeneration)
   /**
    * Stop using the local replica, because its disk is a copy of the one on `node`. `node` is empty
    * if the original cannot be determined.
@@ -264,7 +264,7 @@ export type ClusterEffect =
   | { readonly type: "shutdownDone" }
   | SharingEffect
   /** Write a decision or an observation to the agent's log and to the event log. */
-  | { readonly type: "note"; readonly note: Note };
+  | { readonly type: "note"; readonly note: LogEvent };
 
 /**
  * A special end time of a lease: there is no lease, and the `sole` mark must not be used instead.

@@ -143,7 +143,7 @@ export interface Takes extends NodeIncarnation {
 /**
  * A generation that must be durable on the local replica before a record that names it is proposed.
  */
-export interface Mint {
+export interface PendingGeneration {
   readonly volume: string;
   readonly generation: string;
   /** The epoch of the take that needs the generation. */
@@ -438,7 +438,7 @@ export interface ReplicaReport extends ReplicaHealth {
 }
 
 /** An entry for the event log: a decision or an observation, with the facts behind it. */
-export interface Note {
+export interface LogEvent {
   readonly level: "debug" | "info" | "warning" | "error";
   /** The stable name of the kind of event, such as `peer-dead`, `take` or `lease-lost`. */
   readonly rule: Rule;

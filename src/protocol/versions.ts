@@ -24,7 +24,7 @@ export const SUPPORTED_PROTOCOLS: ProtocolRange = { least: 1, newest: 2 };
  * so the first `stop` command activates it and the leader does not. Until then, nodes can be
  * downgraded.
  */
-export const WITH_STOPS = 2;
+export const STOPPED_GROUPS_SINCE = 2;
 
 /** Returns the protocol version of a cluster record. Records of version 1 omit the field. */
 export function protocolOf(record: ClusterRecord | null): number {
@@ -35,7 +35,10 @@ export function protocolOf(record: ClusterRecord | null): number {
  * Returns an error message if the supported range excludes the record's protocol version, and
  * otherwise null.
  */
-export function unfitFor(record: ClusterRecord | null, speaks: ProtocolRange): string | null {
+export function protocolMismatch(
+  record: ClusterRecord | null,
+  speaks: ProtocolRange,
+): string | null {
   const inForce = protocolOf(record);
   if (record === null || (speaks.least <= inForce && inForce <= speaks.newest)) return null;
   const spoken = speaks.least === speaks.newest

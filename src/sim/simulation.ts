@@ -40,7 +40,7 @@
  * @module
  */
 
-import { WITH_STOPS } from "../protocol/versions.ts";
+import { STOPPED_GROUPS_SINCE } from "../protocol/versions.ts";
 import type { Config } from "../config/types.ts";
 import { checkDurable } from "./checks/durable.ts";
 import { checkIdentical, healthProblem, planesOf } from "./checks/health.ts";
@@ -201,7 +201,7 @@ export function buildWorld(options: Options, config: Config, trace: Trace | null
     world.machines.push(new Machine(world, index, 1 + drift, disks));
   });
   if (options.weights.stopGroup > 0) {
-    for (const machine of world.machines) machine.upgrade(WITH_STOPS);
+    for (const machine of world.machines) machine.upgrade(STOPPED_GROUPS_SINCE);
   }
   return world;
 }

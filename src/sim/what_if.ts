@@ -3,7 +3,7 @@
  * timeline of the decisions and their reasons.
  */
 import { formatSeconds } from "../base/format.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { Config, GroupConfig } from "../config/types.ts";
 import { healthProblem, ownerOf } from "./checks/health.ts";
 import type { TimedFault } from "./faults/faults.ts";
@@ -33,9 +33,9 @@ export interface Entry {
   /** The rule name of a logged event, or an empty string for other lines. */
   readonly rule: string;
   readonly text: string;
-  readonly level: Note["level"];
+  readonly level: LogEvent["level"];
   /** The facts on which the decision was based. */
-  readonly known: Note["known"];
+  readonly known: LogEvent["known"];
 }
 
 /** A period in which clients could not reach a group. */
@@ -221,7 +221,7 @@ class Watch {
       );
   }
 
-  #note(who: string, { rule, text, group, level, known }: Note): void {
+  #note(who: string, { rule, text, group, level, known }: LogEvent): void {
     const about = group === undefined || text.includes(group) ? "" : `${group}: `;
     this.#line(who, rule, `${about}${text}`, level, known);
   }
@@ -239,8 +239,8 @@ class Watch {
     who: string,
     rule: string,
     text: string,
-    level: Note["level"] = "info",
-    known: Note["known"] = {},
+    level: LogEvent["level"] = "info",
+    known: LogEvent["known"] = {},
   ): void {
     this.#tell({ at: this.#world.now - this.#zero, who, rule, text, level, known });
   }

@@ -1,5 +1,5 @@
 /** The state that all parts of a simulated world share: time, randomness, machines and checkers. */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { Config, NodeConfig } from "../config/types.ts";
 import { InSyncWatch } from "./checks/in_sync_watch.ts";
 import { ConsensusWatch } from "./checks/consensus_watch.ts";
@@ -91,7 +91,7 @@ export class World {
   /** Called for every PREPARE that a machine sends. */
   onPrepare: (who: string) => void = () => {};
   /** Called for every event that a core or a volume logs. */
-  onNote: (who: string, note: Note) => void = () => {};
+  onNote: (who: string, note: LogEvent) => void = () => {};
   /** If set, it is called for every line of the timeline other than logged events. */
   onSaid: ((who: string, text: string) => void) | null = null;
 
@@ -151,7 +151,7 @@ export class World {
   }
 
   /** Passes an event that a core or a volume has logged to the checkers and the timeline. */
-  note(who: string, note: Note): void {
+  note(who: string, note: LogEvent): void {
     if (note.rule === "start") this.starts++;
     checkExplained(who, note);
     this.rules.add(note.rule);
@@ -196,7 +196,7 @@ export class World {
 }
 
 /** Checks that an event has a text, and contains no values such as `undefined` or `NaN` (P6). */
-function checkExplained(who: string, { rule, text, known }: Note): void {
+function checkExplained(who: string, { rule, text, known }: LogEvent): void {
   const words = [rule, text, ...Object.entries(known).flat()].map(String);
   if (text !== "" && !words.some((word) => MEANINGLESS.test(word))) return;
   throw new Violation(

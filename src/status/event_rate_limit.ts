@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 
 /** The events that any client can cause by connecting to a port. */
 const RULES = ["export-accept", "export-refused", "tls-credentials", "tls-handshake"];
@@ -18,7 +18,7 @@ export class EventRateLimiter {
   readonly #kept = new Map<string, { since: number; count: number }>();
 
   /** Returns the event, demoted to the debug level if its rule has exceeded the limit. */
-  limit(note: Note, now: number): Note {
+  limit(note: LogEvent, now: number): LogEvent {
     if (!RULES.includes(note.rule)) return note;
     let kept = this.#kept.get(note.rule);
     if (kept === undefined || now - kept.since >= WINDOW_MS) {

@@ -3,7 +3,7 @@
  * and has a size limit. A line that a crash left incomplete is dropped, and a disk that fails or
  * hangs does not stop the agent.
  */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import { FILE, type JournalEntry, OLD_FILE, parseJournal, readEntries } from "./journal_entries.ts";
 import { JournalFile } from "./journal_file.ts";
 import { PageReader } from "./journal_pages.ts";
@@ -78,7 +78,7 @@ export class Journal {
    * Appends an event and returns its entry. Debug and transient events appear only in the agent's
    * log, so the result for them is undefined.
    */
-  append(note: Note): JournalEntry | undefined {
+  append(note: LogEvent): JournalEntry | undefined {
     if (note.level === "debug" || note.fleeting) return undefined;
     const entry: JournalEntry = {
       id: this.#nextId++,

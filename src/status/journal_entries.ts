@@ -1,5 +1,5 @@
 /** The entries of the event log, and how they are read from its two files. */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 
 /**
  * One entry of the event log. Ids increase by one, and are never reused within a state directory.
@@ -8,7 +8,7 @@ export interface JournalEntry {
   readonly id: number;
   /** The wall-clock time in UTC, in ISO 8601 format with milliseconds. */
   readonly time: string;
-  readonly level: Note["level"];
+  readonly level: LogEvent["level"];
   readonly rule: string;
   readonly group?: string;
   /** The node that the event concerns, by default the node that logged it. */
@@ -16,7 +16,7 @@ export interface JournalEntry {
   /** The node that logged the event, if it differs from {@linkcode node}. */
   readonly by?: string;
   readonly text: string;
-  readonly known: Note["known"];
+  readonly known: LogEvent["known"];
 }
 
 /** The name of the current file of the event log. */

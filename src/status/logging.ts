@@ -1,11 +1,11 @@
 /** The agent's log: one line per event on standard error, for a terminal or for journald. */
 import { configureSync, getLogger, type LogRecord, resetSync } from "@logtape/logtape";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import { hasLostReader, LogOutput } from "../os/process/log_output.ts";
 import { eventText } from "./event_text.ts";
 
 /** The severity of a log line. */
-export type LogLevel = Note["level"];
+export type LogLevel = LogEvent["level"];
 
 export interface LoggingOptions {
   /** The lowest level that is logged. The default is `info`. */
@@ -56,7 +56,7 @@ export function isOutputRead(): boolean {
 }
 
 /** Writes an event to the agent's log. */
-export function writeEventToLog(note: Note): void {
+export function writeEventToLog(note: LogEvent): void {
   const { level, rule, node } = note;
   const shown = eventText(note);
   getLogger(CATEGORY)[level]("{text}", { text: shown, rule, ...(node !== undefined && { node }) });

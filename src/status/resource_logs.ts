@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import { errorMessage } from "../base/errors.ts";
 import { pause, waitAtMost } from "../os/process/timers.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import { fileNameOf } from "../resource/process/output/file_name.ts";
 import { leaveOutlets } from "../resource/process/output/outlet.ts";
 
@@ -52,7 +52,7 @@ interface Log {
 /** The logs of all resources of one agent. */
 export class ResourceLogs {
   readonly #state: string;
-  readonly #tell: (level: Note["level"], text: string) => void;
+  readonly #tell: (level: LogEvent["level"], text: string) => void;
   readonly #maxBytes: number;
   readonly #logs = new Map<string, Log>();
   readonly #due = new Set<Log>();
@@ -62,7 +62,7 @@ export class ResourceLogs {
   /** @param tell writes a line to the agent's log */
   constructor(
     state: string,
-    tell: (level: Note["level"], text: string) => void,
+    tell: (level: LogEvent["level"], text: string) => void,
     maxBytes = MAX_BYTES,
   ) {
     this.#state = state;
@@ -74,7 +74,7 @@ export class ResourceLogs {
    * Stores an event if it concerns a resource. Returns whether it should also go to the agent's own
    * logs.
    */
-  handle({ level, rule, group, text, known: { resource: id } }: Note): boolean {
+  handle({ level, rule, group, text, known: { resource: id } }: LogEvent): boolean {
     if (level === "debug" || group === undefined || typeof id !== "string") return true;
     const log = this.#logOf(group, id);
     const line = lineOf(text.startsWith(`${id}: `) ? text.slice(id.length + 2) : text);

@@ -3,7 +3,7 @@
  * from the cluster, the time, and the count of I/O that must finish before the role can change.
  */
 import { WITHDRAWN } from "../protocol/events.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import { FrameHeader } from "../wire/replication.ts";
 import { DirtyBitmap } from "./disk/bitmap.ts";
 import { diskErrorText } from "./disk/disk_error.ts";
@@ -335,7 +335,7 @@ export class VolumeContext {
 
   /** Logs an event of this volume. */
   logEvent(
-    level: Note["level"],
+    level: LogEvent["level"],
     rule: Rule,
     text: string,
     known: Readonly<Record<string, string | number | boolean>> = {},

@@ -3,7 +3,7 @@
  * Both nodes keep and show the same facts: what each replica wrote, when, and how to resolve it.
  */
 import { PHRASE } from "../base/phrases.ts";
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { ControlMessage, SplitView } from "../wire/link_frames.ts";
 import type { DirtyBitmap } from "./disk/bitmap.ts";
 import type { Geometry } from "./disk/layout.ts";
@@ -26,7 +26,7 @@ interface LocalReplica {
   /** Set to request a new report. */
   changed: boolean;
   /** Logs an event of the volume. */
-  logEvent(level: Note["level"], rule: Rule, text: string, known: Note["known"]): void;
+  logEvent(level: LogEvent["level"], rule: Rule, text: string, known: LogEvent["known"]): void;
 }
 
 /** Tracks whether and why this replica must stay disconnected from its peer. */

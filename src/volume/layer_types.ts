@@ -1,5 +1,5 @@
 /** The interfaces between a volume, its optional snapshot layer (`src/snapshot`) and the agent. */
-import type { Note } from "../protocol/messages.ts";
+import type { LogEvent } from "../protocol/messages.ts";
 import type { Audit } from "../wire/audit.ts";
 import type { History } from "../wire/copy_origin.ts";
 import type { Generations } from "../wire/link_frames.ts";
@@ -72,7 +72,7 @@ export interface LayerPort {
   /** Flushes the disk. */
   flush(done: () => void): void;
   /** Logs an event of the volume. */
-  note(level: Note["level"], rule: Note["rule"], text: string): void;
+  note(level: LogEvent["level"], rule: LogEvent["rule"], text: string): void;
 }
 
 /** The latest rollback that this node has led. */

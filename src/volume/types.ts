@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { Note, ReplicaReport, VolumeRecord } from "../protocol/messages.ts";
+import type { LogEvent, ReplicaReport, VolumeRecord } from "../protocol/messages.ts";
 import type {
   ReplicationProtocol,
   ResyncSettings,
@@ -160,7 +160,7 @@ export interface VolumeIo {
   /** Sends a request to the cluster, or the reply to one of its commands. */
   sendToCluster(ask: VolumeMessage): void;
   /** Logs an event. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }
 
 /** A replica's report to the cluster, extended with the details that the status shows. */

@@ -93,7 +93,7 @@ export class FrameProofs {
    * Saves the proof of the received header at offset `at` and zeroes it, so that the header can be
    * decoded.
    */
-  take(bytes: Uint8Array, at: number): void {
+  extractProof(bytes: Uint8Array, at: number): void {
     this.#received.begin(bytes, at);
     for (let i = 0; i < PROOF_BYTES; i++) {
       this.#claimed[i] = bytes[at + PROOF_AT + i]!;
@@ -105,7 +105,7 @@ export class FrameProofs {
    * Whether the saved proof matches the last header and this payload. It must be called exactly
    * once for each frame.
    */
-  holds(head: Uint8Array, data: Uint8Array): boolean {
+  verify(head: Uint8Array, data: Uint8Array): boolean {
     const due = this.#received.end(head, data);
     let differences = 0;
     for (let i = 0; i < PROOF_BYTES; i++) differences |= due[i]! ^ this.#claimed[i]!;

@@ -158,7 +158,7 @@ export function createChallenge(
 }
 
 /** Reassembles messages from received chunks, and passes each to `handle`. */
-abstract class Side implements LinkChallenge {
+abstract class HandshakeSide implements LinkChallenge {
   abstract readonly opening: Uint8Array;
   #buffer = new Uint8Array(0);
   #over = false;
@@ -200,7 +200,7 @@ abstract class Side implements LinkChallenge {
   }
 }
 
-class Initiator extends Side {
+class Initiator extends HandshakeSide {
   readonly opening: Uint8Array;
   readonly #key: Uint8Array;
   readonly #names: LinkNames;
@@ -226,7 +226,7 @@ class Initiator extends Side {
       nonce,
       prefixed(names.node),
       prefixed(volume),
-      Uint8Array.of(wishOf(names)),
+      Uint8Array.of(requestedProtection(names)),
     );
   }
 
@@ -242,7 +242,7 @@ class Initiator extends Side {
     const version = reader.uint16();
     const nonce = reader.bytes(NONCE_BYTES);
     const peer = reader.name();
-    const flags = version >= PROOFS_SINCE ? reader.uint8() : wishOf(this.#names);
+    const flags = version >= PROOFS_SINCE ? reader.uint8() : requestedProtection(this.#names);
     const claims = whole.subarray(0, reader.at);
     const proof = reader.bytes(PROOF_BYTES);
     reader.end();
@@ -260,7 +260,7 @@ class Initiator extends Side {
       );
     }
     admit(peer, this.#names);
-    const protection = agree(this.#names, peer, flags, version);
+    const protection = negotiateProtection(this.#names, peer, flags, version);
     return {
       verdict: "ok",
       send: message(Type.Proof, proofOf(this.#key, "initiator", this.opening, whole)),
@@ -277,7 +277,7 @@ class Initiator extends Side {
   }
 }
 
-interface Due {
+interface ExpectedProof {
   readonly proof: Uint8Array;
   readonly peer: string;
   readonly volume: string;
@@ -285,7 +285,7 @@ interface Due {
   readonly keys: ConnectionKeys;
 }
 
-class Acceptor extends Side {
+class Acceptor extends HandshakeSide {
   readonly opening: Uint8Array = NOTHING;
   readonly #keys: LinkKeys;
   readonly #names: LinkNames;
@@ -294,7 +294,7 @@ class Acceptor extends Side {
    * The expected proof of the initiator and the connection that it will establish. It is set once
    * HELLO is accepted.
    */
-  #due: Due | undefined;
+  #due: ExpectedProof | undefined;
 
   constructor(keys: LinkKeys, names: LinkNames, nonce: Uint8Array) {
     super();
@@ -347,7 +347,7 @@ class Acceptor extends Side {
     if (!this.#names.volumes.includes(volume)) {
       throw new Refusal("volume", `${this.#names.node} does not serve volume ${volume} to ${peer}`);
     }
-    const protection = agree(this.#names, peer, flags, version);
+    const protection = negotiateProtection(this.#names, peer, flags, version);
     const claims = message(
       Type.Challenge,
       PROOF_BYTES,
@@ -365,7 +365,7 @@ class Acceptor extends Side {
   #checkProof(
     type: number,
     whole: Uint8Array,
-    due: Due,
+    due: ExpectedProof,
   ): LinkStep {
     if (type !== Type.Proof) {
       throw new Refusal("protocol", `expected PROOF, but received message type ${type}`);
@@ -390,13 +390,18 @@ class Acceptor extends Side {
   }
 }
 
-function wishOf({ encrypt, authenticate }: LinkNames): Protection {
+function requestedProtection({ encrypt, authenticate }: LinkNames): Protection {
   return encrypt ? Protection.Encrypted : authenticate ? Protection.Proved : Protection.None;
 }
 
 /** Negotiates the protection of the link. The result is never weaker than the local setting. */
-function agree(names: LinkNames, peer: string, flags: number, version: number): Protection {
-  const own = wishOf(names);
+function negotiateProtection(
+  names: LinkNames,
+  peer: string,
+  flags: number,
+  version: number,
+): Protection {
+  const own = requestedProtection(names);
   if (flags > Protection.Proved) {
     throw new Refusal("protocol", `${peer} sent unknown flags ${flags}`);
   }

@@ -149,7 +149,7 @@ export function readLog(bytes: Uint8Array, mark: LogMark | null): LogReading {
     );
   }
   const { records, state, damage } = readRecords(bytes, header);
-  const answered = answeredLength(header, mark, records.length);
+  const answered = acknowledgedLength(header, mark, records.length);
   if (typeof answered === "string") return { ...bad("lost", answered), records };
   const validLength = state.length;
   if (validLength < answered) {
@@ -254,7 +254,7 @@ function readRecords(
 }
 
 /** Returns the acknowledged length of the log, or a message that explains why it is unknown. */
-function answeredLength(header: Header, mark: LogMark | null, found: number): number | string {
+function acknowledgedLength(header: Header, mark: LogMark | null, found: number): number | string {
   if (mark === null) {
     return found === 0 && header.baseLength === HEADER_BYTES
       ? header.baseLength

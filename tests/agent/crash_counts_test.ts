@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RestartCounts } from "../../src/agent/groups/restart_counts.ts";
 import { CrashRecord } from "../../src/agent/state/crash_record.ts";
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 
 const DAY = 24 * 3600_000;
 const RUN = { startedAt: 5, crashes: 2, withdrawnUntil: 0 };
@@ -71,7 +71,7 @@ Deno.test("a resource's restarts are recent until a cleanup or the next day", ()
 
 Deno.test("the restart of a service that was stopped in maintenance mode is no crash", () => {
   // Breaks when the third maintenance of a day raises an alarm that lasts for 24 hours.
-  const crashesAfter = (...rules: Note["rule"][]) => {
+  const crashesAfter = (...rules: LogEvent["rule"][]) => {
     const counts = new RestartCounts();
     for (const rule of rules) {
       counts.count({ level: "info", rule, group: "web", text: "", known: { resource: "s" } }, 0);

@@ -5,7 +5,7 @@ import { EndpointObserver } from "../../src/status/endpoints/observer.ts";
 import { LATE, ResultQueue, UNANSWERED } from "../../src/status/endpoints/result_queue.ts";
 import type { Shape } from "../cluster/configs.ts";
 import { MODES } from "../cluster/operator.ts";
-import { settled, tied } from "../cluster/constraint_world.ts";
+import { constrained, settled } from "../cluster/constraint_world.ts";
 import type { World } from "../cluster/world.ts";
 
 const [STEP, LINK, LOST] = [250, 1, UNANSWERED.ETIMEDOUT];
@@ -18,7 +18,7 @@ class Requests {
   readonly #queue: ResultQueue;
 
   constructor(shape: Shape, readonly node = "b") {
-    this.world = settled(tied({}, shape));
+    this.world = settled(constrained({}, shape));
     this.#observer = new EndpointObserver(node, 1);
     this.#queue = new ResultQueue(this.#observer);
     this.carrier("a", true).carrier("b", true).run(3000, null);

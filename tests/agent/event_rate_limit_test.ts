@@ -1,12 +1,17 @@
 import assert from "node:assert/strict";
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import { EventRateLimiter } from "../../src/status/event_rate_limit.ts";
 
-const note = (rule: Note["rule"]): Note => ({ level: "warning", rule, text: "no", known: {} });
+const note = (rule: LogEvent["rule"]): LogEvent => ({
+  level: "warning",
+  rule,
+  text: "no",
+  known: {},
+});
 
 Deno.test("events about refused clients are rate-limited, but the cluster's decisions are not", () => {
   const limiter = new EventRateLimiter();
-  const kept = (rule: Note["rule"], now: number) =>
+  const kept = (rule: LogEvent["rule"], now: number) =>
     Array.from({ length: 1000 }, () => limiter.limit(note(rule), now))
       .filter(({ level }) => level !== "debug");
   const first = kept("tls-handshake", 5);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { HealthWatch } from "../../src/agent/health/health_watch.ts";
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import type { NodeStatus, StatusDocument } from "../../src/status/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
 import { HEALTHY } from "../status/fixtures.ts";
@@ -35,7 +35,7 @@ Deno.test("an evaluation that fails is logged once, and the next one follows", a
     watch.hurry();
     throw new Error("planted");
   });
-  const notes: Note[] = [];
+  const notes: LogEvent[] = [];
   watch.following((note) => notes.push(note));
   // The timer of the watch does not keep the process running.
   const keeper = setInterval(() => {}, 1000);

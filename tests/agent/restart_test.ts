@@ -5,10 +5,10 @@ import { restartGroup } from "../../src/agent/restart/group_restart.ts";
 import { restartInTurn } from "../../src/agent/restart/pushed_restart.ts";
 import { pushedConfig } from "../../src/cluster/groups/conditions/missed_push.ts";
 import { DEADTIME } from "../cluster/configs.ts";
-import { ask, settled, tied } from "../cluster/constraint_world.ts";
+import { ask, constrained, settled } from "../cluster/constraint_world.ts";
 
 function withStoppedGroup() {
-  const world = settled(tied({ app: {} }));
+  const world = settled(constrained({ app: {} }));
   assert.equal(ask(world, { type: "stop", group: "web" }), null);
   return { world, state: world.node("a").state! };
 }

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { WITHDRAWN } from "../../src/protocol/events.ts";
 import { DEADTIME } from "./configs.ts";
-import { leaveAlone, members, settled, startAndPromote } from "./promoted_world.ts";
+import { makeOwnerSole, members, settled, startAndPromote } from "./promoted_world.ts";
 import type { World } from "./world.ts";
 
 for (const [how, cutOff] of [["with a quorum", "a"], ["without a quorum", "b"]] as const) {
@@ -15,7 +15,7 @@ for (const [how, cutOff] of [["with a quorum", "a"], ["without a quorum", "b"]] 
       (frame, _, to) =>
         onlyHeartbeats && to === "a" && frame.body.type !== "HEARTBEAT" ? null : frame,
     );
-    leaveAlone(world);
+    makeOwnerSole(world);
     world.cut(cutOff, ["a", "b", "w"].filter((node) => node !== cutOff));
     startAndPromote(world, "web");
     const isFrozen = () => world.node("a").plane!.state.frozen;
@@ -41,7 +41,7 @@ Deno.test("a promoted node keeps its lease when a node of an earlier era reports
     (frame) =>
       frame.body.type === "HEARTBEAT" ? { ...frame, body: { ...frame.body, ...hint } } : frame,
   );
-  leaveAlone(world);
+  makeOwnerSole(world);
   hint = { lostEpochs: { web: 5000 } };
   world.crash("a");
   world.start("a");
@@ -81,7 +81,7 @@ Deno.test("a volume keeps its lineage when the promotion of another group begins
  */
 function promotedBeside(): World {
   const world = settled();
-  leaveAlone(world);
+  makeOwnerSole(world);
   world.cut("a", ["b", "w"]);
   startAndPromote(world, "web");
   world.run(2 * DEADTIME);

@@ -6,10 +6,10 @@ import { compareBallots } from "../../src/protocol/ballot.ts";
 import type { Ballot, GroupRecord } from "../../src/protocol/messages.ts";
 import { afterPromise, type Strategy } from "../../src/cluster/register/register.ts";
 import {
+  type AcceptedValue,
   type Attempt,
   type Change,
   createAttempt,
-  type Found,
 } from "../../src/cluster/state/register_state.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
 import fc from "../property.ts";
@@ -17,7 +17,7 @@ import fc from "../property.ts";
 const MAJORITY: Strategy = {
   counted: ({ promises }) => [...promises.values()],
   shown: (_, counted) => ({
-    newest: counted.reduce<Found>(
+    newest: counted.reduce<AcceptedValue>(
       (one, other) => other && (!one || compareBallots(other.ballot, one.ballot) > 0) ? other : one,
       null,
     ),
@@ -34,7 +34,7 @@ const MAJORITY: Strategy = {
 /** A model of correct Paxos acceptors, which independent proposers use concurrently. */
 class Register {
   readonly random: SeededRandom;
-  readonly voters: { promised: Ballot | null; accepted: Found }[];
+  readonly voters: { promised: Ballot | null; accepted: AcceptedValue }[];
   /** What a majority accepted at one ballot, by version. */
   readonly chosen = new Map<number, string>();
   readonly #by = new Map<string, Set<number>>();
@@ -57,7 +57,7 @@ class Register {
    * Exchanges one request and reply with a random voter; either may be lost. Returns the result if
    * the operation has finished, and otherwise null.
    */
-  step(attempt: Attempt): { readonly known: Found } | null {
+  step(attempt: Attempt): { readonly known: AcceptedValue } | null {
     const index = this.random.below(this.voters.length);
     const voter = this.voters[index]!;
     const isStale = voter.promised !== null && compareBallots(attempt.ballot, voter.promised) < 0;
@@ -81,7 +81,7 @@ class Register {
     return null;
   }
 
-  #note(voter: number, { ballot, proposal: { value } }: NonNullable<Found>): void {
+  #note(voter: number, { ballot, proposal: { value } }: NonNullable<AcceptedValue>): void {
     const by = this.#by.get(`${ballot.n}`) ?? new Set();
     this.#by.set(`${ballot.n}`, by.add(voter));
     if (by.size <= this.voters.length / 2) return;

@@ -183,8 +183,8 @@ Deno.test("chaos: a two-node cluster with unreliable fence devices recovers from
 
 /** Tells the checkers to tolerate a split brain and the loss of the writes on one side. */
 function mayPart(world: World): void {
-  world.mayDouble = true;
-  world.mayLose();
+  world.allowsSplitBrain = true;
+  world.allowDataLoss();
 }
 
 Deno.test("chaos: a two-node cluster in survivor mode recovers from random faults", () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { resultKey } from "../../src/config/constraints/check_results.ts";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { CHECKED, edited, execute, logged, MODES, reason, started } from "./operator.ts";
-import { places, settled, tied } from "./constraint_world.ts";
+import { constrained, places, settled } from "./constraint_world.ts";
 import { World } from "./world.ts";
 
 const GATE = "192.0.2.254";
@@ -11,7 +11,7 @@ const checks = [{ name: "link" }, { name: "proxy", weight: 10 }, { name: "load",
   name: "note",
   weight: 0,
 }];
-const checked = (shape: Shape = {}) => settled(tied({ web: { checks } }, shape));
+const checked = (shape: Shape = {}) => settled(constrained({ web: { checks } }, shape));
 
 /** Exactly these checks and ping targets fail on a node from now on. */
 function fail(world: World, node: string, ...names: string[]): void {
@@ -62,7 +62,7 @@ Deno.test("a delayed failback counts from the recovery of the check", () => {
 
 Deno.test("a node without a result keeps its groups, but does not receive any", () => {
   const world = settled(
-    tied({ web: { checks }, app: { togetherWith: ["web"] } }, { failback: "now" }),
+    constrained({ web: { checks }, app: { togetherWith: ["web"] } }, { failback: "now" }),
   );
   world.event("a", { type: "reach", targets: {} });
   assert.equal(places(world), "a a");
@@ -74,7 +74,7 @@ Deno.test("a node without a result keeps its groups, but does not receive any", 
 });
 
 Deno.test("a new group waits for the first results of its preferred node", () => {
-  const world = new World({ config: tied({ web: { checks } }) });
+  const world = new World({ config: constrained({ web: { checks } }) });
   world.startAll();
   world.run(2);
   world.event("a", { type: "reach", targets: {} });
@@ -107,7 +107,7 @@ Deno.test("checks move nothing in maintenance mode", () => {
 Deno.test("a node whose file lacks the checks gets no points, but takes over", () => {
   const world = checked();
   world.crash("b");
-  world.copy(edited(tied({}), "without checks", () => ({})), ["b"]);
+  world.copy(edited(constrained({}), "without checks", () => ({})), ["b"]);
   world.start("b");
   fail(world, "a", "proxy");
   world.run(10 * DEADTIME);
@@ -118,7 +118,7 @@ Deno.test("a node whose file lacks the checks gets no points, but takes over", (
 
 Deno.test("the node whose check fails loses the fencing race", () => {
   for (const name of ["link", "proxy"]) {
-    const world = started(tied({ web: { checks } }, MODES.fencing), CHECKED);
+    const world = started(constrained({ web: { checks } }, MODES.fencing), CHECKED);
     assert.equal(places(world), "a");
     world.cut("a", ["b"]);
     world.run(DEADTIME / 2);
@@ -131,7 +131,7 @@ Deno.test("colocated groups that were moved to a node leave it once when its sco
   for (const [group, failing] of [["web", "proxy"], ["app", "proxy"], ["web", GATE]] as const) {
     for (const volume of [true, false]) {
       const world = settled(
-        tied({ web: { checks }, app: { togetherWith: ["web"] } }, { ping: [GATE], volume }),
+        constrained({ web: { checks }, app: { togetherWith: ["web"] } }, { ping: [GATE], volume }),
       );
       for (const node of ["a", "b"]) fail(world, node);
       world.run(DEADTIME);
@@ -147,7 +147,7 @@ Deno.test("colocated groups that were moved to a node leave it once when its sco
 
 Deno.test("a group does not displace a rival or a more important partner for a better score", () => {
   for (const [tie, expected] of [["neverWith", "a b"], ["togetherWith", "a a"]] as const) {
-    const world = settled(tied({ app: { checks, [tie]: ["web"] } }));
+    const world = settled(constrained({ app: { checks, [tie]: ["web"] } }));
     fail(world, world.owner("app")!, "proxy");
     assert.equal(places(world), expected);
     assert.equal(logged(world, "start"), 2);
@@ -158,7 +158,7 @@ Deno.test("a group does not displace a rival or a more important partner for a b
 });
 
 Deno.test("a move is refused if the check of a more important partner would undo it", () => {
-  const world = settled(tied({ web: { checks }, app: { togetherWith: ["web"] } }));
+  const world = settled(constrained({ web: { checks }, app: { togetherWith: ["web"] } }));
   const move = () => execute(world, "w", { type: "move", group: "app", to: "b" });
   fail(world, "b", "proxy");
   world.run(DEADTIME);
@@ -169,7 +169,7 @@ Deno.test("a move is refused if the check of a more important partner would undo
 });
 
 Deno.test("the checks of a stopped group do not decide the fencing race", () => {
-  const world = settled(tied({ app: { checks } }, MODES.fencing));
+  const world = settled(constrained({ app: { checks } }, MODES.fencing));
   assert.equal(execute(world, "a", { type: "stop", group: "app" }), null);
   fail(world, "a", "link");
   world.run(DEADTIME);

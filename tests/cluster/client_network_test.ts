@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { execute, logged, MODES, started } from "./operator.ts";
-import { places, settled, tied } from "./constraint_world.ts";
+import { constrained, places, settled } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 import { FailoverObserver } from "../../src/status/failovers/observer.ts";
 
@@ -35,8 +35,12 @@ class Switch {
   }
 }
 
-function cluster(shape: Shape = {}, ties: Parameters<typeof tied>[0] = {}, groups?: string[]) {
-  const world = settled(tied(ties, shape));
+function cluster(
+  shape: Shape = {},
+  ties: Parameters<typeof constrained>[0] = {},
+  groups?: string[],
+) {
+  const world = settled(constrained(ties, shape));
   return { world, ports: new Switch(world, groups) };
 }
 
@@ -191,7 +195,7 @@ Deno.test("maintenance mode and on_network_loss keep the group in place", () => 
 });
 
 Deno.test("a candidate of an earlier version, which reports no faults, is not taken for better", () => {
-  const world = started(tied({}, { failback: "now" }), {
+  const world = started(constrained({}, { failback: "now" }), {
     wire: (frame, from) => {
       if (frame.body.type !== "HEARTBEAT" || from !== "b") return frame;
       const { network: _unknown, ...body } = frame.body;
@@ -205,7 +209,7 @@ Deno.test("a candidate of an earlier version, which reports no faults, is not ta
 });
 
 /** Returns a cluster that replicates over the client network. The simulator checks every write. */
-function replicatingCluster(config = tied({})) {
+function replicatingCluster(config = constrained({})) {
   const world = settled(config);
   const ports = new Switch(world, ["web"]);
   ports.link = 0;
@@ -223,7 +227,7 @@ Deno.test("a group fails over if the lost cable also carries replication", () =>
   for (const shape of Object.values(MODES)) {
     for (const timeout of [DEADTIME, 2 * DEADTIME]) {
       for (const port of ["unplugged", "blocked"] as const) {
-        const config = tied({}, { ...shape, ping: [GATEWAY] });
+        const config = constrained({}, { ...shape, ping: [GATEWAY] });
         const volumes = config.volumes.map((each) => ({ ...each, timeout }));
         const { world, ports } = replicatingCluster({ ...config, volumes });
         reachGateway(world, "ab");
@@ -245,7 +249,7 @@ Deno.test("a group fails over if the lost cable also carries replication", () =>
 });
 
 Deno.test("a group without replication also leaves with its partner, or after a failure", () => {
-  const pair = replicatingCluster(tied({ app: { togetherWith: ["web"] } }));
+  const pair = replicatingCluster(constrained({ app: { togetherWith: ["web"] } }));
   pair.ports.set("a", "unplugged");
   assert.equal(places(pair.world), "b b");
   const { world, ports } = replicatingCluster();
@@ -259,7 +263,7 @@ Deno.test("writes continue on the active node if no other node is better connect
     for (
       const [nodes, port] of [["b", "unplugged"], ["b", "blocked"], ["ab", "unplugged"]] as const
     ) {
-      const { world, ports } = replicatingCluster(tied({}, shape));
+      const { world, ports } = replicatingCluster(constrained({}, shape));
       for (const node of nodes) ports.set(node, port);
       world.until("the volume is degraded", () => logged(world, "shrink") > 0, 3 * DEADTIME);
       assert.equal(logged(world, "network-lost"), 0);
@@ -268,7 +272,7 @@ Deno.test("writes continue on the active node if no other node is better connect
 });
 
 Deno.test("a lost cable never discards the writes of an asynchronous volume", () => {
-  const config = tied({});
+  const config = constrained({});
   const volumes = config.volumes.map((each) => ({ ...each, protocol: "A" as const }));
   const { world, ports } = replicatingCluster({ ...config, volumes });
   ports.set("a", "unplugged");
@@ -309,7 +313,7 @@ Deno.test("the downtime of a network failover is counted from the fault", () => 
 });
 
 Deno.test("reaching its own virtual IP address does not keep a group on an isolated node", () => {
-  const config = tied({}, { ping: [GATEWAY] });
+  const config = constrained({}, { ping: [GATEWAY] });
   const [web] = config.groups;
   const ip = {
     ...web!.resources[0]!,

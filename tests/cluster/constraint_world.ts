@@ -7,7 +7,7 @@ import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { World } from "./world.ts";
 
 /** Builds a configuration with these groups and their settings. Only group web has a volume. */
-export function tied(ties: Record<string, Partial<GroupConfig>>, shape: Shape = {}): Config {
+export function constrained(ties: Record<string, Partial<GroupConfig>>, shape: Shape = {}): Config {
   const config = makeConfig({
     ...shape,
     groups: Object.keys(ties).filter((name) => name !== "web"),

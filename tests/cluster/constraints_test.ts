@@ -5,21 +5,21 @@
 import assert from "node:assert/strict";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME } from "./configs.ts";
-import { ask, count, places, settled, tied } from "./constraint_world.ts";
+import { ask, constrained, count, places, settled } from "./constraint_world.ts";
 
 const FOLLOWS = { after: ["web"], togetherWith: ["web"] };
 const AVOIDS = { neverWith: ["web"] };
 const failed = (group: string) => ({ type: "failed", group, reason: "broken" } as const);
 
 Deno.test("an ordering constraint alone does not restart a group when its predecessor moves or stops", () => {
-  const world = settled(tied({ app: { after: ["web"] } }));
+  const world = settled(constrained({ app: { after: ["web"] } }));
   assert.equal(ask(world, { type: "move", group: "web" }), null);
   assert.equal(ask(world, { type: "stop", group: "web" }), null);
   assert.deepEqual([places(world), count(world, "start", "app")], ["- a", 1]);
 });
 
 Deno.test("a group starts if its predecessor cannot run, and after a failure is retried when the predecessor starts", () => {
-  const world = settled(tied({
+  const world = settled(constrained({
     db: { candidates: ["a"] },
     app: { after: ["db"], candidates: ["b"], failureTimeout: 600_000 },
     batch: { after: ["db"] },
@@ -33,7 +33,7 @@ Deno.test("a group starts if its predecessor cannot run, and after a failure is 
 });
 
 Deno.test("colocated groups move together when either is moved or fails, until one cannot run on any node", () => {
-  const world = settled(tied({ app: { ...FOLLOWS, prefer: ["b"] } }));
+  const world = settled(constrained({ app: { ...FOLLOWS, prefer: ["b"] } }));
   assert.equal(places(world), "a a");
   assert.deepEqual([ask(world, { type: "move", group: "web" }), places(world)], [null, "b b"]);
   assert.deepEqual([ask(world, { type: "move", group: "app" }), places(world)], [null, "a a"]);
@@ -46,7 +46,7 @@ Deno.test("colocated groups move together when either is moved or fails, until o
 
 Deno.test("colocated groups fail back once, to the preferred node of the group that together_with names", () => {
   // Breaks when each pulls the other to its own preferred node.
-  const world = settled(tied({ app: { ...FOLLOWS, prefer: ["b"] } }, { failback: "now" }));
+  const world = settled(constrained({ app: { ...FOLLOWS, prefer: ["b"] } }, { failback: "now" }));
   world.crash("a");
   assert.equal(places(world), "b b");
   world.start("a");
@@ -56,7 +56,7 @@ Deno.test("colocated groups fail back once, to the preferred node of the group t
 });
 
 Deno.test("groups with never_with swap nodes after a move or a failure, so that both can run", () => {
-  const world = settled(tied({ batch: AVOIDS }, { failback: "now" }));
+  const world = settled(constrained({ batch: AVOIDS }, { failback: "now" }));
   assert.deepEqual([ask(world, { type: "move", group: "web" }), places(world)], [null, "b a"]);
   assert.deepEqual([ask(world, { type: "move", group: "batch" }), places(world)], [null, "a b"]);
   world.event("b", failed("batch"));
@@ -70,14 +70,16 @@ Deno.test("groups with never_with swap nodes after a move or a failure, so that 
 });
 
 Deno.test("a failover uses a free node rather than displacing a never_with group", () => {
-  const world = settled(tied({ batch: AVOIDS }, { nodes: ["a", "b", "c", "w"], volume: false }));
+  const world = settled(
+    constrained({ batch: AVOIDS }, { nodes: ["a", "b", "c", "w"], volume: false }),
+  );
   world.crash("a");
   assert.deepEqual([places(world), count(world, "start", "batch")], ["c b", 1]);
 });
 
 Deno.test("a constrained group keeps running while the other group's owner is partitioned or restarts in place", () => {
   // Breaks when an unreachable owner is assumed to need another node for its group.
-  const world = settled(tied({ batch: { ...AVOIDS, after: ["web"] } }, { volume: false }));
+  const world = settled(constrained({ batch: { ...AVOIDS, after: ["web"] } }, { volume: false }));
   world.cut("a", ["b"]);
   assert.equal(places(world), "a b");
   world.heal();

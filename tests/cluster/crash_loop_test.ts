@@ -49,7 +49,7 @@ for (const [mode, shape] of Object.entries(MODES)) {
       crashOnce(world, 0);
       for (let ms = 0; ms < 10 * DEADTIME && !starts() && !hasMoved(); ms++) world.run(1);
     }
-    assert.ok(hasMoved(), world.story());
+    assert.ok(hasMoved(), world.recentEvents());
   });
 
   Deno.test(`${mode}: a passive node in a crash loop keeps voting`, () => {

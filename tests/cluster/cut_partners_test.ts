@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME } from "./configs.ts";
-import { ask, count, places, settled, tied } from "./constraint_world.ts";
+import { ask, constrained, count, places, settled } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 
 const TOGETHER = { togetherWith: ["web"] };
@@ -19,8 +19,8 @@ function fail(world: World, node: string, group: string): void {
 }
 
 for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
-  const partitioned = (layout: Parameters<typeof tied>[0]) => {
-    const world = settled(tied(layout, { volume: false }));
+  const partitioned = (layout: Parameters<typeof constrained>[0]) => {
+    const world = settled(constrained(layout, { volume: false }));
     for (const cut of cuts) world.cuts.add(cut);
     world.run(8 * DEADTIME);
     assert.equal(count(world, "start", "web"), 1, "the partition alone moves nothing");
@@ -31,7 +31,7 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
     Deno.test(`with ${cuts} cut, a failed group fails over and is followed by ${name}`, () => {
       const world = partitioned(layout);
       fail(world, "a", "web");
-      assert.match(places(world), /^b( b)+$/, world.story());
+      assert.match(places(world), /^b( b)+$/, world.recentEvents());
       world.heal();
       assert.match(places(world), /^b( b)+$/);
       assert.deepEqual([count(world, "start", "web"), count(world, "start", "app")], [2, 2]);
@@ -52,7 +52,7 @@ for (const cuts of [["a>b", "b>a"], ["a>b"], ["b>a"]]) {
   });
 
   Deno.test(`with ${cuts} cut, a partner that cannot follow is not stopped`, () => {
-    const world = settled(tied({ web: { togetherWith: ["app"] }, app: {} }));
+    const world = settled(constrained({ web: { togetherWith: ["app"] }, app: {} }));
     for (const cut of cuts) world.cuts.add(cut);
     world.run(15 * DEADTIME);
     fail(world, "a", "app");

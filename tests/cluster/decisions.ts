@@ -39,7 +39,7 @@ export function factsAbout(node: string, change: Partial<NodeFacts>): NodeFacts 
 }
 
 /** The input for a stable cluster in which no owner holds a lease for the group. */
-export const CALM: Omit<OwnershipInput, "group" | "volumes" | "self" | "nodes" | "record"> = {
+export const STABLE: Omit<OwnershipInput, "group" | "volumes" | "self" | "nodes" | "record"> = {
   quorum: true,
   quorumFor: 60_000,
   sole: false,

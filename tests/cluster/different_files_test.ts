@@ -144,7 +144,7 @@ Deno.test("a partition leaves one node of a pair running, however their files di
     assert.equal(execute(world, "a", { type: "move", group: "web", to: "b" }), null);
     world.run(DEADTIME);
     world.cut("a", ["b"]);
-    assert.ok(runsAndStays(world, ["web"], 10 * DEADTIME), world.story());
+    assert.ok(runsAndStays(world, ["web"], 10 * DEADTIME), world.recentEvents());
   }
 });
 

@@ -33,7 +33,7 @@ for (const policy of ["detach", "hand-over"] as const) {
         failAfter(world, node, operations);
         submit(world, "w", { type: "move", group: "web", to: "b" });
         const runs = runsAndStays(world, ["web"], 8 * DEADTIME);
-        assert.ok(runs, `after ${operations} operations\n${world.story()}`);
+        assert.ok(runs, `after ${operations} operations\n${world.recentEvents()}`);
       }
     });
   }

@@ -215,7 +215,7 @@ Deno.test("an agent that keeps crashing does not prevent a failover", () => {
     world.start("a");
     world.run(10); // A longer run could take the group again and leave b out of date.
   }
-  assert.equal(world.owner(), "b", world.story());
+  assert.equal(world.owner(), "b", world.recentEvents());
 });
 
 Deno.test("an owner that can send but not receive frames does not prevent a failover", () => {

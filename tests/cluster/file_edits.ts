@@ -50,7 +50,9 @@ export function watched(config: Config, options = {}): World {
   world.watch = () => {
     for (const id of ["process:web", "process:app", "process:job"]) {
       const nodes = holders(world, id);
-      if (nodes.length > 1) assert.fail(`${id} runs on ${nodes.join(" and ")}\n${world.story()}`);
+      if (nodes.length > 1) {
+        assert.fail(`${id} runs on ${nodes.join(" and ")}\n${world.recentEvents()}`);
+      }
     }
   };
   world.run(DEADTIME / 2);
@@ -67,7 +69,7 @@ export function rollOut(world: World, config: Config, nodes: readonly string[]):
 
 export function assertRuns(world: World, { groups }: Config, when: string): void {
   const runs = runsAndStays(world, groups.map(({ name }) => name), 20 * DEADTIME);
-  assert.ok(runs, `a group is down ${when}\n${world.story()}`);
+  assert.ok(runs, `a group is down ${when}\n${world.recentEvents()}`);
 }
 
 /** Stops all agents together, and starts these with another file. */

@@ -76,7 +76,7 @@ Deno.test("a rollback serves no stale replica, at whichever step of a rename a s
   for (const returning of [["a", "b", "w"], ["b", "w"]]) {
     for (let step = 0, isOver = false; !isOver; step++) {
       const world = watched(PLAIN);
-      world.mayLose();
+      world.allowDataLoss();
       restartAll(world, renamed(PLAIN), ["a", "b", "w"]);
       const votes = () => world.node("b").voterLog.filter(({ kind }) => kind === "accept").length;
       // A step is a value that b accepts, or the start of the first change under the new name.

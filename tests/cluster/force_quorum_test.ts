@@ -4,7 +4,7 @@ import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { reason, runsAndStays, started, submit } from "./operator.ts";
-import { leaveAlone, members, settled } from "./promoted_world.ts";
+import { makeOwnerSole, members, settled } from "./promoted_world.ts";
 import { World } from "./world.ts";
 
 const FORCE = { type: "forceQuorum" } as const;
@@ -23,7 +23,7 @@ function withoutVolume(shape: Shape = {}): World {
   world.startAll();
   world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
   world.run(DEADTIME);
-  world.mayLose();
+  world.allowDataLoss();
   return world;
 }
 
@@ -40,7 +40,7 @@ Deno.test("a quorum that is forced on any node serves no stale replica, whicheve
   for (const forcer of ["a", "b", "w"]) {
     for (const replaced of ["", "a", "b"].filter((node) => node !== forcer)) {
       const world = settled();
-      leaveAlone(world);
+      makeOwnerSole(world);
       world.watch = () => assert.notEqual(world.owner(), "b", `${forcer}, new disk: ${replaced}`);
       lose(world, "a", "w");
       world.start(forcer);
@@ -106,7 +106,7 @@ Deno.test("a forced quorum keeps a stopped group stopped", () => {
 
 Deno.test("a majority that was only cut off stops when it hears the forced era", () => {
   const world = withoutVolume();
-  world.mayDouble = true;
+  world.allowsSplitBrain = true;
   world.cut("b", ["a", "w"]);
   world.run(2 * DEADTIME);
   assert.equal(ask(world, "b", FORCE), null);
@@ -120,7 +120,7 @@ Deno.test("a majority that was only cut off stops when it hears the forced era",
 Deno.test("a forced quorum never serves a replica that may have missed writes", () => {
   // Breaks when the rule for a first record prefers the stale replica to a new, blank one.
   const world = settled({ groups: ["app"] });
-  leaveAlone(world);
+  makeOwnerSole(world);
   lose(world, "a", "w");
   world.start("b");
   assert.equal(ask(world, "b", FORCE), null);
@@ -150,7 +150,7 @@ Deno.test("a group still awaits its promotion after another group was promoted",
 
 Deno.test("a forced quorum does not interrupt the only up-to-date replica", () => {
   const world = settled();
-  leaveAlone(world);
+  makeOwnerSole(world);
   lose(world, "w");
   world.watch = () => assert.equal(world.owner(), "a");
   assert.equal(ask(world, "a", FORCE), null);
@@ -243,7 +243,7 @@ Deno.test("a cleanup ends bans and searches although a new era has reset its cou
   assert.equal(ask(world, "b", { type: "move", group: "app" }), null);
   world.event("b", { type: "failed", group: "app", reason: "it exited" });
   world.run(DEADTIME);
-  world.mayLose();
+  world.allowDataLoss();
   lose(world, "a", "w");
   assert.equal(ask(world, "b", { type: "promote", group: "web" }), null);
   for (const node of ["a", "w"]) world.start(node);
@@ -262,7 +262,7 @@ for (const [stopped, promoted] of [["app", "web"], ["web", "web"], ["web", "app"
     const world = started(makeConfig({ groups: ["app"] }));
     assert.equal(ask(world, "b", { type: "stop", group: stopped }), null);
     world.run(DEADTIME);
-    world.mayLose();
+    world.allowDataLoss();
     lose(world, "a", "b", "w");
     world.start("b");
     world.run(DEADTIME);

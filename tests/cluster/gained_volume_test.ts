@@ -4,7 +4,7 @@ import { decide } from "../../src/cluster/ownership/decide.ts";
 import type { NodeFacts } from "../../src/cluster/ownership/input.ts";
 import type { ReplicaHealth } from "../../src/protocol/messages.ts";
 import { makeConfig } from "./configs.ts";
-import { CALM, factsAbout, GENERATION, healthOf } from "./decisions.ts";
+import { factsAbout, GENERATION, healthOf, STABLE } from "./decisions.ts";
 
 const { groups: [GROUP], volumes: [DATA] } = makeConfig();
 const BLANK = { blank: "zero", generation: "0".repeat(16) } as const;
@@ -24,7 +24,7 @@ function node(name: string, logs: Partial<ReplicaHealth>, change: Partial<NodeFa
 function says(a: NodeFacts, b: NodeFacts, upToDate = ["a-data", "b-data"]): string {
   const volumes = { data: { generation: GENERATION, upToDate } };
   const { action, to, why } = decide({
-    ...CALM,
+    ...STABLE,
     group: GROUP!,
     volumes: [DATA!, { ...DATA!, name: "logs" }],
     self: { node: "a", incarnation: 1 },

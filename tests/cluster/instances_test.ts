@@ -1,17 +1,17 @@
 /** Groups with `everywhere = true` or `nodes`, also while the nodes have different files. */
 import assert from "node:assert/strict";
-import { objectionToPush } from "../../src/cluster/voters/config_push.ts";
+import { pushRefusal } from "../../src/cluster/voters/config_push.ts";
 import { withInstances } from "../../src/config/groups/everywhere.ts";
 import type { Config, GroupConfig } from "../../src/config/types.ts";
 import { DEADTIME, type Shape } from "./configs.ts";
 import { assertRuns, holders, rollOut } from "./file_edits.ts";
 import { execute, logged, MODES } from "./operator.ts";
 import { LOW, Powered, SHARED } from "./powered.ts";
-import { places, settled, tied } from "./constraint_world.ts";
+import { constrained, places, settled } from "./constraint_world.ts";
 
 /** Group proxy runs everywhere. */
 function spread(groups: Record<string, Partial<GroupConfig>> = {}, shape: Shape = {}): Config {
-  const config = tied({ proxy: {}, ...groups }, { volume: false, hash: "spread", ...shape });
+  const config = constrained({ proxy: {}, ...groups }, { volume: false, hash: "spread", ...shape });
   return { ...config, groups: withInstances(config.groups, new Set(["proxy"])) };
 }
 
@@ -29,7 +29,7 @@ Deno.test("a group starts after the instance on its own node, and ignores the ot
 Deno.test("the instance of a lost node does not block a stop, maintenance or the node's removal", () => {
   const world = settled(spread());
   const without = spread({}, { nodes: ["a", "w"] });
-  const objection = () => objectionToPush(world.node("a").agent!.state, without);
+  const objection = () => pushRefusal(world.node("a").agent!.state, without);
   assert.match(objection()!, /b is running group proxy@b/);
   world.crash("b");
   assert.equal(execute(world, "w", { type: "stop", group: "proxy@b" }), null);
@@ -44,7 +44,7 @@ Deno.test("the instance of a lost node does not block a stop, maintenance or the
 });
 
 Deno.test("a service runs twice only if the files of both nodes allow it", () => {
-  const single = tied({ proxy: {} }, { volume: false });
+  const single = constrained({ proxy: {} }, { volume: false });
   for (const nodes of [["a"], ["b"], ["w", "a"], ["w", "b"]]) {
     for (const isCut of [false, true]) {
       const world = settled(single);
@@ -83,8 +83,8 @@ Deno.test("the active node wins the fencing race against a node that has only an
 });
 
 Deno.test("a group leaves a node that its nodes no longer list, and does not fail over to it", () => {
-  const world = settled(tied({}, { volume: false }));
-  rollOut(world, tied({ web: { candidates: ["b"] } }, { volume: false, hash: "b" }), [
+  const world = settled(constrained({}, { volume: false }));
+  rollOut(world, constrained({ web: { candidates: ["b"] } }, { volume: false, hash: "b" }), [
     "w",
     "b",
     "a",

@@ -59,8 +59,8 @@ export class Trial {
     if (fault.includes(">")) {
       world.cuts.add(fault);
       if (world.config.cluster.quorum !== "survivor") return;
-      world.mayDouble = true;
-      return world.mayLose();
+      world.allowsSplitBrain = true;
+      return world.allowDataLoss();
     }
     // The disk keeps its cache, because the world's checker reads the disks of lost nodes too.
     this.#lost = fault;
@@ -80,7 +80,7 @@ export class Trial {
     const { world } = this;
     const end = world.now + 20 * DEADTIME;
     for (let streak = 0; streak < 2;) {
-      assert.ok(world.now < end, `the group is down ${when}\n${world.story()}`);
+      assert.ok(world.now < end, `the group is down ${when}\n${world.recentEvents()}`);
       const before = this.#acknowledged.length;
       world.run(DEADTIME / 2);
       streak = world.owner() !== null && this.#acknowledged.length > before ? streak + 1 : 0;
@@ -117,7 +117,9 @@ export class Trial {
     const { world } = this;
     const runs = (name: string) =>
       world.node(name).holdsAddress("web") || world.node(name).guards.runsOn("web");
-    if (!world.mayDouble && SERVERS.every(runs)) assert.fail(`web runs twice\n${world.story()}`);
+    if (!world.allowsSplitBrain && SERVERS.every(runs)) {
+      assert.fail(`web runs twice\n${world.recentEvents()}`);
+    }
   }
 }
 

@@ -21,7 +21,7 @@ function inMaintenance(mode: QuorumMode, isUnmonitored: boolean): World {
   const config = makeConfig({ ...MODES[mode], volume: false });
   const world = started(config, { ...CHECKED, guards: true });
   // Two survivors that cannot reach each other both serve, with or without maintenance mode.
-  world.mayDouble = mode === "survivor";
+  world.allowsSplitBrain = mode === "survivor";
   assert.equal(execute(world, "a", { type: "maintenance", on: true }), null);
   world.run(DEADTIME / 2);
   if (isUnmonitored) {

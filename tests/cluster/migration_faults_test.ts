@@ -103,7 +103,9 @@ for (const [mode, command, failsAt] of CASES) {
         world.until(`the guest runs ${when}`, () => guest.runsOn.length > 0, 20 * DEADTIME);
         world.heal();
         settle(world, guest, when);
-        if (name in HARMLESS) assert.equal(guest.boots, 1, `rebooted ${when}\n${world.story()}`);
+        if (name in HARMLESS) {
+          assert.equal(guest.boots, 1, `rebooted ${when}\n${world.recentEvents()}`);
+        }
       }
     }
   });

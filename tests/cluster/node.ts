@@ -1,7 +1,7 @@
 /** A simulated machine, extended so that tests can inspect and manipulate it. */
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import type { Config } from "../../src/config/types.ts";
 import type { DataPlane } from "../../src/sim/machine/data_plane.ts";
 import type { Disk } from "../../src/sim/hardware/disk.ts";
@@ -34,7 +34,7 @@ export class Node extends Machine {
   /** The content of the node's configuration file. */
   file: Config;
   /** The events that the node has logged, across all restarts. */
-  readonly notes: Note[] = [];
+  readonly notes: LogEvent[] = [];
   /** Answers to commands, by their ids: the error, or null. */
   readonly commands = new Map<number, string | null>();
   /** Whether the node's last agent process exited cleanly. */

@@ -48,8 +48,8 @@ function failingCuts(config: Config, prepare: (world: World) => void = () => {})
     const world = started(config);
     prepare(world);
     if (config.cluster.quorum === "survivor") {
-      world.mayDouble = true;
-      world.mayLose();
+      world.allowsSplitBrain = true;
+      world.allowDataLoss();
     }
     for (const cut of cuts) world.cuts.add(cut);
     world.run(3 * DEADTIME);

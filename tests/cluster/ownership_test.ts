@@ -3,7 +3,7 @@ import { decide } from "../../src/cluster/ownership/decide.ts";
 import type { NodeFacts, OwnershipInput } from "../../src/cluster/ownership/input.ts";
 import type { GroupRecord, ReplicaHealth } from "../../src/protocol/messages.ts";
 import { makeConfig, type Shape } from "./configs.ts";
-import { CALM, factsAbout, GENERATION, healthOf } from "./decisions.ts";
+import { factsAbout, GENERATION, healthOf, STABLE } from "./decisions.ts";
 
 function health(node: string, change: Partial<ReplicaHealth> = {}): ReplicaHealth {
   return healthOf(`replica-${node}`, change);
@@ -33,7 +33,7 @@ function input(change: Partial<OwnershipInput> = {}, shape: Shape = {}): Ownersh
     self: { node: "b", incarnation: 1 },
     nodes: [facts("a", { alive: false }), facts("b"), facts("w")],
     record: record(),
-    ...CALM,
+    ...STABLE,
     ...change,
   };
 }

@@ -17,12 +17,12 @@ const OFFSETS = [-200, -15, 0, 10, 20, 30, 50, 70, 100, 150, 250, 400, 700];
 /** The quorum was forced on b, which runs the group, and a has just been started again. */
 function returning(mode: "fencing" | "survivor"): World {
   const world = started(makeConfig({ ...MODES[mode], volume: false }));
-  world.mayLose();
+  world.allowDataLoss();
   for (const node of ["a", "b"]) world.crash(node);
   world.start("b");
   assert.equal(execute(world, "b", { type: "forceQuorum" }), null);
   world.until("b serves", () => world.owner() === "b", 5 * DEADTIME);
-  world.mayDouble = mode === "survivor";
+  world.allowsSplitBrain = mode === "survivor";
   world.delay = [10, 10];
   world.start("a");
   return world;
@@ -42,7 +42,7 @@ for (const mode of ["fencing", "survivor"] as const) {
         const runs = (when: string) =>
           assert.ok(
             runsAndStays(world, ["web"], 12 * DEADTIME),
-            `${when}, at ${offset} ms\n${world.story()}`,
+            `${when}, at ${offset} ms\n${world.recentEvents()}`,
           );
         world.run(begins + offset);
         fault(world);

@@ -34,7 +34,7 @@ function configWith(volumes: readonly string[]): Config {
 }
 
 /** `a` runs the group `web` until the cut; `b` takes it afterwards, in a later epoch. */
-export class PartedPair {
+export class PartitionedPair {
   readonly world: World;
   readonly volumes: readonly string[];
   /** Each write goes to its own block, and has the block number as its content. */
@@ -48,8 +48,8 @@ export class PartedPair {
     const config = configWith(volumes);
     const world = this.world = new World({ config, seed, wire: (frame) => this.wire(frame) });
     world.client.stop();
-    world.mayDouble = true;
-    world.mayLose();
+    world.allowsSplitBrain = true;
+    world.allowDataLoss();
     for (const volume of config.volumes.slice(1)) {
       for (const name of NODES) {
         const disk = createReplica(volume, name, 1, false, true, new SeededRandom(seed));
@@ -132,7 +132,8 @@ export class PartedPair {
   /** Checks that every acknowledged write is still on the node that acknowledged it. */
   assertKept(): void {
     for (const { node, volume, block } of this.acknowledged) {
-      const story = `${node} lost its write to block ${block} of ${volume}\n${this.world.story()}`;
+      const story =
+        `${node} lost its write to block ${block} of ${volume}\n${this.world.recentEvents()}`;
       assert.equal(this.blocks(node, volume)[block], block, story);
     }
   }

@@ -5,7 +5,7 @@ import type { UpsReading } from "../../src/protocol/power.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { execute, logged, MODES } from "./operator.ts";
 import { BATTERY, LOW, MAINS, MOVE_AFTER, POLL, Powered, SHARED, UNREACHABLE } from "./powered.ts";
-import { tied } from "./constraint_world.ts";
+import { constrained } from "./constraint_world.ts";
 
 const OWN = { a: ["A"], b: ["B"] };
 const EXHAUSTED: Readonly<Record<string, UpsReading>> = {
@@ -184,7 +184,7 @@ Deno.test("a group stays on battery if no node with mains power can run it", () 
 });
 
 Deno.test("groups that must stay together leave a node on battery together", () => {
-  const site = new Powered(tied({ web: {}, app: { togetherWith: ["web"] } }), OWN);
+  const site = new Powered(constrained({ web: {}, app: { togetherWith: ["web"] } }), OWN);
   site.set("A", BATTERY, 2 * MOVE_AFTER);
   assert.ok(site.runsAndStays(["web", "app"], DEADTIME));
   assert.deepEqual([site.world.owner("web"), site.world.owner("app")], ["b", "b"]);
@@ -208,7 +208,11 @@ Deno.test("the node with mains power continues when the other node and the witne
       site.world.node("a").disk.latency = [latency, latency];
       site.set("A", LOW, 15 * DEADTIME);
       assert.deepEqual([...site.endings.keys()], ["a", "w"]);
-      assert.equal(site.world.owner(), "b", `${onBatteryFor} ${latency}\n${site.world.story()}`);
+      assert.equal(
+        site.world.owner(),
+        "b",
+        `${onBatteryFor} ${latency}\n${site.world.recentEvents()}`,
+      );
     }
   }
 });

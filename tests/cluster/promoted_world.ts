@@ -11,13 +11,13 @@ export function settled(shape: Shape = {}, wire: Wire = (frame) => frame): World
   const world = new World({ config: makeConfig(shape), wire });
   world.startAll();
   world.until("a serves", () => world.owner() === "a" && members(world, "b") === 2, 9 * DEADTIME);
-  world.mayLose();
-  world.mayDouble = true;
+  world.allowDataLoss();
+  world.allowsSplitBrain = true;
   return world;
 }
 
 /** Crashes b and waits until a serves as the sole owner. */
-export function leaveAlone(world: World): void {
+export function makeOwnerSole(world: World): void {
   world.crash("b");
   world.until("b is out", () => members(world, "a") === 1, 14 * DEADTIME);
   world.run(DEADTIME);

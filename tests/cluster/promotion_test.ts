@@ -48,7 +48,7 @@ Deno.test("promotion: with a quorum, the record gets a new owner, epoch and line
   assert.equal(before.lineage, undefined);
   const inWhich = (node: string) => lineageOf(world.node(node).state!, record(world, node)!);
   assert.equal(inWhich("b"), lineage);
-  world.mayLose();
+  world.allowDataLoss();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 3 * DEADTIME);
   world.run(DEADTIME);
@@ -89,7 +89,7 @@ Deno.test("promotion: without a quorum, a new era begins and returning nodes joi
     world.start("b");
     world.run(5 * DEADTIME);
     assert.deepEqual(world.serving(), []);
-    world.mayLose();
+    world.allowDataLoss();
     promote(world, "b");
     world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
     world.run(DEADTIME);
@@ -151,7 +151,7 @@ Deno.test("promotion: the solo node of an earlier era stops proposing and joins 
   world.until("a released it", () => record(world, "a")?.owner === null, 3 * DEADTIME);
   world.start("b");
   world.run(5 * DEADTIME);
-  world.mayLose();
+  world.allowDataLoss();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
   world.heal();
@@ -171,7 +171,7 @@ Deno.test("promotion: epochs keep increasing if the agent crashes between the ne
   world.watch = () => {
     if (inEra(world, "b")) world.node("b").fuse = 0;
   };
-  world.mayLose();
+  world.allowDataLoss();
   promote(world, "b");
   world.until("b ended", () => world.node("b").state === null, 4 * DEADTIME);
   world.watch = null;
@@ -194,8 +194,8 @@ Deno.test("promotion: a partitioned owner stops serving when it learns of a newe
   world.cut("w", ["b"]);
   world.run(2 * DEADTIME);
   assert.deepEqual(world.serving(), []);
-  world.mayDouble = true;
-  world.mayLose();
+  world.allowsSplitBrain = true;
+  world.allowDataLoss();
   world.cuts.delete("a>w");
   world.cuts.delete("w>a");
   world.until("a serves with the witness", () => world.owner() === "a", 4 * DEADTIME);
@@ -204,7 +204,7 @@ Deno.test("promotion: a partitioned owner stops serving when it learns of a newe
   world.run(3 * DEADTIME);
   world.heal();
   world.until("one serves", () => world.serving().length === 1, 2 * DEADTIME);
-  world.mayDouble = false;
+  world.allowsSplitBrain = false;
   world.until("all vote again", () => {
     const voters = world.view("b").records.cluster?.voters.length;
     return voters === 3 && record(world, "a")?.lineage === record(world, "b")?.lineage;
@@ -214,8 +214,8 @@ Deno.test("promotion: a partitioned owner stops serving when it learns of a newe
 
 Deno.test("promotion: if both sides of a partition are promoted, the higher era wins and the other node joins", () => {
   const world = settled();
-  world.mayDouble = true;
-  world.mayLose();
+  world.allowsSplitBrain = true;
+  world.allowDataLoss();
   for (const name of ["a", "b", "w"]) world.crash(name);
   for (const name of ["a", "b"]) world.node(name).plant({ sole: null });
   world.cut("a", ["b"]);
@@ -230,7 +230,7 @@ Deno.test("promotion: if both sides of a partition are promoted, the higher era 
   const winner = eras[0]! > eras[1]! ? "a" : "b";
   world.heal();
   world.until("one serves", () => world.serving().length === 1, 4 * DEADTIME);
-  world.mayDouble = false;
+  world.allowsSplitBrain = false;
   world.run(20 * DEADTIME);
   assert.equal(world.owner(), winner);
   assert.equal(world.view(winner).records.cluster?.voters.length, 2);
@@ -264,7 +264,7 @@ Deno.test("promotion: after a crash at any step, it either has no effect or is c
     world.crash("w");
     world.run(DEADTIME);
     world.node("b").fuse = fuse;
-    world.mayLose();
+    world.allowDataLoss();
     promote(world, "b");
     world.run(2 * DEADTIME);
     if (!world.node("b").state) world.start("b");
@@ -292,7 +292,7 @@ Deno.test("promotion: a node that has lost its state does not reuse an era numbe
   const world = leftBehind();
   world.crash("w");
   world.run(DEADTIME);
-  world.mayLose();
+  world.allowDataLoss();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
   const { era } = world.view("b").records.cluster!;
@@ -315,7 +315,7 @@ Deno.test("promotion: a new era does not reuse an earlier data generation", () =
   for (const name of ["a", "b", "w"]) world.crash(name);
   world.start("a");
   world.run(5 * DEADTIME);
-  world.mayLose();
+  world.allowDataLoss();
   promote(world, "a");
   world.until("a serves", () => world.owner() === "a", 4 * DEADTIME);
   assert.equal(record(world, "a")!.volumes["data"]!.upToDate.length, 1);
@@ -356,7 +356,7 @@ Deno.test("promotion: it is not refused if the online owner has lost its disk", 
   world.node("a").disk.failing = EIO;
   world.until("a is out", () => members(world, "b").join() === "replica-b-1", 2 * DEADTIME);
   world.run(DEADTIME / 2);
-  world.mayLose();
+  world.allowDataLoss();
   promote(world, "b");
   world.run(2 * DEADTIME);
   assert.equal(world.node("b").commands.get(1) ?? null, null, "nothing is refused");
@@ -370,7 +370,7 @@ Deno.test("promotion: returning nodes are admitted only as fast as they receive 
     for (const name of nodes) world.crash(name);
     world.start("b");
     world.run(5 * DEADTIME);
-    world.mayLose();
+    world.allowDataLoss();
     promote(world, "b");
     world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
     const here = () => nodes.filter((name) => inEra(world, name));
@@ -396,7 +396,7 @@ Deno.test("promotion: a high promise from an earlier era does not delay a voter'
   world.node("w").voterLog.push({ kind: "promise", register: "cluster", ballot });
   world.start("b");
   world.run(5 * DEADTIME);
-  world.mayLose();
+  world.allowDataLoss();
   promote(world, "b");
   world.until("b serves", () => world.owner() === "b", 4 * DEADTIME);
   world.start("a");

@@ -39,7 +39,7 @@ function shared(config = fenced(), options = {}): { world: World; fences: string
       if (phase === "starting" || phase === "running") holders.add(name);
       if (phase === "releasing" || state === null && targets.delete(name)) holders.delete(name);
     }
-    assert.ok(holders.size <= 1, `${[...holders]} both hold the disk\n${world.story()}`);
+    assert.ok(holders.size <= 1, `${[...holders]} both hold the disk\n${world.recentEvents()}`);
   };
   world.run(1);
   return { world, fences };
@@ -133,7 +133,7 @@ Deno.test("an owner whose stop failed is fenced, but not if the quorum needs its
       }
       check();
     };
-    world.mayDouble = true;
+    world.allowsSplitBrain = true;
     world.run(12 * DEADTIME);
     assert.deepEqual([world.owner(), fences], hasWitness ? ["b", ["b>a"]] : [null, []]);
   }

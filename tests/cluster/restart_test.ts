@@ -177,7 +177,7 @@ Deno.test("a group leaves a node in a crash loop only if another node can take i
       world.start("a");
     }
     world.until(`${heir} serves`, () => world.owner() === heir, HOLD + 5 * DEADTIME);
-    assert.equal(adoptions(world), 3, world.story());
+    assert.equal(adoptions(world), 3, world.recentEvents());
   }
 });
 

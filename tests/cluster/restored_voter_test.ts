@@ -48,7 +48,7 @@ Deno.test("a node restored as the only voter of an era waits for its peers, even
   for (let seed = 1; seed <= 6; seed++) {
     const world = serving({}, seed);
     for (const node of ["a", "b", "w"]) world.crash(node);
-    world.mayLose();
+    world.allowDataLoss();
     world.start("a");
     world.run(3 * DEADTIME);
     world.event("a", { type: "command", id: 1, command: { type: "promote", group: "web" } });
@@ -99,9 +99,9 @@ Deno.test("a restored voter counts again under its new ID, even if its release r
 Deno.test("a restored voter remains distrusted under its old ID, even after a downgrade", () => {
   const { world, downgrade } = restoredWitness({ isTold: false });
   const w = world.node("a").state!.membership.peers.get("w")!;
-  world.until("a mistrusts w", () => w.forgetful, 3 * DEADTIME);
+  world.until("a mistrusts w", () => w.hasLostVotes, 3 * DEADTIME);
   downgrade();
   world.run(3 * DEADTIME);
   assert.ok(world.node("w").restored);
-  assert.ok(w.forgetful);
+  assert.ok(w.hasLostVotes);
 });

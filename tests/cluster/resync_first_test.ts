@@ -7,7 +7,7 @@ import { decide } from "../../src/cluster/ownership/decide.ts";
 import type { NodeFacts, OwnershipInput } from "../../src/cluster/ownership/input.ts";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
 import { makeConfig } from "./configs.ts";
-import { CALM, factsAbout, GENERATION, healthOf } from "./decisions.ts";
+import { factsAbout, GENERATION, healthOf, STABLE } from "./decisions.ts";
 
 const CONFIG = makeConfig();
 const [DATA] = CONFIG.volumes;
@@ -45,7 +45,7 @@ function input(change: Partial<OwnershipInput> = {}): OwnershipInput {
     self: { node: "a", incarnation: 2 },
     nodes: [facts("a"), facts("b"), facts("w")],
     record: record(),
-    ...CALM,
+    ...STABLE,
     ...change,
   };
 }

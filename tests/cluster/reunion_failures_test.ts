@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { DEADTIME } from "./configs.ts";
-import { NODES, PartedPair } from "./partitioned_pair.ts";
+import { NODES, PartitionedPair } from "./partitioned_pair.ts";
 import { isSampled } from "../size.ts";
 
 /** What happened during the partition, and the node that must run the group afterwards. */
 interface Partition {
   readonly volumes: readonly string[];
   readonly b: "starts" | "runs";
-  readonly during: (pair: PartedPair) => void;
+  readonly during: (pair: PartitionedPair) => void;
   readonly owner: string;
 }
 
-function restart({ world }: PartedPair, node: string, power = false): void {
+function restart({ world }: PartitionedPair, node: string, power = false): void {
   world.node(node).kill(power);
   world.start(node);
 }
@@ -49,25 +49,25 @@ const ONE_WRITER: Readonly<Record<string, Partition>> = {
   },
 };
 
-function parted({ volumes, b, during }: Omit<Partition, "owner">, seed = 1): PartedPair {
-  const pair = new PartedPair(volumes, seed);
+function parted({ volumes, b, during }: Omit<Partition, "owner">, seed = 1): PartitionedPair {
+  const pair = new PartitionedPair(volumes, seed);
   pair.part(b);
   during(pair);
   return pair;
 }
 
-function noted({ world }: PartedPair, node: string, rule: string): number {
+function noted({ world }: PartitionedPair, node: string, rule: string): number {
   return world.node(node).notes.filter((note) => note.rule === rule).length;
 }
 
 /** Closes the given directions for a while. */
-function cutFor({ world }: PartedPair, cuts: readonly string[], milliseconds: number): void {
+function cutFor({ world }: PartitionedPair, cuts: readonly string[], milliseconds: number): void {
   for (const cut of cuts) world.cuts.add(cut);
   world.run(milliseconds);
   world.heal();
 }
 
-const FAILURES: Readonly<Record<string, (pair: PartedPair) => void>> = {
+const FAILURES: Readonly<Record<string, (pair: PartitionedPair) => void>> = {
   "the link fails again": (pair) => cutFor(pair, ["a>b", "b>a"], 1.5 * DEADTIME),
   "frames of a are lost": (pair) => cutFor(pair, ["a>b"], DEADTIME / 2),
   "frames of b are lost": (pair) => cutFor(pair, ["b>a"], DEADTIME / 2),
@@ -83,7 +83,7 @@ const REACHED = new Error("the step is reached");
  * Heals the link and runs until the reunion has made so many steps; false: it ended earlier. A step is a
  * change of what a voter has promised or accepted, of a group's phase, or of a replica's epoch or role.
  */
-function healUntilStep(pair: PartedPair, step: number): boolean {
+function healUntilStep(pair: PartitionedPair, step: number): boolean {
   const { world } = pair;
   const progress = () =>
     NODES.map((name) => {
@@ -121,7 +121,11 @@ function healUntilStep(pair: PartedPair, step: number): boolean {
 let enumerations = 0;
 
 /** Runs `check` for every step of the reunion in the full form, and otherwise for every third step. */
-function atEveryStep(partition: Partition, what: string, check: (pair: PartedPair) => void): void {
+function atEveryStep(
+  partition: Partition,
+  what: string,
+  check: (pair: PartitionedPair) => void,
+): void {
   const shift = enumerations++;
   for (let step = 1;; step++) {
     if (!isSampled(step + shift, 3)) continue;
@@ -164,7 +168,7 @@ for (const [name, partition] of Object.entries(ONE_WRITER)) {
     atEveryStep(partition, "the other node writes", (pair) => {
       pair.write(partition.owner === "a" ? "b" : "a", "data");
       pair.world.run(4 * DEADTIME);
-      assert.ok(pair.hasOneOwner(), pair.world.story());
+      assert.ok(pair.hasOneOwner(), pair.world.recentEvents());
       pair.assertKept();
       if (pair.acknowledged.length === 1) pair.assertWhole();
     });
@@ -212,7 +216,7 @@ Deno.test("reunion: a first write that arrives at any moment of the reunion is s
 
 Deno.test("reunion: a write counts although the volume has not reported it yet", () => {
   // Breaks when the verdict does not wait for the report of the frozen volume.
-  const during = ({ world }: PartedPair) => world.run(3 * DEADTIME);
+  const during = ({ world }: PartitionedPair) => world.run(3 * DEADTIME);
   const pair = parted({ volumes: ["data"], b: "runs", during });
   const agent = pair.world.node("a").agent!;
   const dispatch = agent.dispatch.bind(agent);
@@ -229,7 +233,7 @@ Deno.test("reunion: a write counts although the volume has not reported it yet",
 Deno.test("reunion: if both wrote, the node that finished starting serves and no volume is overwritten", () => {
   // Breaks when volumes are judged one by one: each node would be left with half of its data.
   for (const [b, owner] of [["starts", "a"], ["runs", "b"]] as const) {
-    const during = (pair: PartedPair) => {
+    const during = (pair: PartitionedPair) => {
       pair.commit("a", "data");
       pair.commit("b", "wal");
     };
@@ -244,7 +248,7 @@ Deno.test("reunion: if both wrote, the node that finished starting serves and no
 });
 
 Deno.test("reunion: if nobody wrote, an owner that has dropped its peer keeps the group from one that never ran", () => {
-  const during = ({ world }: PartedPair) => world.run(3 * DEADTIME);
+  const during = ({ world }: PartitionedPair) => world.run(3 * DEADTIME);
   const partition = { volumes: ["data"], b: "starts", during, owner: "a" } as const;
   const pair = parted(partition);
   pair.world.heal();

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import fc from "../property.ts";
 import { createCluster } from "../../src/cluster/cluster.ts";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
-import { reunite } from "../../src/cluster/register/reunion.ts";
-import type { Found } from "../../src/cluster/state/register_state.ts";
+import { mergeRecords } from "../../src/cluster/register/reunion.ts";
+import type { AcceptedValue } from "../../src/cluster/state/register_state.ts";
 import { makeConfig } from "./configs.ts";
 
 const SEEDED = { seed: 20_260_101, numRuns: 2000 };
@@ -21,7 +21,7 @@ function state(quorum: "survivor" | "fencing") {
 }
 
 /** Generates the record that one voter holds. Node a owns the even epochs and b the odd ones. */
-const side: fc.Arbitrary<NonNullable<Found>> = fc.record({
+const side: fc.Arbitrary<NonNullable<AcceptedValue>> = fc.record({
   epoch: fc.integer({ min: 1, max: 6 }),
   released: fc.boolean(),
   version: fc.integer({ min: 1, max: 9 }),
@@ -45,8 +45,8 @@ Deno.test("reunion: both nodes choose the same record, with a version that is no
   fc.assert(
     fc.property(side, side, (one, other) => {
       fc.pre(one.ballot.n !== other.ballot.n || one.ballot.node !== other.ballot.node);
-      const found = reunite(state("survivor"), "group:web", [one, other]);
-      assert.deepEqual(found, reunite(state("survivor"), "group:web", [other, one]));
+      const found = mergeRecords(state("survivor"), "group:web", [one, other]);
+      assert.deepEqual(found, mergeRecords(state("survivor"), "group:web", [other, one]));
       const { version, ...kept } = found!.value as GroupRecord;
       const sides = [one, other].map(({ proposal }) => proposal.value as GroupRecord);
       assert.ok(sides.every((each) => version >= each.version));
@@ -71,7 +71,7 @@ Deno.test("reunion: within one epoch the owner's record wins, even if it is a re
       const [a, b] = [one, other].map(({ proposal }) => proposal.value as GroupRecord);
       const owner = a!.epoch % 2 === 0 ? "a" : "b";
       fc.pre(a!.epoch === b!.epoch && one.ballot.node === owner && other.ballot.node !== owner);
-      const { value } = reunite(state("survivor"), "group:web", [other, one])!;
+      const { value } = mergeRecords(state("survivor"), "group:web", [other, one])!;
       assert.deepEqual((value as GroupRecord).volumes, a!.volumes);
       assert.deepEqual((value as GroupRecord).owner, a!.owner);
     }),
@@ -82,8 +82,8 @@ Deno.test("reunion: within one epoch the owner's record wins, even if it is a re
 Deno.test("reunion: records are not merged in fencing mode or if they are identical", () => {
   fc.assert(
     fc.property(side, side, (one, other) => {
-      assert.equal(reunite(state("fencing"), "group:web", [one, other]), null);
-      assert.equal(reunite(state("survivor"), "group:web", [one, one]), null);
+      assert.equal(mergeRecords(state("fencing"), "group:web", [one, other]), null);
+      assert.equal(mergeRecords(state("survivor"), "group:web", [one, one]), null);
     }),
     SEEDED,
   );

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { CHECKED, execute, logged, MODES, runsAndStays, started, submit } from "./operator.ts";
-import { tied } from "./constraint_world.ts";
+import { constrained } from "./constraint_world.ts";
 import type { World } from "./world.ts";
 
 const ALL = { type: "shutdown", all: true, action: "poweroff" } as const;
@@ -169,7 +169,7 @@ Deno.test("a node without a quorum shuts down too", () => {
 });
 
 Deno.test("a group stops only after the groups that depend on it have stopped on other nodes", () => {
-  const config = tied({ web: {}, app: { after: ["web"], prefer: ["b"] } });
+  const config = constrained({ web: {}, app: { after: ["web"], prefer: ["b"] } });
   for (const asked of ["a", "b", "w"]) {
     const world = started(config);
     world.run(2 * DEADTIME);

@@ -10,8 +10,8 @@ for (const [mode, shape] of Object.entries(MODES)) {
       for (const crashes of [false, true]) {
         const world = started(makeConfig(shape));
         const b = world.node("b");
-        world.mayLose();
-        world.mayDouble = true;
+        world.allowDataLoss();
+        world.allowsSplitBrain = true;
         world.crash("b");
         world.run(3 * DEADTIME);
         world.cut("b", ["a", "w"]);
@@ -29,7 +29,7 @@ for (const [mode, shape] of Object.entries(MODES)) {
           world.start("b");
         }
         const when = `after ${delay} ms${crashes ? " and a crash" : ""}`;
-        assert.ok(runsAndStays(world, ["web"], 20 * DEADTIME), `${when}\n${world.story()}`);
+        assert.ok(runsAndStays(world, ["web"], 20 * DEADTIME), `${when}\n${world.recentEvents()}`);
         if (world.owner() === "b") assert.equal(logged(world, "resync-done"), resyncs, when);
       }
     }

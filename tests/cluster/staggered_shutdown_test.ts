@@ -26,7 +26,10 @@ Deno.test("an owner that is shut down last still has a quorum to release its gro
       world.event("a", { type: "shutdown" });
       const haveEnded = () => [...world.nodes.values()].every(({ state }) => state === null);
       world.until("all have ended", haveEnded, DEADTIME);
-      assert.ok(world.node("a").notes.some(({ rule }) => rule === "released"), world.story());
+      assert.ok(
+        world.node("a").notes.some(({ rule }) => rule === "released"),
+        world.recentEvents(),
+      );
     }
   }
 });
@@ -54,7 +57,7 @@ Deno.test("stopping voters wait for the owner's release even if its messages are
   isLossy = false;
   const haveEnded = () => [...world.nodes.values()].every(({ state }) => state === null);
   world.until("all have ended", haveEnded, 4 * DEADTIME);
-  assert.ok(world.node("a").notes.some(({ rule }) => rule === "released"), world.story());
+  assert.ok(world.node("a").notes.some(({ rule }) => rule === "released"), world.recentEvents());
 });
 
 Deno.test("a simultaneous shutdown of all nodes causes no failover and keeps both replicas in sync", () => {

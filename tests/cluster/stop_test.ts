@@ -1,9 +1,9 @@
 /** Tests the `stop` and `start` commands, and adding a group with a push. */
 import assert from "node:assert/strict";
 import { knownGroup } from "../../src/cluster/state/cluster_state.ts";
-import { ask, count, places, settled, tied } from "./constraint_world.ts";
+import { ask, constrained, count, places, settled } from "./constraint_world.ts";
 
-const TWO = tied({ app: {} });
+const TWO = constrained({ app: {} });
 const stop = (group: string) => ({ type: "stop", group } as const);
 const start = (group: string) => ({ type: "start", group } as const);
 
@@ -87,8 +87,8 @@ Deno.test("stop, start and move report why they fail for an unknown, stopped or 
 });
 
 Deno.test("a push adds a group and constraints without restarting the groups that need not move", () => {
-  const world = settled(tied({ app: { prefer: ["b"] } }));
-  const next = tied({ app: { togetherWith: ["web"] }, batch: { neverWith: ["web"] } }, {
+  const world = settled(constrained({ app: { prefer: ["b"] } }));
+  const next = constrained({ app: { togetherWith: ["web"] }, batch: { neverWith: ["web"] } }, {
     hash: "next",
   });
   world.copy(next, ["a", "b", "w"]);

@@ -31,8 +31,8 @@ function noted(world: World, node: string, rule: string): number {
 /** Partitions a two-node cluster and runs it until both nodes are serving. */
 function parted(shape: Shape = {}): World {
   const world = settled(shape);
-  world.mayDouble = true;
-  world.mayLose();
+  world.allowsSplitBrain = true;
+  world.allowDataLoss();
   world.cut("a", ["b"]);
   world.until("both serve", () => world.serving().length === 2, 3 * DEADTIME);
   world.run(3 * DEADTIME);
@@ -82,11 +82,11 @@ Deno.test("survivor: after a split brain, one node stops the group and keeps its
   const data = disks();
   assert.notDeepEqual(data[0], data[1]);
   world.heal();
-  world.mayDouble = false;
+  world.allowsSplitBrain = false;
   world.run(2);
-  world.mayDouble = true;
+  world.allowsSplitBrain = true;
   world.until("one serves", () => world.serving().length === 1, 2 * DEADTIME);
-  world.mayDouble = false;
+  world.allowsSplitBrain = false;
   world.run(DEADTIME);
   assert.equal(world.owner(), "b", "the higher epoch wins");
   assert.ok(noted(world, "a", "split-brain") + noted(world, "b", "split-brain") >= 1);
@@ -103,7 +103,7 @@ Deno.test("survivor: a group without volumes runs on one node within two keepali
   const world = parted({ volume: false });
   world.heal();
   const took = world.until("one serves", () => world.serving().length === 1, DEADTIME);
-  world.mayDouble = false;
+  world.allowsSplitBrain = false;
   assert.ok(took <= 2 * KEEPALIVE, `${took} ms`);
   world.run(20 * DEADTIME);
   assert.equal(world.serving().length, 1);
@@ -190,8 +190,8 @@ Deno.test("survivor: the cluster recovers if a node crashes just after its take 
   // record lists.
   for (let seed = 1; seed <= 10; seed++) {
     const world = settled({}, seed);
-    world.mayDouble = true;
-    world.mayLose();
+    world.allowsSplitBrain = true;
+    world.allowDataLoss();
     world.cut("a", ["b"]);
     world.watch = () => {
       const { state } = world.node("b");

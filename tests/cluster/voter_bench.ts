@@ -87,7 +87,7 @@ export class Bench {
   }
 
   /** Restarts a peer with a new incarnation, after the previous one has fallen silent. */
-  reborn(node: string): void {
+  restartPeer(node: string): void {
     this.now += 2 * KEEPALIVE;
     this.#incarnations.set(node, this.#incarnations.get(node)! + 1);
     this.#seq.delete(node);

@@ -32,7 +32,7 @@ Deno.test("a note that the voter was filled does not count for a log that lacks 
 Deno.test("an era of three voters admits a fourth while one of the three is dead", () => {
   const world = settled("abwxy");
   lose(world, "b", "w", "x", "y");
-  world.mayLose();
+  world.allowDataLoss();
   assert.equal(ask(world, "a", { type: "forceQuorum" }), null);
   for (const node of ["w", "x"]) world.start(node);
   world.until("three vote", () => voters(world, "a") === "awx", 6 * DEADTIME);
@@ -92,7 +92,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
   "an era gets its voters back": {
     begin: after("abw", (world) => {
       lose(world, "b", "w");
-      world.mayLose();
+      world.allowDataLoss();
       assert.equal(ask(world, "a", { type: "forceQuorum" }), null);
       world.until("a serves", () => world.owner() === "a", DEADTIME);
       for (const node of ["b", "w"]) world.start(node);

@@ -181,7 +181,7 @@ Deno.test("a voter reports the duration of its refusal even for a take from its 
 
 Deno.test("a voter never refuses a take by a newer incarnation of the owner's node", () => {
   const bench = owned();
-  bench.reborn("a");
+  bench.restartPeer("a");
   const again = { ...record(2, 2, "a"), owner: { node: "a", incarnation: 2 } };
   assert.equal(bench.ask("a", accept(30, "a", again, fromA)), "ACCEPTED");
 });
@@ -199,7 +199,7 @@ Deno.test("a refusal window protects the owner's node even if a later take is ac
   ] as const;
   for (const [from, message, rest] of cases) {
     const bench = owned();
-    bench.reborn("a");
+    bench.restartPeer("a");
     assert.equal(bench.ask(from, message), "ACCEPTED");
     bench.pass(rest - 1);
     for (const takes of [fromA, fromNext]) {

@@ -29,7 +29,7 @@ export interface WorldOptions {
 }
 
 /** Disables the checks for lost writes, for tests in which an administrator discards data. */
-class GivenUp extends SplitBrainWatch {
+class UncheckedSurvivors extends SplitBrainWatch {
   override promoted(): void {}
   override acknowledged(): void {}
 }
@@ -40,7 +40,7 @@ export class World extends Conditions {
   /** Writes to the volume `data` on whichever node serves it. */
   readonly client: Client;
   /** Allows several nodes to serve a group at once, for tests that expect a split brain. */
-  mayDouble = false;
+  allowsSplitBrain = false;
   /** Called after every event; throw to fail. */
   watch: (() => void) | null = null;
   readonly #world: Simulated;
@@ -77,8 +77,8 @@ export class World extends Conditions {
   }
 
   /** From now on, tolerates diverging histories and the loss of the writes in one of them. */
-  mayLose(): void {
-    this.#world.survivors = new GivenUp(this.#world);
+  allowDataLoss(): void {
+    this.#world.survivors = new UncheckedSurvivors(this.#world);
   }
 
   /** Adds a machine with this configuration, without starting its agent. */
@@ -146,7 +146,7 @@ export class World extends Conditions {
     const start = this.now;
     while (!is()) {
       if (this.now - start >= limit) {
-        throw new Error(`not within ${limit} ms: ${what}\n${this.story()}`);
+        throw new Error(`not within ${limit} ms: ${what}\n${this.recentEvents()}`);
       }
       this.run(5);
     }
@@ -154,7 +154,7 @@ export class World extends Conditions {
   }
 
   /** Formats the last logged events of every node, for the message of a failed test. */
-  story(): string {
+  recentEvents(): string {
     return [...this.nodes.values()].map(({ name, notes }) =>
       notes.slice(-12).map(({ rule, text, known }) =>
         `${name}: ${rule}: ${text} ${JSON.stringify(known)}`
@@ -212,11 +212,11 @@ export class World extends Conditions {
   }
 
   #checkOneOwner(): void {
-    for (const { name } of this.mayDouble ? [] : this.config.groups) {
+    for (const { name } of this.allowsSplitBrain ? [] : this.config.groups) {
       const serving = this.serving(name);
       if (serving.length < 2) continue;
       throw new Error(
-        `${serving.join(" and ")} both serve ${name} at ${this.now}\n${this.story()}`,
+        `${serving.join(" and ")} both serve ${name} at ${this.now}\n${this.recentEvents()}`,
       );
     }
   }

@@ -2,7 +2,7 @@
 import { VolumeWorker } from "../../src/dataplane/control/handle.ts";
 import type { WorkerReady } from "../../src/dataplane/control/messages.ts";
 import type { SharedThreads } from "../../src/dataplane/control/shared_threads.ts";
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import { DEFAULT_RESYNC, DEFAULT_VERIFY } from "../../src/config/sections/resync.ts";
 import type {
   Config,
@@ -66,7 +66,7 @@ export class Replica {
   readonly worker: VolumeWorker;
   readonly reports: VolumeReport[] = [];
   readonly asks: VolumeMessage[] = [];
-  readonly notes: Note[] = [];
+  readonly notes: LogEvent[] = [];
   fatal: string | null = null;
   ready: WorkerReady | null = null;
   onAsk: (ask: VolumeMessage) => void = () => {};

@@ -1,7 +1,7 @@
 /** Runs the agent's side of the notifier on one node, whose peers never answer. */
 import assert from "node:assert/strict";
 import { Notifications } from "../../src/agent/notify/notifications.ts";
-import type { Frame, Note } from "../../src/protocol/messages.ts";
+import type { Frame, LogEvent } from "../../src/protocol/messages.ts";
 import type { WebhookChannel } from "../../src/config/notify_types.ts";
 import type { Problem } from "../../src/status/health_types.ts";
 import type { Gossip } from "../../src/status/notify/types.ts";
@@ -17,7 +17,7 @@ const IN_MEMORY = { dir: "/dev/shm", prefix: "bascule-" };
 function start(recipient: Recipient, kind: WebhookChannel["kind"], ...problems: Problem[]) {
   const base = makeConfig({});
   const { url, directory } = recipient;
-  const notes: Note[] = [];
+  const notes: LogEvent[] = [];
   const channel = { name: "ops", kind, url, minSeverity: "warning", timeout: 600_000 } as const;
   const notifications = new Notifications(
     {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
-import type { GroupRecord, Note } from "../../src/protocol/messages.ts";
+import type { GroupRecord, LogEvent } from "../../src/protocol/messages.ts";
 import type { GroupConfig, ResourceConfig } from "../../src/config/types.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import type { VolumeControl } from "../../src/resource/kind.ts";
@@ -12,7 +12,7 @@ interface Stage {
   readonly runner: GroupRunner;
   /** The callbacks to the agent and the calls to the volume, in order. */
   readonly told: string[];
-  readonly notes: Note[];
+  readonly notes: LogEvent[];
 }
 
 function record(epoch: number): GroupRecord {
@@ -21,7 +21,7 @@ function record(epoch: number): GroupRecord {
 
 function stage(resources: readonly ResourceConfig[], volume: Partial<VolumeControl> = {}): Stage {
   const told: string[] = [];
-  const notes: Note[] = [];
+  const notes: LogEvent[] = [];
   const config: GroupConfig = {
     name: "web",
     prefer: [],

@@ -19,7 +19,7 @@ import { parseDuration } from "./language.ts";
 import { Stage, VOLUME } from "./stage.ts";
 
 /** How many milliseconds a command waits for a client request before the transcript continues. */
-const PATIENCE = 100;
+const REQUEST_TIMEOUT_MS = 100;
 /** The milliseconds that a new cluster needs to settle. */
 const SETTLING = 5000;
 /** Milliseconds between the starts of agents that are started together. */
@@ -156,7 +156,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     ask(stage, words, ([node = ""]) => ({ type: "confirmOff", node })),
   /** `promote GROUP`: forces a promotion on the node that runs the command. */
   promote(stage, words) {
-    stage.forgive();
+    stage.allowDataLoss();
     ask(stage, words, ([group = ""]) => ({ type: "promote", group }));
   },
   /** `volume node1 discard`: runs a `bascule volume` operation on that node. */
@@ -346,7 +346,9 @@ function request(stage: Stage, kind: RequestKind, words: readonly string[]): voi
       },
     })
   );
-  if (!stage.pass(PATIENCE, () => over)) stage.line("clients", "", `${what} at ${where} waits`);
+  if (!stage.pass(REQUEST_TIMEOUT_MS, () => over)) {
+    stage.line("clients", "", `${what} at ${where} waits`);
+  }
 }
 
 function status(stage: Stage, machine: Machine): void {

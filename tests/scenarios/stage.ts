@@ -2,7 +2,7 @@
  * The simulated cluster on which a transcript runs. It uses the production cores without any
  * randomness, and records every observable event as a line of text.
  */
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import { type Config, devicesOf } from "../../src/config/types.ts";
 import type { Agent } from "../../src/sim/machine/agent.ts";
 import { SeededRandom } from "../../src/sim/ground/seeded_random.ts";
@@ -43,7 +43,7 @@ class Middle extends SeededRandom {
 /** The output lines of a transcript. */
 class Lines {
   shown: string[] = [];
-  level: Note["level"] = "info";
+  level: LogEvent["level"] = "info";
   readonly #ids = new Map<string, string>();
 
   /** Random ids become `#1`, `#2` … in order of appearance. */
@@ -59,7 +59,7 @@ class Lines {
 
 /** The default volume for client requests. */
 export const VOLUME = "data";
-const LEVELS: readonly Note["level"][] = ["debug", "info", "warning", "error"];
+const LEVELS: readonly LogEvent["level"][] = ["debug", "info", "warning", "error"];
 const RULE_WIDTH = 16;
 /** The milliseconds that a fence device needs to power off a machine. */
 const SWITCHING = 200;
@@ -68,7 +68,7 @@ const SWITCHING = 200;
  * Formats the facts of an event. Times are rounded to 100 ms, so that one extra message does not
  * change a transcript.
  */
-function formatKnown(known: Note["known"]): string {
+function formatKnown(known: LogEvent["known"]): string {
   const words = Object.entries(known).map(([key, value]) =>
     `${key}=${typeof value === "number" && /Ms\b/.test(key) ? roundTime(value) : value}`
   );
@@ -151,7 +151,7 @@ export class Stage extends World {
     else this.line(who, "", text().replace(/^--- /, ""));
   }
 
-  override note(who: string, note: Note): void {
+  override note(who: string, note: LogEvent): void {
     this.onNote(who, note);
     const { level, rule, group, text, known } = note;
     if (LEVELS.indexOf(level) < LEVELS.indexOf(this.lines.level)) return;
@@ -177,7 +177,7 @@ export class Stage extends World {
   }
 
   /** Tolerates lost writes from now on, because a forced promotion may discard them. */
-  forgive(): void {
+  allowDataLoss(): void {
     this.#forced = true;
     for (const name of this.histories.keys()) this.histories.set(name, new History("failover"));
   }

@@ -268,7 +268,7 @@ Deno.test("the order checker detects ignored constraints and the start of a stop
       for (
         const group of world.machines.flatMap(({ agent }) => [...agent!.state.groups.values()])
       ) {
-        group.ties = { ...group.ties, earlier: [], rivals: [], isTied: false };
+        group.constraints = { ...group.constraints, earlier: [], rivals: [], isTied: false };
       }
     });
   const kill: TimedFault = { at: LATER + 1, fault: "kill", node: "n1", down: null };

@@ -1,5 +1,5 @@
 /** A status document, a provider and a directory for the tests of the API and of the command line. */
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { serveApi, type StatusApi } from "../../src/api/api.ts";
 import { Journal } from "../../src/status/journal.ts";
@@ -112,7 +112,7 @@ export function exchangeOf(events: readonly MergedEvent[]) {
 }
 
 /** Creates a sample event with this text and level. */
-export function note(text: string, level: Note["level"] = "info"): Note {
+export function note(text: string, level: LogEvent["level"] = "info"): LogEvent {
   return { level, rule: "take", group: "web", text, known: { epoch: 4, sole: true } };
 }
 

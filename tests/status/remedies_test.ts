@@ -1,7 +1,7 @@
 /** Checks that the text and the remedy of a problem fit its cause. */
 import assert from "node:assert/strict";
 import { takenExport } from "../../src/agent/network/taken_ports.ts";
-import { noCandidate } from "../../src/cluster/ownership/candidates.ts";
+import { explainNoCandidate } from "../../src/cluster/ownership/candidates.ts";
 import type { VolumeConfig } from "../../src/config/types.ts";
 import { ERRNO } from "../../src/os/errno.ts";
 import { OsError } from "../../src/os/libc.ts";
@@ -73,8 +73,10 @@ Deno.test("after the loss of both disks, only the replica with data is offered f
       nodes,
       volumes: [{ name: "data", replicas: nodes }],
       record: { volumes: { data: { upToDate } } },
-    } as unknown as Parameters<typeof noCandidate>[0];
-    return commands(group({ state: "unknown", owner: null, reason: noCandidate(input, []) }));
+    } as unknown as Parameters<typeof explainNoCandidate>[0];
+    return commands(
+      group({ state: "unknown", owner: null, reason: explainNoCandidate(input, []) }),
+    );
   };
   assert.deepEqual(offered("lost-1", "lost-2"), ["node2: bascule volume promote data --force"]);
   assert.deepEqual(offered("new-node1", "lost-2"), []);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import { LogReader } from "../../src/status/log_reader.ts";
 import { logFilesOf, ResourceLogs } from "../../src/status/resource_logs.ts";
 import { note, withDirectory } from "./fixtures.ts";
@@ -7,7 +7,7 @@ import { note, withDirectory } from "./fixtures.ts";
 const ID = "process:web";
 const TIMEOUT_MS = 60_000;
 
-function printed(text: string, resource = ID): Note {
+function printed(text: string, resource = ID): LogEvent {
   return { ...note(`${resource}: ${text}`), rule: "output", known: { resource } };
 }
 

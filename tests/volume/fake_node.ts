@@ -1,5 +1,5 @@
 /** A node in memory, and the connection between two of them. */
-import type { Note } from "../../src/protocol/messages.ts";
+import type { LogEvent } from "../../src/protocol/messages.ts";
 import type { VolumeMessage, VolumeReport } from "../../src/volume/types.ts";
 import type { Volume } from "../../src/volume/volume.ts";
 import type { FakeDisk } from "./fake_disk.ts";
@@ -46,7 +46,7 @@ export class FakeNode {
   connection: Connection | null = null;
   dialing = 0;
   readonly buffers = new Map<number, number[]>();
-  readonly notes: Note[] = [];
+  readonly notes: LogEvent[] = [];
   readonly asks: VolumeMessage[] = [];
 
   constructor(index: number, disk: FakeDisk) {

@@ -7,11 +7,11 @@
  * the real cluster.
  */
 
-import { replicaFitness } from "../../src/cluster/ownership/replica_fitness.ts";
+import { replicaIneligibility } from "../../src/cluster/ownership/replica_fitness.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
 import type { VolumeMessage } from "../../src/volume/types.ts";
 import { makeConfig } from "../cluster/configs.ts";
-import { CALM, factsAbout } from "../cluster/decisions.ts";
+import { factsAbout, STABLE } from "../cluster/decisions.ts";
 import type { FakeNode } from "./fake_node.ts";
 import type { Request, World } from "./harness.ts";
 
@@ -111,8 +111,8 @@ export class Cluster {
     const nodes = [node, ...(other.report?.unclean ? [other] : [])].map(facts);
     const record = { version, epoch, owner: null, volumes: { data: { generation, upToDate } } };
     const { volumes, groups: [group] } = CONFIG;
-    const input = { ...CALM, group: group!, volumes, self: nodes[0]!, nodes, record };
-    return replicaFitness(input, record, volumes[0]!, nodes[0]!) === null;
+    const input = { ...STABLE, group: group!, volumes, self: nodes[0]!, nodes, record };
+    return replicaIneligibility(input, record, volumes[0]!, nodes[0]!) === null;
   }
 
   /** Proposes that the node takes the group in a new epoch. */

@@ -23,9 +23,9 @@ function sent(from: FrameProofs, payload = 20): Uint8Array {
 
 function accepts(end: FrameProofs, frame: Uint8Array): boolean {
   const bytes = Uint8Array.from([9, ...frame]);
-  end.take(bytes, 1);
+  end.extractProof(bytes, 1);
   assert.ok(bytes.subarray(37, 53).every((byte) => byte === 0));
-  return end.holds(frame.subarray(64, 71), frame.subarray(71));
+  return end.verify(frame.subarray(64, 71), frame.subarray(71));
 }
 
 Deno.test("frames of any length authenticate in both directions on interleaved links", () => {

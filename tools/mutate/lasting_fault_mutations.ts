@@ -20,7 +20,7 @@ const ROWS: readonly Row[] = [
     "a-deaf-voter-counts",
     CUTS,
     "src/cluster/register/quorum.ts",
-    "if (!answers(peer, state.timing))",
+    "if (!isMutuallyReachable(peer, state.timing))",
     "if (!isAlive(peer))",
   ],
   [
@@ -37,12 +37,18 @@ const ROWS: readonly Row[] = [
     "rankReceivers(input).filter",
     "rankReceivers({ ...input, nodes: input.nodes.map((n) => ({ ...n, cutOff: false })) }).filter",
   ],
-  ["a-deaf-peer-is-not-fenced", CUTS, FENCE, "|| answers(peer, timing))", "|| isAlive(peer))"],
+  [
+    "a-deaf-peer-is-not-fenced",
+    CUTS,
+    FENCE,
+    "|| isMutuallyReachable(peer, timing))",
+    "|| isAlive(peer))",
+  ],
   [
     "survivor-waits-for-a-deaf-peer",
     CUTS,
     "src/cluster/register/pair_quorum.ts",
-    "!staysDeaf(state, peer)",
+    "!staysUnresponsive(state, peer)",
     "true",
   ],
   ["fences-the-last-good-replica", CUTS, FENCE, "lacksData: 4", "lacksData: 0"],
@@ -68,7 +74,7 @@ const ROWS: readonly Row[] = [
     "a-dropped-volume-is-ignored",
     FILES,
     VOLUMES,
-    "return droppedObjection(input, record, facts.node);",
+    "return ineligibilityByDroppedVolume(input, record, facts.node);",
     "return null;",
   ],
   [

@@ -98,7 +98,7 @@ export const MODE_MUTATIONS: readonly Mutation[] = [
     test: "tests/cluster/after_promotion_test.ts",
     patches: [{
       file: "src/cluster/groups/record/record_changes.ts",
-      before: "(isAllGained ? borneLineage(state, group) : base?.lineage)",
+      before: "(isAllGained ? replicaLineage(state, group) : base?.lineage)",
       after: "base?.lineage",
     }],
   },

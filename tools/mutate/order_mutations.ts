@@ -26,7 +26,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     world: tiedBy("batch:neverWith:web"),
     patches: [{
       file: "src/cluster/groups/placement/places.ts",
-      before: " || ableNodes(input).length === 0",
+      before: " || eligibleNodes(input).length === 0",
       after: "",
     }],
   },

@@ -23,7 +23,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
     world: CALM,
     patches: [{
       file: "src/cluster/ownership/resync_first.ts",
-      before: "volumes.length === input.volumes.length && nodeObjection(source) === null",
+      before: "volumes.length === input.volumes.length && nodeIneligibility(source) === null",
       after: "volumes.length === input.volumes.length",
     }],
   },

@@ -173,8 +173,8 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     },
     patches: [{
       file: "src/cluster/ownership/decide.ts",
-      before: "able.length > 0 ? [] : resyncsFirst(",
-      after: "able.length >= 0 ? [] : resyncsFirst(",
+      before: "able.length > 0 ? [] : resyncPlans(",
+      after: "able.length >= 0 ? [] : resyncPlans(",
     }],
   },
   {

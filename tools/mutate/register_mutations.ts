@@ -111,7 +111,8 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
     seeds: 300,
     patches: [{
       file: ACCEPTOR,
-      before: "  if (overtaken && !again && !isLater(proposal.value, before?.proposal.value)) {",
+      before:
+        "  if (overtaken && !again && !isOfLaterEra(proposal.value, before?.proposal.value)) {",
       after: "  if (overtaken && proposal === null) {",
     }],
   },
@@ -147,7 +148,7 @@ export const REGISTER_MUTATIONS: readonly Mutation[] = [
       before: `  if (register !== "cluster") return known && votersOf(state, known);`,
       after: `  const fromFile = state.pushed.nodes.map(({ name }) => ({
     node: name,
-    voterId: saidVoterId(state, name) ?? "",
+    voterId: reportedVoterId(state, name) ?? "",
   }));
   if (register !== "cluster") return known && votersOf(state, { ...known, voters: fromFile });`,
     }, {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClusterEvent } from "../../protocol/events.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { ReadonlyState } from "../../cluster/queries.ts";
 import type { EndpointConfig } from "../../config/endpoint_types.ts";
 import type { Config } from "../../config/types.ts";
@@ -32,7 +32,7 @@ export interface EndpointPorts {
   /** Passes the reports for the next heartbeats to the core. */
   event(event: ClusterEvent): void;
   /** Writes to the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }
 
 interface Watched {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClusterEvent } from "../../protocol/events.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import type { FenceDeviceStatus } from "../../status/fence_status.ts";
 import type { StatusDocument } from "../../status/types.ts";
@@ -17,7 +17,7 @@ export interface FencePorts {
   /** Reports the result of a fence to the core. */
   event(event: ClusterEvent): void;
   /** Writes an event to the process log and the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
   /** Returns the boot clock time of a node's last heartbeat, or null if none has arrived. */
   lastHeard(node: string): number | null;
 }
@@ -115,7 +115,7 @@ export class FenceRunner {
     }
   }
 
-  #note(level: Note["level"], rule: Note["rule"], node: string, text: string): void {
+  #note(level: LogEvent["level"], rule: LogEvent["rule"], node: string, text: string): void {
     this.#ports.note({ level, rule, node, text, known: {} });
   }
 }

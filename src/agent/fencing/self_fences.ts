@@ -5,7 +5,7 @@
  */
 import type { PastFailure } from "../../protocol/events.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
 import { replaceFile } from "../../os/disk/durable_file.ts";
@@ -108,7 +108,7 @@ export interface SelfFenceParts {
   readonly config: Config;
   readonly node: { readonly name: string };
   readonly journal: { flush(): void };
-  readonly note: (note: Note) => void;
+  readonly note: (note: LogEvent) => void;
 }
 
 /**

@@ -15,7 +15,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { pause } from "../../os/process/timers.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { WatchdogConfig } from "../../config/types.ts";
 import { OsError } from "../../os/libc.ts";
 import { armWatchdog, type Watchdog } from "../../os/device/watchdog.ts";
@@ -54,7 +54,7 @@ export interface WatchdogPorts {
   /** Reports why this node must not run any group. Null lifts the restriction. */
   unfit(reason: string | null): void;
   /** Writes an event to the process log and the event log. */
-  note(level: Note["level"], rule: Rule, text: string): void;
+  note(level: LogEvent["level"], rule: Rule, text: string): void;
 }
 
 /** Arms, feeds and disarms the machine's watchdog. */

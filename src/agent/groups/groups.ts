@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { GroupRecord, Note } from "../../protocol/messages.ts";
+import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import { stopTimeOf } from "../../config/constraints/resource_times.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
@@ -402,7 +402,7 @@ export class Groups {
       },
       failed: (reason: string) => event({ type: "failed", group, reason }),
       failureResolved: () => event({ type: "mended", group }),
-      note: (said: Note) => note(this.#restarts.count(said)),
+      note: (said: LogEvent) => note(this.#restarts.count(said)),
     };
   }
 

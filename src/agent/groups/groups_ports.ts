@@ -1,6 +1,6 @@
 /** The interface between the groups of a node and the rest of its agent. */
 import type { ClusterEvent } from "../../protocol/events.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { VolumePorts } from "./volume_control.ts";
 
 export interface GroupsPorts extends VolumePorts {
@@ -21,5 +21,5 @@ export interface GroupsPorts extends VolumePorts {
   /** Passes an event to the cluster core. */
   event(event: ClusterEvent): void;
   /** Writes an event to the process log and the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }

@@ -3,7 +3,7 @@
  * boot or an administrator started them. They are either adopted or stopped.
  */
 import type { ClusterEvent } from "../../protocol/events.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { GroupRunner } from "../../resource/runner/group_runner.ts";
 import { CRASH_LOOP } from "../../resource/guard/crash_loop.ts";
@@ -34,7 +34,7 @@ export interface LeftoversInit {
    */
   readonly givenUp: () => void;
   readonly event: (event: ClusterEvent) => void;
-  readonly note: (level: Note["level"], rule: Note["rule"], text: string) => void;
+  readonly note: (level: LogEvent["level"], rule: LogEvent["rule"], text: string) => void;
 }
 
 /** Adopts or sweeps the leftover resources of one group. To sweep is to find and stop them. */

@@ -3,7 +3,7 @@
  * passive node is reported before a failover. The result does not affect placement, because only an
  * actual start is conclusive.
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { volumesOf } from "../../cluster/queries.ts";
 import type { Config, GroupConfig } from "../../config/types.ts";
 import { backingDisksOf, missingPrerequisite } from "../../resource/host/prerequisites.ts";
@@ -25,7 +25,7 @@ export interface ReadinessPorts
   /** Reports the missing prerequisite of each group. Called only on changes. */
   unready(groups: Readonly<Record<string, string>>): void;
   /** Writes an event to the process log and the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }
 
 /** Runs the readiness checks of one agent. The first check starts immediately. */

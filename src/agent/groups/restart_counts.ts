@@ -2,7 +2,7 @@
  * Counts how often each resource has been restarted in place after a failure. The runner forgets a
  * restart when it leaves the restart window or the group stops, but a metric must only increase.
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { recentCrashes } from "../../status/health/crashes.ts";
@@ -15,7 +15,7 @@ export class RestartCounts {
   readonly #maintained = new Set<string>();
 
   /** Counts an event of a group's runner if it reports a restart, and returns the event. */
-  count(note: Note, now = boottimeMs()): Note {
+  count(note: LogEvent, now = boottimeMs()): LogEvent {
     const { rule } = note;
     const key = `${note.group} ${note.known.resource}`;
     if (rule === "failed-held") this.#maintained.add(key);

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Finding } from "../../protocol/config_hints.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { findingsOf, forHeartbeat } from "../../status/health/findings.ts";
 import { ProblemAges } from "../../status/health/time_limits.ts";
@@ -45,7 +45,7 @@ export class HealthWatch {
   /** The duration of the last evaluation in milliseconds, which grows with the number of groups. */
   #took = 0;
   #closed = false;
-  #log: (note: Note) => void = () => {};
+  #log: (note: LogEvent) => void = () => {};
   /** The last failure of an evaluation that was logged. */
   #failure = "";
 
@@ -68,7 +68,7 @@ export class HealthWatch {
   }
 
   /** Wraps the function that logs events, so that an evaluation follows each of them. */
-  following(log: (note: Note) => void): (note: Note) => void {
+  following(log: (note: LogEvent) => void): (note: LogEvent) => void {
     this.#log = log;
     return (note) => {
       log(note);

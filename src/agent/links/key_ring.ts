@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { Frame, Note } from "../../protocol/messages.ts";
+import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import { checkKeyFile, type ClusterKeys } from "../../config/secrets/key_file.ts";
 import { formatProblem } from "../../config/syntax/problem.ts";
 import type { ClusterConfig } from "../../config/types.ts";
@@ -34,7 +34,7 @@ export interface KeyRingPorts {
   /** Called when the set of keys, or the key used to sign frames for a node, has changed. */
   changed(): void;
   /** Writes an event to the process log and the event log. */
-  note(level: Note["level"], rule: Rule, text: string): void;
+  note(level: LogEvent["level"], rule: Rule, text: string): void;
 }
 
 /**

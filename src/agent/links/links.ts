@@ -8,7 +8,7 @@
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { isExchange } from "../../wire/exchange.ts";
 import type { Carrier, CarrierEvents, Reply } from "./carrier.ts";
@@ -38,7 +38,7 @@ export function linkNote(
   { name, links }: NodeConfig,
   link: number,
   error: string | null,
-): [Note["level"], Note["rule"], string] {
+): [LogEvent["level"], LogEvent["rule"], string] {
   const what = `Heartbeat link ${links[link]?.address ?? link} on ${name}`;
   return error === null
     ? ["info", "link-bound", `${what} is open`]

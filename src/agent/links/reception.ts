@@ -2,7 +2,7 @@
 import { isAlive, type ReadonlyState } from "../../cluster/queries.ts";
 import type { Finding } from "../../protocol/config_hints.ts";
 import { claimedSender } from "../../wire/frame.ts";
-import type { Frame, Note } from "../../protocol/messages.ts";
+import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { StatusDocument } from "../../status/types.ts";
 import { EXCHANGE_VERSION } from "../../wire/exchange.ts";
@@ -32,7 +32,7 @@ export class Reception {
   readonly #node: string;
   readonly #peers: ReadonlyState["membership"]["peers"];
   readonly #keys: KeyRing;
-  readonly #note: (note: Note) => void;
+  readonly #note: (note: LogEvent) => void;
   readonly #refused = new RefusedFrames();
   readonly #outsiders: UnconfiguredNodes;
   readonly #files: FileDigests;
@@ -42,7 +42,7 @@ export class Reception {
   constructor(
     state: ReadonlyState,
     keys: KeyRing,
-    note: (note: Note) => void,
+    note: (note: LogEvent) => void,
     notices: NoticeCarrier,
   ) {
     this.#notices = notices;

@@ -5,8 +5,8 @@
  * informational only: its sequence number is 0, which the cluster core never accepts.
  */
 import { sameIncarnation } from "../../protocol/ballot.ts";
-import type { Frame, Heartbeat, NodeIncarnation, Note } from "../../protocol/messages.ts";
-import { protocolInForce, type ReadonlyState } from "../../cluster/queries.ts";
+import type { Frame, Heartbeat, LogEvent, NodeIncarnation } from "../../protocol/messages.ts";
+import { activeProtocol, type ReadonlyState } from "../../cluster/queries.ts";
 
 /** The minimum interval between two replies to one node, in milliseconds. */
 const REPLY_INTERVAL_MS = 1000;
@@ -19,14 +19,14 @@ const REPLY_VALIDITY_MS = 5000;
  */
 export class UnconfiguredNodes {
   readonly #state: ReadonlyState;
-  readonly #note: (note: Note) => void;
+  readonly #note: (note: LogEvent) => void;
   /** When each unconfigured node was last sent a reply. */
   readonly #answered = new Map<string, number>();
   /** When each peer last replied that this node is not in its configuration. */
   readonly #rejectedAt = new Map<string, number>();
 
   /** @param state the core's state, which this class only reads */
-  constructor(state: ReadonlyState, note: (note: Note) => void) {
+  constructor(state: ReadonlyState, note: (note: LogEvent) => void) {
     this.#state = state;
     this.#note = note;
   }
@@ -52,7 +52,7 @@ export class UnconfiguredNodes {
       );
     }
     this.#answered.set(node, now);
-    const protocol = protocolInForce(this.#state);
+    const protocol = activeProtocol(this.#state);
     reply({ ...self, seq: 0, protocol, body: answerTo({ node, incarnation }, this.#state) });
     return true;
   }

@@ -15,7 +15,7 @@ import {
   type ReadonlyState,
 } from "../../cluster/queries.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { interfaceOf } from "../../resource/kinds/ip.ts";
 import { UpsWatch } from "../power/ups_watch.ts";
@@ -33,7 +33,7 @@ export interface NetworkPorts {
   /** A `reach`, `interfaces`, `carrier` or `ups` event for the core. */
   event(event: ClusterEvent): void;
   /** For the log and the event journal. */
-  note(level: Note["level"], rule: Note["rule"], text: string): void;
+  note(level: LogEvent["level"], rule: LogEvent["rule"], text: string): void;
 }
 
 /** The ping targets, the carrier and the UPSes of this node. */

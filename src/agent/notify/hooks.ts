@@ -6,7 +6,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { pause } from "../../os/process/timers.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { type HookConfig, runsHook } from "../../config/hook_types.ts";
 import type { Config } from "../../config/types.ts";
 import { bootId, boottimeMs } from "../../os/clock.ts";
@@ -25,7 +25,7 @@ const FAREWELL = 5000;
 /** The hooks of one agent. */
 export class Hooks {
   readonly #node: string;
-  readonly #note: (note: Note) => void;
+  readonly #note: (note: LogEvent) => void;
   readonly #path: string;
   readonly #triggers: Triggers;
   /** By group, or "" for problems. The first call of a queue is running. */
@@ -38,7 +38,7 @@ export class Hooks {
   #hooks: readonly HookConfig[] = [];
 
   /** @param note writes to the event log */
-  constructor(config: Config, node: string, note: (note: Note) => void) {
+  constructor(config: Config, node: string, note: (note: LogEvent) => void) {
     [this.#config, this.#node, this.#note] = [config, node, note];
     this.#path = `${config.paths.runtime}/hooks.json`;
     this.#triggers = new Triggers(stored(this.#path));

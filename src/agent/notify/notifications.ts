@@ -5,7 +5,7 @@
  * @module
  */
 import { waitAtMost } from "../../os/process/timers.ts";
-import type { Frame, Note } from "../../protocol/messages.ts";
+import type { Frame, LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { Move } from "../../status/failovers/types.ts";
@@ -37,7 +37,7 @@ const MAX_HEARTBEAT_LENGTH = 40_000;
 /** The notifications of one agent. */
 export class Notifications {
   readonly #node: string;
-  readonly #note: (note: Note) => void;
+  readonly #note: (note: LogEvent) => void;
   readonly #notifier: Notifier;
   readonly #file: LazyFile;
   readonly #events: RecentEvents;
@@ -56,7 +56,7 @@ export class Notifications {
   #excerptAt = -Infinity;
 
   /** @param note writes to the event log */
-  constructor(config: Config, node: string, note: (note: Note) => void) {
+  constructor(config: Config, node: string, note: (note: LogEvent) => void) {
     this.#config = config;
     this.#channels = channelsOf(config);
     this.#node = node;
@@ -82,7 +82,7 @@ export class Notifications {
   }
 
   /** Takes an entry of the event log, as context for the alert command. */
-  handle(note: Note): void {
+  handle(note: LogEvent): void {
     if (this.#config.cluster.alert !== undefined) this.#events.add(note, boottimeMs());
   }
 

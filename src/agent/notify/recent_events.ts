@@ -1,5 +1,5 @@
 /** Keeps the recent lines of the event log that the alert command receives with a message. */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { eventText } from "../../status/event_text.ts";
 import { formatLine } from "../../status/logging.ts";
 
@@ -25,7 +25,7 @@ export class RecentEvents {
   }
 
   /** Keeps an entry of the event log if it is relevant to alerts. */
-  add(note: Note, now: number): void {
+  add(note: LogEvent, now: number): void {
     const { level, rule, node = this.#node } = note;
     const isTrouble = level === "warning" || level === "error";
     if (IGNORED_RULES.has(rule) || !isTrouble && !RECOVERY_RULES.has(rule)) return;

@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs";
 import { assess, remember } from "../../protocol/power_supply.ts";
 import { pause } from "../../os/process/timers.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { PowerConfig } from "../../config/power_types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { LOCK, underUmask } from "../../api/api.ts";
@@ -23,7 +23,7 @@ export interface OutagePorts {
   /** Aborted when the process is told to stop. */
   readonly signal: AbortSignal;
   /** Writes to the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
   /** Shows on the console and in systemd why the process waits. */
   waiting(text: string): void;
 }
@@ -120,6 +120,11 @@ async function publish({ runtime }: OutagePorts, text: string): Promise<void> {
   }
 }
 
-function log(ports: OutagePorts, level: Note["level"], rule: Note["rule"], text: string): void {
+function log(
+  ports: OutagePorts,
+  level: LogEvent["level"],
+  rule: LogEvent["rule"],
+  text: string,
+): void {
   ports.note({ level, rule, node: ports.node, text, known: {} });
 }

@@ -9,7 +9,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { knownCluster, type ReadonlyState } from "../../cluster/queries.ts";
 import { sleep } from "../../os/process/timers.ts";
-import { unfitFor } from "../../protocol/versions.ts";
+import { protocolMismatch } from "../../protocol/versions.ts";
 import { keepsVolumes } from "../../config/changes/resource_changes.ts";
 import type { Config } from "../../config/types.ts";
 import type { FileState } from "../config_file.ts";
@@ -80,7 +80,7 @@ async function programObstacle({ program, state, groups }: RestartParts): Promis
   try {
     // Try twice, because the first run may be slow while a new executable is read from disk.
     const speaks = await program.dryRun(limit).catch(() => program.dryRun(limit));
-    return unfitFor(knownCluster(state), speaks);
+    return protocolMismatch(knownCluster(state), speaks);
   } catch (error) {
     return errorMessage(error);
   }

@@ -4,7 +4,7 @@
  * a copy is due. All intervals are measured with the time since boot.
  */
 import { standsIn } from "../../wire/copy_origin.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import type { CopyKind } from "../../snapshot/names.ts";
 import { formatDuration } from "../../base/format.ts";
@@ -50,7 +50,7 @@ export interface ScheduleParts extends Timing {
   /** Whether a scheduled run for any volume of the same set is in progress on this node. */
   isSetRunning?(): boolean;
   /** Logs an event of the volume. */
-  note(level: Note["level"], rule: Note["rule"], text: string): void;
+  note(level: LogEvent["level"], rule: LogEvent["rule"], text: string): void;
 }
 
 /** The scheduled backups of one volume on this node. */

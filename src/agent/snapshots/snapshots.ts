@@ -6,7 +6,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { aboutVolume, withoutVolume } from "../../base/phrases.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, SnapshotSettings } from "../../config/types.ts";
 import { thawLeftover, whileAllFrozen } from "../../resource/mount/freeze.ts";
 import { blockDeviceNumber, deviceOf, mountTable } from "../../resource/mount/mount_table.ts";
@@ -51,7 +51,7 @@ export class Snapshots {
   readonly #config: Config;
   readonly #node: string;
   readonly #volumes: SnapshotVolumes;
-  readonly #note: (note: Note) => void;
+  readonly #note: (note: LogEvent) => void;
   readonly #settings = new Map<string, SnapshotSettings>();
   readonly #busy = new Map<string, Promise<unknown>>();
   readonly #attempts = new Map<string, number>();
@@ -61,7 +61,7 @@ export class Snapshots {
   constructor(
     { config, node }: { readonly config: Config; readonly node: string },
     volumes: SnapshotVolumes,
-    note: (note: Note) => void,
+    note: (note: LogEvent) => void,
   ) {
     this.#config = config;
     this.context = new ScheduleContext(config);
@@ -351,7 +351,12 @@ export class Snapshots {
     return `${this.#config.paths.runtime}/${volume}.frozen`;
   }
 
-  #log(rule: Note["rule"], volume: string, what: string, level: Note["level"] = "warning"): void {
+  #log(
+    rule: LogEvent["rule"],
+    volume: string,
+    what: string,
+    level: LogEvent["level"] = "warning",
+  ): void {
     const text = aboutVolume(volume, what);
     this.#note({ level, rule, node: this.#node, text, known: { volume } });
   }

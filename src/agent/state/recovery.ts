@@ -6,7 +6,7 @@
  */
 import { type ClusterState, countRun, createCluster } from "../../cluster/cluster.ts";
 import { votedLog } from "../../cluster/queries.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { inDirectory } from "../agent_error.ts";
@@ -23,7 +23,7 @@ export interface RecoveryInit {
   readonly node: NodeConfig;
   readonly voter: VoterStoreOpening;
   readonly crashes: CrashRecord;
-  readonly note: (note: Note) => void;
+  readonly note: (note: LogEvent) => void;
 }
 
 /**

@@ -10,7 +10,7 @@
  */
 import { startWorker } from "../../os/process/scheduling.ts";
 import { CommandPipe } from "../../dataplane/control/command_pipe.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
 import { closeQuietly } from "../../os/libc.ts";
 import {
@@ -22,7 +22,7 @@ import {
 import type { Rule } from "../../journal/rules.ts";
 
 /** Logs an event of the TLS relay. */
-export type RelayNote = (level: Note["level"], rule: Rule, text: string) => void;
+export type RelayNote = (level: LogEvent["level"], rule: Rule, text: string) => void;
 
 /** Milliseconds after which a Worker that was told to exit is terminated. */
 const CLOSE_TIMEOUT_MS = 2000;

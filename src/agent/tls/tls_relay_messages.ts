@@ -2,7 +2,7 @@
  * The messages between the main thread and the TLS Worker. The Worker receives its end of a socket
  * pair through `postMessage`, and then {@linkcode TlsRelayOrder}s through that socket.
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { TlsConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
 
@@ -35,7 +35,7 @@ export type TlsRelayMessage =
   | { readonly type: "loaded" }
   | {
     readonly type: "note";
-    readonly level: Note["level"];
+    readonly level: LogEvent["level"];
     readonly rule: Rule;
     readonly text: string;
   }

@@ -8,7 +8,7 @@
  */
 import type { VolumeWorker } from "../../dataplane/control/handle.ts";
 import type { PassedClient } from "../../dataplane/control/messages.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { ExportConfig, VolumeConfig } from "../../config/types.ts";
 import type { NbdExport } from "../../nbd/mod.ts";
 import { formatIp, ipBytes } from "../../base/ip.ts";
@@ -34,12 +34,12 @@ interface SharedSocket {
 /** The listening sockets that several volumes of this agent share. */
 export class ExportSockets {
   readonly #sockets = new Map<string, SharedSocket>();
-  readonly #note: (level: Note["level"], rule: Rule, text: string) => void;
+  readonly #note: (level: LogEvent["level"], rule: Rule, text: string) => void;
 
   /** Finds the volumes that share an export address. `note` writes to the log. */
   constructor(
     volumes: readonly VolumeConfig[],
-    note: (level: Note["level"], rule: Rule, text: string) => void,
+    note: (level: LogEvent["level"], rule: Rule, text: string) => void,
   ) {
     this.#note = note;
     const byAddress = Map.groupBy(volumes, (volume) => volume.export.address);

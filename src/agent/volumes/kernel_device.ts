@@ -11,7 +11,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { readAttribute } from "../../disk/block_device.ts";
 import { BUSY_TIMEOUT_MS, openedBy, whenUnused } from "../../disk/device_users.ts";
 import { pause, waitAtMost } from "../../os/process/timers.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { HeaderStyle, type NbdExport, transmissionFlags } from "../../nbd/mod.ts";
 import { closeQuietly, OsError } from "../../os/libc.ts";
 import {
@@ -49,7 +49,7 @@ const RESEND = { ordinary: 2_000, restart: 250 } as const;
 /** The `/dev/nbdN` device of one volume. It is attached while this node serves the volume. */
 export class KernelDevice {
   readonly #settings: KernelDeviceSettings;
-  readonly #note: (level: Note["level"], rule: Rule, text: string) => void;
+  readonly #note: (level: LogEvent["level"], rule: Rule, text: string) => void;
   readonly #owners: DeviceOwner;
   /** The index of the most recently used device, or -1 if there has been none. */
   #index = -1;
@@ -85,7 +85,7 @@ export class KernelDevice {
 
   constructor(
     settings: KernelDeviceSettings,
-    note: (level: Note["level"], rule: Rule, text: string) => void,
+    note: (level: LogEvent["level"], rule: Rule, text: string) => void,
   ) {
     this.#settings = settings;
     this.#note = note;

@@ -5,7 +5,7 @@ import type { ReplicaCommand, VolumeReport } from "../../volume/types.ts";
 import type { VolumeWorker } from "../../dataplane/control/handle.ts";
 import { KernelDevice } from "./kernel_device.ts";
 import type { VolumesInit } from "./volume_ports.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { deviceSettings } from "./device_settings.ts";
 
 /** A volume with its data plane, which is null while the disk is not open. */
@@ -58,7 +58,7 @@ export function createManagedVolume(
 export function createDevice(
   { config, node }: VolumesInit,
   volume: VolumeConfig,
-  note: (note: Note) => void,
+  note: (note: LogEvent) => void,
 ): KernelDevice | null {
   const { name } = volume;
   const settings = deviceSettings(config, node, volume);

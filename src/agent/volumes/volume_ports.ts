@@ -1,6 +1,6 @@
 /** The interfaces between the agent and its volumes. */
 import type { ClusterEvent } from "../../protocol/events.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import type { VolumeMessage, VolumeReport } from "../../volume/types.ts";
@@ -17,7 +17,7 @@ export interface VolumeEvents {
   /** A relay reports to the cluster core. */
   attachment(event: AttachmentEvent): void;
   /** Writes an event to the process log and the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }
 
 /** The information about this node that every volume needs. */
@@ -32,7 +32,7 @@ export interface VolumesInit {
 /** Returns the events that pass what the volumes report and ask for to the cluster core. */
 export function volumeEvents(
   dispatch: (event: ClusterEvent) => void,
-  note: (note: Note) => void,
+  note: (note: LogEvent) => void,
 ): VolumeEvents {
   return {
     report: (volume, report) => dispatch({ type: "replica", volume, report }),

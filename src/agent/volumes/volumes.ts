@@ -13,7 +13,7 @@ import { type SharedThreads, threadsFor } from "../../dataplane/control/shared_t
 import type { IoSnapshot } from "../../dataplane/memory/io_stats.ts";
 import { Snapshots } from "../snapshots/snapshots.ts";
 import { TlsRelay } from "../tls/tls_relay.ts";
-import type { GroupRecord, Note, VolumeRecord } from "../../protocol/messages.ts";
+import type { GroupRecord, LogEvent, VolumeRecord } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import type { Config } from "../../config/types.ts";
 import { formatIp, ipBytes } from "../../base/ip.ts";
@@ -65,7 +65,7 @@ export class Volumes {
     const own = init.config.volumes.filter(({ replicas }) =>
       replicas.some((replica) => replica.node === init.node)
     );
-    const note = (level: Note["level"], rule: Note["rule"], text: string): Note => (
+    const note = (level: LogEvent["level"], rule: LogEvent["rule"], text: string): LogEvent => (
       { level, rule, node: init.node, text, known: {} }
     );
     this.#sockets = new ExportSockets(own, (...said) => this.#logRateLimited(note(...said)));
@@ -439,11 +439,16 @@ export class Volumes {
     managed.timer = setTimeout(() => this.#open(managed), REOPEN_INTERVAL);
   }
 
-  #logRateLimited(note: Note): void {
+  #logRateLimited(note: LogEvent): void {
     this.#events.note(this.#rateLimit.limit(note, boottimeMs()));
   }
 
-  #note(managed: ManagedVolume, level: Note["level"], rule: Note["rule"], text: string): void {
+  #note(
+    managed: ManagedVolume,
+    level: LogEvent["level"],
+    rule: LogEvent["rule"],
+    text: string,
+  ): void {
     const [{ node }, volume] = [this.#init, managed.config.name];
     this.#events.note({ level, rule, node, text: aboutVolume(volume, text), known: { volume } });
   }

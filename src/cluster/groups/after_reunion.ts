@@ -25,7 +25,7 @@ export function needsLaterEpoch(state: ReadonlyState, group: ReadonlyGroup): boo
 }
 
 /** Whether a running group can change its epoch without a stop: all of it runs, and is meant to. */
-export function canMoveOn(group: ReadonlyGroup, record: GroupRecord): boolean {
+export function canContinueInNewEpoch(group: ReadonlyGroup, record: GroupRecord): boolean {
   return group.volumeSubset === null && !record.stopped &&
     group.placement.decision.action !== "release";
 }

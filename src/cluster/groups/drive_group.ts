@@ -9,10 +9,10 @@
  */
 import type { Decision } from "../../protocol/decision.ts";
 import { needsRead } from "../register/proposer.ts";
-import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
+import { type ClusterState, knownGroup, logEvent } from "../state/cluster_state.ts";
 import { type Group, isLeaving } from "../state/group_state.ts";
 import { watchNodes } from "./conditions/node_stability.ts";
-import { reviewLeft } from "./failures/adoption.ts";
+import { reviewLeftovers } from "./failures/adoption.ts";
 import { clearFailure } from "./failures/failures.ts";
 import { mustGiveWay } from "./lease/conflicts.ts";
 import { holdsLease, updateLease } from "./lease/lease.ts";
@@ -21,7 +21,7 @@ import { afterFence } from "./lease/required_fence.ts";
 import { readWhileSuspended } from "./lease/suspension.ts";
 import { driveDeparture, withMigration } from "./migration/migration_source.ts";
 import { driveArrival } from "./migration/migration_target.ts";
-import { decideWithTies } from "./placement/constrained_decision.ts";
+import { decideWithConstraints } from "./placement/constrained_decision.ts";
 import { setDecision, trackPrecedence } from "./placement/current_decision.ts";
 import { retryWithEarlier } from "./placement/start_order.ts";
 import { driveProposals } from "./proposals.ts";
@@ -53,7 +53,7 @@ export function driveGroup(state: ClusterState, group: Group): void {
 function followClusterState(state: ClusterState, group: Group): void {
   rememberEndedOwner(state, group);
   // Leftovers must be judged by the record on which a take is built, before that take is followed.
-  reviewLeft(state, group);
+  reviewLeftovers(state, group);
   followRecord(state, group);
   orderReplicas(state, group);
   retryWithEarlier(state, group);
@@ -95,7 +95,7 @@ function decideAndLeave(state: ClusterState, group: Group): Decision {
 
 /** Decides where the group belongs and logs a change. The decision may begin a live migration. */
 function updateDecision(state: ClusterState, group: Group): Decision {
-  const placed = withMigration(state, group, decideWithTies(state, group));
+  const placed = withMigration(state, group, decideWithConstraints(state, group));
   const decision = afterFence(state, group, placed);
   const before = group.placement.decision;
   setDecision(group, decision);
@@ -109,7 +109,7 @@ function updateDecision(state: ClusterState, group: Group): Decision {
       : why.rule === "no-candidate" || why.rule === "config-differs"
       ? "warning"
       : "debug";
-    note(state, level, why.rule, why.text, why.known, { group: group.config.name });
+    logEvent(state, level, why.rule, why.text, why.known, { group: group.config.name });
     if (action === "take") warnOfLoss(state, group);
     // The next start on this node ends an outage, so it is not announced as a switchover.
     if (why.rule === "no-candidate" && group.failures.ban !== null) forgetLastOwner(group);
@@ -128,6 +128,6 @@ function warnOfLoss(state: ClusterState, group: Group): void {
     const text =
       `${state.self.node} lost power, so the most recent unflushed writes to volume ${name} ` +
       "may be missing";
-    note(state, "warning", "unflushed", text, { volume: name }, { group: group.config.name });
+    logEvent(state, "warning", "unflushed", text, { volume: name }, { group: group.config.name });
   }
 }

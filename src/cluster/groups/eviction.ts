@@ -7,7 +7,7 @@ import { isInstance } from "../../config/constraints/instances.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isFree, needsRead, startChange } from "../register/proposer.ts";
 import { refusalLasts } from "../register/windows.ts";
-import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
+import { type ClusterState, knownGroup, logEvent } from "../state/cluster_state.ts";
 import type { Group } from "../state/group_state.ts";
 import { chosenPurpose, type Outcome } from "../state/register_state.ts";
 import { holderOf } from "./placement/group_location.ts";
@@ -45,5 +45,5 @@ export function noteEviction(state: ClusterState, outcome: Outcome): void {
   const { node, epoch } = outcome.attempt.change!.takes!;
   const text =
     `Instance ${group} was evicted from its shared volumes, because the lease of ${node} has expired`;
-  note(state, "warning", "evicted", text, { epoch }, { group });
+  logEvent(state, "warning", "evicted", text, { epoch }, { group });
 }

@@ -11,7 +11,7 @@ import { formatSeconds } from "../../base/format.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
 import { isOldCopyOf } from "../ownership/replica_fitness.ts";
-import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
+import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import type { MemberRequest } from "../state/lifecycle.ts";
 import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
@@ -80,7 +80,7 @@ function changeFor(
   const isMember = members.upToDate.includes(replicaId);
   const node = nodeOfReplica(state, group, request);
   const say = (text: string) =>
-    note(state, "info", kind, text, { replicaId, reason, epoch: record.epoch }, {
+    logEvent(state, "info", kind, text, { replicaId, reason, epoch: record.epoch }, {
       group: group.config.name,
     });
   if (kind === "grow") {
@@ -105,7 +105,7 @@ function changeFor(
     const text =
       `The replica of volume ${volume} on ${node} cannot be marked out of sync, because it is ` +
       "the last up-to-date replica";
-    note(state, "error", "shrink", text, { replicaId, reason }, { group: group.config.name });
+    logEvent(state, "error", "shrink", text, { replicaId, reason }, { group: group.config.name });
     return null;
   }
   if (delaysShrink(state, group, request)) return "wait";
@@ -118,7 +118,7 @@ function memberKey(volume: string, replicaId: string): string {
 }
 
 /** Records the current time for each replica that a peer's heartbeat lists. */
-export function seeMembers(state: ClusterState, heartbeat: Heartbeat): void {
+export function recordSeenReplicas(state: ClusterState, heartbeat: Heartbeat): void {
   for (const group of state.groups.values()) {
     for (const { name } of group.volumes) {
       const replica = heartbeat.replicas[name];

@@ -3,7 +3,7 @@ import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Decision } from "../../protocol/decision.ts";
 import { electorateFor } from "../register/electorate.ts";
 import {
-  abandonGathering,
+  abandonEarlyPrepare,
   isFree,
   needsRead,
   resumeProposal,
@@ -11,7 +11,7 @@ import {
 } from "../register/proposer.ts";
 import { filesDiffer } from "../register/reservations.ts";
 import { refusalEnds } from "../register/windows.ts";
-import { type ClusterState, knownGroup, note } from "../state/cluster_state.ts";
+import { type ClusterState, knownGroup, logEvent } from "../state/cluster_state.ts";
 import { type Group, isServing } from "../state/group_state.ts";
 import { transition } from "../state/lifecycle.ts";
 import { decidesApart } from "../state/quorum_policy.ts";
@@ -21,7 +21,7 @@ import {
   type Outcome,
   type Register,
 } from "../state/register_state.ts";
-import { canMoveOn, needsLaterEpoch } from "./after_reunion.ts";
+import { canContinueInNewEpoch, needsLaterEpoch } from "./after_reunion.ts";
 import { nextMemberChange } from "./in_sync_set.ts";
 import { addVote, holdsLease, isSole } from "./lease/lease.ts";
 import { setAwaitingRead, yieldLease } from "./lease/suspension.ts";
@@ -35,7 +35,7 @@ import { warmUp } from "./warm_up.ts";
 /** Continues a waiting proposal, or begins a new one. `decision` is null while a read is due. */
 export function driveProposals(state: ClusterState, group: Group, decision: Decision | null): void {
   const register = state.registers.get(group.register)!;
-  if (group.phase === "stopping") gatherForRelease(state, group, register);
+  if (group.phase === "stopping") prepareRelease(state, group, register);
   if (group.phase === "releasing") resumeProposal(state, register);
   // A reunion waits for claims, which change with heartbeats and with reports of the own replicas.
   if (decidesApart(state.config)) resumeProposal(state, register);
@@ -52,7 +52,7 @@ export function driveProposals(state: ClusterState, group: Group, decision: Deci
  * remains afterwards. This is tried once, and abandoned if the stop is slow or another change needs
  * the register.
  */
-function gatherForRelease(state: ClusterState, group: Group, register: Register): void {
+function prepareRelease(state: ClusterState, group: Group, register: Register): void {
   const record = knownGroup(state, group);
   if (group.isStoppingByForce || group.servesAsSoleReplica || record === null) return;
   const { attempt } = register;
@@ -60,7 +60,7 @@ function gatherForRelease(state: ClusterState, group: Group, register: Register)
   const wanted = group.memberRequests.length > 0 ||
     state.commands.some(({ wants }) => wants === group.register);
   const late = attempt !== null && state.now - attempt.startedAt >= state.timing.keepalive;
-  if (wanted || late) return abandonGathering(register);
+  if (wanted || late) return abandonEarlyPrepare(register);
   if (group.isReleasePrepared || needsRead(register) || !isFree(state, register)) return;
   const electorate = electorateFor(state, group.register);
   if (electorate === null) return;
@@ -91,7 +91,7 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
       return nextMemberChange(state, group, record) ?? abandonedMove(state, group, record);
     }
     if (state.shutdown || state.restart !== null) return null;
-    if (canMoveOn(group, record)) return takeChange(state, group, record);
+    if (canContinueInNewEpoch(group, record)) return takeChange(state, group, record);
     if (holdsLease(state, group)) {
       leave(state, group, "the other node has seen a later epoch of the group");
     }
@@ -109,7 +109,7 @@ function nextChange(state: ClusterState, group: Group, decision: Decision): Chan
 }
 
 /** Handles the result of a read or a change of the group's register. */
-export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome): void {
+export function handleGroupOutcome(state: ClusterState, group: Group, outcome: Outcome): void {
   const { attempt: { phase, proposal, accepted, acceptSentAt }, failure } = outcome;
   if (failure !== null) {
     const isRefused = phase === "accept" && (failure === "granted" || failure === "restarted");
@@ -125,7 +125,9 @@ export function groupOutcome(state: ClusterState, group: Group, outcome: Outcome
       const text =
         `${state.self.node} is allowing an interrupted failover of group ${group.config.name} ` +
         "to complete";
-      note(state, "warning", "yield", text, { epoch: group.epoch }, { group: group.config.name });
+      logEvent(state, "warning", "yield", text, { epoch: group.epoch }, {
+        group: group.config.name,
+      });
     }
     return;
   }

@@ -20,16 +20,16 @@ import {
   type ClusterState,
   emit,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../state/cluster_state.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Register } from "../state/register_state.ts";
 import { evictIfLost } from "./eviction.ts";
-import { failureMended, markFailed } from "./failures/failures.ts";
+import { handlePrerequisiteRestored, markFailed } from "./failures/failures.ts";
 import { holdsLease } from "./lease/lease.ts";
-import { says } from "./placement/group_location.ts";
+import { nodeReports } from "./placement/group_location.ts";
 import { endByForce } from "./stopping/ending.ts";
 
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
@@ -69,13 +69,13 @@ export function handleAttachment(state: ClusterState, event: AttachmentEvent): v
   if (group === undefined) return;
   const { name } = group.config;
   if (event.type === "primaryReached") {
-    if (isCutOff(group, event.volume)) failureMended(state, name);
+    if (isCutOff(group, event.volume)) handlePrerequisiteRestored(state, name);
     return;
   }
   const { volume, epoch, fault } = event;
   if (epoch !== group.epoch || !isServing(group) || state.restart === "parked") return;
   const text = `${node} is stopping group ${name} by force: ${reasonOf(volume, fault)}`;
-  note(state, "warning", "attachment-failed", text, { volume, epoch, fault }, { group: name });
+  logEvent(state, "warning", "attachment-failed", text, { volume, epoch, fault }, { group: name });
   // The other faults are no reason to avoid this node.
   if (fault === "unreachable" || fault === "crashed") {
     markFailed(state, group, reasonOf(volume, fault));
@@ -137,8 +137,8 @@ function mayBeWaiting(state: ReadonlyState, primary: ReadonlyGroup): boolean {
   if (!owner) return false;
   const peer = state.membership.peers.get(owner.node);
   if (peer === undefined) return primary.phase === "running";
-  const isChanging = says(state, owner.node, "starting", primary) ||
-    says(state, owner.node, "stopping", primary);
+  const isChanging = nodeReports(state, owner.node, "starting", primary) ||
+    nodeReports(state, owner.node, "stopping", primary);
   if (isAlive(peer) && isChanging) return false;
   return [state.acceptor.granted.get(primary.config.name), ...primary.lease.seenGrants.values()]
     .some((

@@ -1,18 +1,18 @@
 /** The only start that needs no quorum: under a `sole` mark that a previous agent process wrote. */
-import { isForgotten } from "../register/era.ts";
-import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
+import { isSoleMarkObsolete } from "../register/era.ts";
+import { acceptedCluster, newestLocalRecord } from "../register/own_voter.ts";
 import { peerServes } from "../register/pair_quorum.ts";
 import { countVotes, hasQuorum } from "../register/quorum.ts";
 import {
   type ClusterState,
   emit,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../state/cluster_state.ts";
 import { type Group, markedRecord, type ReadonlyGroup } from "../state/group_state.ts";
 import { transition } from "../state/lifecycle.ts";
-import { adoptLeftovers, sweepLeft } from "./failures/adoption.ts";
+import { adoptLeftovers, requestSweep } from "./failures/adoption.ts";
 import { hasGainedResource } from "./lease/conflicts.ts";
 import { updateLease } from "./lease/lease.ts";
 import { groupsNamed } from "./placement/group_location.ts";
@@ -37,17 +37,19 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   const register = state.registers.get(group.register)!;
   const record = knownGroup(state, group);
   if (register.doubt || register.attempt || hasQuorum(state)) return false;
-  if (isForgotten(state, group.register) || peerServes(state, group)) return false;
+  if (isSoleMarkObsolete(state, group.register) || peerServes(state, group)) return false;
   if (record && (record.epoch !== epoch || record.owner?.node !== self.node)) return false;
   const marked = group.volumes.every(({ name }) => {
     const replica = state.replicas.get(name);
     // A later epoch means that another Primary has written to the replica since it was marked.
     return replica?.sole === epoch && replica.epoch <= epoch;
   });
-  if (!marked || !isBorneOut(state, group, epoch) || hasGainedResource(state, group)) return false;
+  if (!marked || !recordConfirmsSoleMark(state, group, epoch) || hasGainedResource(state, group)) {
+    return false;
+  }
   if (!adopts && (hasRivalHere(state, group) || startEarlierGroups(state, group))) return false;
   if (adopts) adoptLeftovers(group);
-  else sweepLeft(state, group, `the group's volumes belong to a different epoch (${epoch})`);
+  else requestSweep(state, group, `the group's volumes belong to a different epoch (${epoch})`);
   transition(group, { type: "startAsSole", epoch, at: now });
   const reports = Object.fromEntries(
     group.volumes.map(({ name }) => [name, state.replicas.get(name)!]),
@@ -55,7 +57,7 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
   const text =
     `Starting group ${group.config.name} on ${state.self.node} without a quorum, because ` +
     `${state.self.node} has the only up-to-date replicas`;
-  note(state, "warning", "sole", text, { epoch, votes: countVotes(state).votes }, {
+  logEvent(state, "warning", "sole", text, { epoch, votes: countVotes(state).votes }, {
     group: group.config.name,
   });
   updateLease(state, group);
@@ -69,8 +71,12 @@ export function startAsSoleReplica(state: ClusterState, group: Group): boolean {
  * an administrator has stopped the group, and a disk restored from a backup may have a mark from
  * before another replica joined.
  */
-function isBorneOut(state: ReadonlyState, group: ReadonlyGroup, epoch: number): boolean {
-  const record = newestAtHand(state, group);
+function recordConfirmsSoleMark(
+  state: ReadonlyState,
+  group: ReadonlyGroup,
+  epoch: number,
+): boolean {
+  const record = newestLocalRecord(state, group);
   if (record === null || record.epoch < epoch || record.stopped) return false;
   // This epoch is only for the volumes. The `start` in the record may never have been chosen, or
   // another `stop` may have followed it.
@@ -82,7 +88,7 @@ function isBorneOut(state: ReadonlyState, group: ReadonlyGroup, epoch: number): 
  * Starts the groups that are ordered before this one, and returns whether one of them is starting.
  * Without a quorum, only a group that also has `sole` marks on this node can start.
  */
-function startEarlierGroups(state: ClusterState, { ties }: Group): boolean {
+function startEarlierGroups(state: ClusterState, { constraints: ties }: Group): boolean {
   return groupsNamed(state, ties.earlier).some((each) =>
     startAsSoleReplica(state, each) || each.phase === "starting"
   );

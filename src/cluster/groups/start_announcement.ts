@@ -7,7 +7,7 @@ import type { GroupRecord } from "../../protocol/messages.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { factsOf } from "../ownership/candidates.ts";
 import { whyLessConnected } from "../ownership/lost_network.ts";
-import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
+import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../state/group_state.ts";
 import { gatherFacts } from "./placement/facts.ts";
 
@@ -26,7 +26,7 @@ export function noteRunning(state: ClusterState, group: Group): void {
   const { config: { name }, epoch } = group;
   const text = group.announcement ?? `Group ${name} is running on ${state.self.node}`;
   group.announcement = null;
-  note(state, "info", "running", text, { epoch }, { group: name });
+  logEvent(state, "info", "running", text, { epoch }, { group: name });
 }
 
 /** Null if the group did not come from another node. */

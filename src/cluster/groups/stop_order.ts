@@ -3,11 +3,11 @@
  * reverse order.
  */
 import type { Decision } from "../../protocol/decision.ts";
-import { type ClusterState, note, requestHeartbeat } from "../state/cluster_state.ts";
+import { type ClusterState, logEvent, requestHeartbeat } from "../state/cluster_state.ts";
 import { type Group, isLeaving, isStarting, type ReadonlyGroup } from "../state/group_state.ts";
 import { transition } from "../state/lifecycle.ts";
 import { withMigration } from "./migration/migration_source.ts";
-import { decideWithTies } from "./placement/constrained_decision.ts";
+import { decideWithConstraints } from "./placement/constrained_decision.ts";
 import { setDecision } from "./placement/current_decision.ts";
 import { beginStop } from "./stopping/ending.ts";
 
@@ -17,7 +17,7 @@ import { beginStop } from "./stopping/ending.ts";
  */
 export function leave(state: ClusterState, group: Group, reason: string): void {
   if (!isStaying(group)) return;
-  if (!group.ties.isTied) return beginStop(state, group, reason);
+  if (!group.constraints.isTied) return beginStop(state, group, reason);
   transition(group, { type: "planStop", reason });
   requestHeartbeat(state);
 }
@@ -32,13 +32,13 @@ export function driveLeaving(state: ClusterState, groups: readonly Group[]): voi
   // First queue the other groups that must leave for the same reason. They may not have been
   // reviewed yet, or may still be starting.
   for (const group of groups) {
-    if (!group.ties.isTied || !isStaying(group)) continue;
-    join(state, group, withMigration(state, group, decideWithTies(state, group)));
+    if (!group.constraints.isTied || !isStaying(group)) continue;
+    join(state, group, withMigration(state, group, decideWithConstraints(state, group)));
   }
   const due = groups.filter(({ pendingStopReason, config: { name } }) =>
     pendingStopReason !== null &&
     !groups.some((later) =>
-      later.ties.earlier.includes(name) && isLeaving(later) && later.phase !== "releasing"
+      later.constraints.earlier.includes(name) && isLeaving(later) && later.phase !== "releasing"
     )
   );
   for (const group of due) beginStop(state, group, group.pendingStopReason!);
@@ -48,6 +48,6 @@ function join(state: ClusterState, group: Group, decision: Decision): void {
   if (decision.action !== "release") return;
   const { rule, text, known } = decision.why;
   setDecision(group, decision);
-  note(state, "info", rule, text, known, { group: group.config.name });
+  logEvent(state, "info", rule, text, known, { group: group.config.name });
   leave(state, group, text);
 }

@@ -11,19 +11,19 @@ import {
   emit,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import { type Group, isAdoptable, type ReadonlyGroup } from "../state/group_state.ts";
 import { type TakenService, transition } from "../state/lifecycle.ts";
-import { adoptLeftovers, sweepLeft } from "./failures/adoption.ts";
+import { adoptLeftovers, requestSweep } from "./failures/adoption.ts";
 import { markFailed } from "./failures/failures.ts";
 import { deferFailure, takeDeferredFailure } from "./failures/maintenance.ts";
 import { clearVotes } from "./lease/lease.ts";
 import { admitStart } from "./migration/migration_target.ts";
 import { hasRivalHere, isPlaced } from "./placement/places.ts";
-import { noteStartWithout } from "./placement/start_order.ts";
+import { logOutOfOrderStart } from "./placement/start_order.ts";
 import { noteRunning, watchArrival } from "./start_announcement.ts";
 import { beginStop, depose, endTenure, handleStopped } from "./stopping/ending.ts";
 
@@ -42,7 +42,7 @@ export function followRecord(state: ClusterState, group: Group): void {
     group.followedRecord = record;
   }
   if (mine && record.epoch > group.epoch) {
-    if (fresh) tellRecord(state, group, record);
+    if (fresh) emitRecord(state, group, record);
     if (group.phase === "idle") beginTenure(state, group, record);
     else if ((group.phase === "starting" || group.phase === "running") && !state.shutdown) {
       continueInNewEpoch(state, group, record);
@@ -59,11 +59,11 @@ export function followRecord(state: ClusterState, group: Group): void {
   } else if (group.phase !== "idle" && !(ownEpoch && mine)) {
     depose(state, group, record);
   }
-  if (fresh) tellRecord(state, group, record);
+  if (fresh) emitRecord(state, group, record);
 }
 
 /** A volume that has moved to another group must not see its former group's records. */
-function tellRecord(state: ClusterState, group: Group, record: GroupRecord): void {
+function emitRecord(state: ClusterState, group: Group, record: GroupRecord): void {
   const own = Object.entries(record.volumes)
     .filter(([volume]) => group.volumes.some(({ name }) => name === volume));
   const told = { ...record, volumes: Object.fromEntries(own) };
@@ -93,10 +93,10 @@ function serviceFor(state: ReadonlyState, group: ReadonlyGroup, record: GroupRec
   });
   // An ineligible node took the group only to resync its data to another node, unless it adopts the
   // group or an administrator promoted it.
-  const isBarred = group.failures.ban !== null || ratingOf(group.config, state.reach).failed ||
+  const isIneligible = group.failures.ban !== null || ratingOf(group.config, state.reach).failed ||
     knownCluster(state)?.standby.includes(state.self.node) ||
     isPlaced(state, group) && group.placement.decision.leaves !== undefined;
-  const onlyResyncs = isBarred && !isAdoptable(group) && !isPromoted(state, group);
+  const onlyResyncs = isIneligible && !isAdoptable(group) && !isPromoted(state, group);
   const isPartial = part.length > 0 && (onlyResyncs || part.length < group.volumes.length);
   return isPartial ? { kind: "resync", volumes: part } : { kind: "all" };
 }
@@ -126,7 +126,7 @@ export function startTaken(state: ClusterState, group: Group): void {
   if (group.volumeSubset === null && !isAdoptable(group)) {
     if (hasRivalHere(state, group)) return;
     if (!admitStart(state, group)) return;
-    noteStartWithout(state, group);
+    logOutOfOrderStart(state, group);
   }
   transition(group, { type: "start" });
   emitStart(state, group);
@@ -140,11 +140,11 @@ function emitStart(state: ClusterState, group: Group): void {
     ? `group ${group.config.name}`
     : `only the volumes of group ${group.config.name} (${part.join(", ")})`;
   const text = `Starting ${what} on ${state.self.node}${part === null ? "" : purpose}`;
-  note(state, "info", "start", text, { epoch: group.epoch, version: record.version }, {
+  logEvent(state, "info", "start", text, { epoch: group.epoch, version: record.version }, {
     group: group.config.name,
   });
   if (part !== null) {
-    sweepLeft(
+    requestSweep(
       state,
       group,
       group.isStoppedWithVolumes ? "the group is stopped" : "only a resync is running",
@@ -159,7 +159,7 @@ function emitStart(state: ClusterState, group: Group): void {
  * Handles a failure that restarts could not fix: bans and stops the group, so that another node can
  * take it.
  */
-function failHere(state: ClusterState, group: Group, reason: string): void {
+function handleGroupFailure(state: ClusterState, group: Group, reason: string): void {
   if (state.restart === "parked") return;
   if (state.maintenance) return deferFailure(state, group, reason);
   markFailed(state, group, reason);
@@ -170,13 +170,15 @@ function failHere(state: ClusterState, group: Group, reason: string): void {
 export function applyDeferredFailure(state: ClusterState, group: Group): void {
   const reason = takeDeferredFailure(state, group);
   if (reason === null) return;
-  if (group.phase === "starting" || group.phase === "running") failHere(state, group, reason);
+  if (group.phase === "starting" || group.phase === "running") {
+    handleGroupFailure(state, group, reason);
+  }
 }
 
 /**
  * Handles a report from the group runner. Reports from another epoch are outdated and are ignored.
  */
-export function runnerAnswered(
+export function handleRunnerReport(
   state: ClusterState,
   event: Extract<ClusterEvent, { type: "started" | "startFailed" | "stopped" | "failed" }>,
 ): void {
@@ -186,13 +188,13 @@ export function runnerAnswered(
     case "started":
       if (group.phase !== "starting") return;
       transition(group, { type: "started" });
-      if (group.ties.isTied) requestHeartbeat(state);
+      if (group.constraints.isTied) requestHeartbeat(state);
       if (group.volumeSubset !== null) return;
       return noteRunning(state, group);
     case "startFailed":
     case "failed":
       if (group.phase !== "starting" && group.phase !== "running") return;
-      return failHere(state, group, event.reason);
+      return handleGroupFailure(state, group, event.reason);
     case "stopped":
       return handleStopped(state, group, event.clean);
   }

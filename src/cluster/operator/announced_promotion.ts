@@ -2,7 +2,7 @@
  * Announces a forced promotion to the local replicas before its era is stored. On a slow disk, the
  * previous Primary could otherwise return meanwhile and resync the replicas that the era names.
  */
-import type { Mint } from "../../protocol/messages.ts";
+import type { PendingGeneration } from "../../protocol/messages.ts";
 import { type ClusterState, emit, type ReadonlyState } from "../state/cluster_state.ts";
 import type { PendingCommand } from "../state/command_state.ts";
 import type { Group } from "../state/group_state.ts";
@@ -20,7 +20,7 @@ export function announcePromotion(
     generation: replicas.get(name)!.generation,
   }));
   // A replica's refusal expires, so an old confirmation does not count.
-  const isConfirmed = ({ volume, generation }: Mint) => {
+  const isConfirmed = ({ volume, generation }: PendingGeneration) => {
     const confirmed = announcement.confirmed.get(volume);
     return confirmed?.generation === generation && now - confirmed.at < timing.deadtime;
   };
@@ -38,7 +38,10 @@ export function isAnnouncing({ commands, now, timing }: ReadonlyState): boolean 
 }
 
 /** A replica has confirmed a `mint` effect. */
-export function confirmAnnouncement(state: ClusterState, { volume, generation }: Mint): void {
+export function confirmAnnouncement(
+  state: ClusterState,
+  { volume, generation }: PendingGeneration,
+): void {
   for (const { announcement } of state.commands) {
     if (announcement.at === -Infinity) continue;
     announcement.confirmed.set(volume, { generation, at: state.now });

@@ -9,9 +9,9 @@ import type { OperatorCommand } from "../../protocol/operator_command.ts";
 import { requestText } from "../../protocol/wording.ts";
 import { forgetGroupFailures } from "../groups/failures/failures.ts";
 import { migrationError } from "../groups/migration/migration_hints.ts";
-import { OFFER_PATIENCE } from "../groups/migration/migration_source.ts";
+import { OFFER_TIMEOUT_MS } from "../groups/migration/migration_source.ts";
 import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
-import { withTies } from "../groups/placement/places.ts";
+import { withConstraints } from "../groups/placement/places.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
 import { rankCandidates } from "../ownership/candidates.ts";
 import { electorateFor } from "../register/electorate.ts";
@@ -22,7 +22,7 @@ import {
   emit,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
@@ -44,31 +44,31 @@ import { stopOrStart } from "./stop.ts";
  * The minimum milliseconds that a command waits for a quorum, which is enough for an agent that has
  * just started.
  */
-const QUORUM_PATIENCE = 3000;
+const QUORUM_TIMEOUT_MS = 3000;
 
 /** Queues a command with its deadline. A `commandDone` effect answers it later. */
 export function handleCommand(state: ClusterState, id: number, command: OperatorCommand): void {
   const { deadtime } = state.timing;
-  let patience = 10 * deadtime + 5000;
+  let timeout = 10 * deadtime + 5000;
   for (const group of movedBy(state, command)) {
     for (const each of group.config.resources) {
-      patience += stopTimeOf(each, group.usedVolumes) + startTimeOf(each);
+      timeout += stopTimeOf(each, group.usedVolumes) + startTimeOf(each);
     }
     const migration = migrationOf(group.config);
-    if (migration !== undefined) patience += OFFER_PATIENCE + migration.timeout;
+    if (migration !== undefined) timeout += OFFER_TIMEOUT_MS + migration.timeout;
   }
   const known = Object.fromEntries(
     Object.entries(command).map(([key, value]) => [key, `${value}`]),
   );
   // `hold` is an internal command, and the restart that needs it has already been logged.
-  note(
+  logEvent(
     state,
     command.type === "hold" ? "debug" : "info",
     "command",
     `An administrator requested ${requestText(command)}`,
     known,
   );
-  const deadline = state.now + patience;
+  const deadline = state.now + timeout;
   const text = JSON.stringify(command);
   state.commands.push({
     id,
@@ -96,7 +96,7 @@ function movedBy({ groups }: ReadonlyState, command: OperatorCommand): ReadonlyG
   const endsMaintenance = command.type === "maintenance" && !command.on && !command.force;
   if (command.type === "standby" || endsMaintenance) return [...groups.values()];
   if (!("group" in command) || command.type === "unmove" || command.type === "cleanup") return [];
-  const { placed = [], earlier = [] } = groups.get(command.group)?.ties ?? {};
+  const { placed = [], earlier = [] } = groups.get(command.group)?.constraints ?? {};
   return [...new Set([...placed, ...earlier])].flatMap((name) => groups.get(name) ?? []);
 }
 
@@ -137,7 +137,7 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
       (pending.proposed
         ? ". The request may still take effect when more nodes are online"
         : ", so nothing was changed. Repeat the command when more nodes are online") +
-      wayToQuorum(state)
+      quorumRemedy(state)
     : "the request did not finish in time, but it is recorded or still in progress. Run " +
       '"bascule status" to follow it';
   emit(state, { type: "commandDone", id: pending.id, error });
@@ -145,7 +145,7 @@ function advance(state: ClusterState, pending: PendingCommand): boolean {
 }
 
 /** How an operator can supply the missing votes. */
-function wayToQuorum({ config, membership, pair, self }: ReadonlyState): string {
+function quorumRemedy({ config, membership, pair, self }: ReadonlyState): string {
   const [peer] = membership.peers.keys();
   return needsMajority(config) || !pair.joint
     ? `. If the other nodes are permanently lost, run "bascule quorum force" on ${self.node}`
@@ -165,7 +165,7 @@ function trackLackOfQuorum(state: ClusterState, pending: PendingCommand): boolea
   const waited = state.now - pending.noQuorumSince;
   const { type } = pending.command;
   return type !== "promote" && type !== "forceQuorum" && type !== "shutdown" &&
-    waited >= Math.max(QUORUM_PATIENCE, 2 * state.timing.deadtime);
+    waited >= Math.max(QUORUM_TIMEOUT_MS, 2 * state.timing.deadtime);
 }
 
 function progressOf(state: ClusterState, pending: PendingCommand): Progress {
@@ -241,7 +241,7 @@ function standby(
   if (!ensureCurrent(state, "cluster", pending) || record === null) return "waiting";
   if (record.standby.includes(node) === on) {
     markRecorded(pending);
-    return on ? emptied(state, pending, node) : { done: true };
+    return on ? awaitEvacuation(state, pending, node) : { done: true };
   }
   if (pending.recorded) {
     return { done: true, error: `another command has since taken ${node} out of standby mode` };
@@ -255,13 +255,15 @@ function standby(
  * Waits until a node in standby mode runs no group, so that it can be powered off as soon as the
  * command returns.
  */
-function emptied(state: ClusterState, pending: PendingCommand, node: string): Progress {
+function awaitEvacuation(state: ClusterState, pending: PendingCommand, node: string): Progress {
   const groups = [...state.groups.values()];
   const owner = (group: Group) => knownGroup(state, group)?.owner?.node;
   const peer = state.membership.peers.get(node);
   if (state.maintenance || peer !== undefined && !isAlive(peer)) return { done: true };
   pending.emptied ??= groups.filter((group) => owner(group) === node);
-  const left = pending.emptied.filter((group) => owner(group) === node || comesUp(state, group));
+  const left = pending.emptied.filter((group) =>
+    owner(group) === node || isExpectedToStart(state, group)
+  );
   if (left.length === 0) return { done: true };
   const errors = left.map((group) => migrationError(state, group, pending));
   if (!errors.includes(null)) {
@@ -272,9 +274,9 @@ function emptied(state: ClusterState, pending: PendingCommand, node: string): Pr
 }
 
 /** Whether the group is not running yet, but is expected to start because a node can run it. */
-function comesUp(state: ReadonlyState, group: ReadonlyGroup): boolean {
+function isExpectedToStart(state: ReadonlyState, group: ReadonlyGroup): boolean {
   return runsAt(state, group) === null && !knownGroup(state, group)?.stopped &&
-    rankCandidates(withTies(state, group, gatherFacts(state, group))).some(({ against }) =>
+    rankCandidates(withConstraints(state, group, gatherFacts(state, group))).some(({ against }) =>
       against === null
     );
 }

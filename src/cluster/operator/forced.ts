@@ -12,7 +12,7 @@ import { awaitingFence, epochsOf, markFenced } from "../groups/lease/required_fe
 import { ownReplicas } from "../groups/placement/facts.ts";
 import { takeChange } from "../groups/record/record_changes.ts";
 import { endByForce } from "../groups/stopping/ending.ts";
-import { isPast, ownEra } from "../register/era.ts";
+import { isEraSuperseded, ownEra } from "../register/era.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { hasQuorum } from "../register/quorum.ts";
 import {
@@ -25,15 +25,15 @@ import {
   type ClusterState,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
-import { lend } from "../voters/fencing.ts";
+import { usePeerVote } from "../voters/fencing.ts";
 import { announcePromotion, isAnnouncing } from "./announced_promotion.ts";
 import { beginEra } from "./new_era.ts";
 import { ensureCurrent, markRecorded, refuse } from "./progress.ts";
@@ -81,7 +81,7 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
   const lends = fencesForQuorum(state.config) &&
     (record === null || record.solo !== state.self.node);
   if (lends) {
-    lend(
+    usePeerVote(
       state,
       peer,
       `An administrator confirmed that ${node} is powered off. ${state.self.node} uses its ` +
@@ -94,7 +94,7 @@ export function confirmOff(state: ClusterState, pending: PendingCommand, node: s
     pair.confirmedOff = Math.max(1, peer.incarnation);
     const text =
       `An administrator confirmed that ${node} is powered off. ${state.self.node} continues alone`;
-    note(state, "warning", "confirmed-off", text, { joint: pair.joint }, { node });
+    logEvent(state, "warning", "confirmed-off", text, { joint: pair.joint }, { node });
   }
   return { done: true };
 }
@@ -110,7 +110,7 @@ function confirmForGroups(state: ClusterState, node: string): Progress {
   }
   markFenced(state, epochs);
   const text = `An administrator confirmed that ${node} is powered off`;
-  note(state, "warning", "confirmed-off", text, {}, { node });
+  logEvent(state, "warning", "confirmed-off", text, {}, { node });
   return { done: true };
 }
 
@@ -153,11 +153,11 @@ export function promote(state: ClusterState, pending: PendingCommand, group: Gro
     // Incarnation 0 marks the opening record of the new era, from which this node must still take
     // the group.
     if (incarnation !== 0 || node !== state.self.node || group.phase !== "idle") return "waiting";
-    const unfit = whyUnfit(state, group);
+    const unfit = promotionRefusal(state, group);
     if (unfit !== null) return refuse(unfit);
     return { register: group.register, change: takeChange(state, group, record) };
   }
-  const unfit = whyUnfit(state, group);
+  const unfit = promotionRefusal(state, group);
   // An era that has begun needs its take, and the replica may be fit again when the record is read.
   if (unfit !== null) return pending.recorded && record === null ? "waiting" : refuse(unfit);
   const needsEra = !canDecide(state);
@@ -204,7 +204,10 @@ function obstacleToEra(
 ): Progress | null {
   if (hasJustStarted(state)) return "waiting";
   // Another command has just begun an era, whose only voter decides as soon as it has read its record.
-  if (acceptedCluster(state.acceptor)?.voters.length === 1 && isListed(state) && !isPast(state)) {
+  if (
+    acceptedCluster(state.acceptor)?.voters.length === 1 && isListed(state) &&
+    !isEraSuperseded(state)
+  ) {
     return "waiting";
   }
   const ahead = [...state.membership.peers.values()].filter((peer) =>
@@ -240,12 +243,12 @@ function obstacleToEra(
 /** Whether a peer is heard to serve under a quorum, and would never hear of a new era. */
 function hasQuorumWithout(state: ReadonlyState, peer: ReadonlyPeer): boolean {
   const { heartbeat } = peer;
-  return isAlive(peer) && !answers(peer, state.timing) && heartbeat !== null &&
+  return isAlive(peer) && !isMutuallyReachable(peer, state.timing) && heartbeat !== null &&
     !heartbeat.cutOff && Object.keys(heartbeat.asks).length > 0;
 }
 
 /** Returns the reason why the group cannot be promoted on this node, or null if it can. */
-function whyUnfit(state: ReadonlyState, group: ReadonlyGroup): string | null {
+function promotionRefusal(state: ReadonlyState, group: ReadonlyGroup): string | null {
   const { name } = group.config;
   const { node } = state.self;
   if (!group.config.candidates.includes(node)) {

@@ -1,7 +1,7 @@
 /** Prepares a restart in place: the voters reserve this node's groups until the agent is back. */
 import { isSole } from "../groups/lease/lease.ts";
 import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
-import { factsOf, objection } from "../ownership/candidates.ts";
+import { factsOf, ineligibilityReason } from "../ownership/candidates.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { isListed } from "../register/own_voter.ts";
 import { countVotes, hasQuorum, majorityOf } from "../register/quorum.ts";
@@ -9,7 +9,7 @@ import {
   type ClusterState,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
@@ -18,12 +18,12 @@ import { isUnderWay } from "../state/migration_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 
 /** The minimum remaining time of the hold when the restart begins, in milliseconds. */
-const ENOUGH = 2800;
+const MIN_HOLD_LEFT_MS = 2800;
 /**
  * The voters get `deadtime` to grant the hold, but at least this many milliseconds, because each
  * must write a file first.
  */
-const PATIENCE = 2000;
+const HOLD_TIMEOUT_MS = 2000;
 
 /**
  * Requests a hold until the voters have granted it for all local groups. The agent is then parked,
@@ -38,23 +38,23 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
   const own = groups.filter(({ phase, leftoverEpoch }) =>
     phase !== "idle" || leftoverEpoch !== null
   );
-  const refusal = againstRestart(state, own);
+  const refusal = restartRefusal(state, own);
   const awaited = refusal ?? awaitedFor(state, own, pending.at);
   if (awaited === null) {
     state.restart = "parked";
     const names = own.map(({ config }) => config.name).join(", ");
     const text = `The agent on ${state.self.node} is restarting in ` +
       `place${names && `. These groups keep running: ${names}`}`;
-    note(state, "info", "restart-in-place", text, {}, { node: state.self.node });
+    logEvent(state, "info", "restart-in-place", text, {}, { node: state.self.node });
     return { done: true };
   }
   const waits = refusal === null &&
-    state.now - pending.at < Math.max(PATIENCE, state.timing.deadtime);
+    state.now - pending.at < Math.max(HOLD_TIMEOUT_MS, state.timing.deadtime);
   state.restart = waits ? "asking" : null;
   return waits ? "waiting" : { done: true, error: awaited };
 }
 
-function againstRestart(state: ReadonlyState, own: readonly ReadonlyGroup[]): string | null {
+function restartRefusal(state: ReadonlyState, own: readonly ReadonlyGroup[]): string | null {
   const { quorum } = state.config.cluster;
   if (state.shutdown) return "the agent is shutting down";
   if (!needsMajority(state.config)) {
@@ -75,13 +75,16 @@ function againstRestart(state: ReadonlyState, own: readonly ReadonlyGroup[]): st
   }
   for (const group of own) {
     const facts = gatherFacts(state, group);
-    const against = objection(facts, { ...factsOf(facts, state.self.node)!, standby: false });
+    const against = ineligibilityReason(facts, {
+      ...factsOf(facts, state.self.node)!,
+      standby: false,
+    });
     if (against !== null) {
       return `${state.self.node} could not resume group ${group.config.name} after the restart, ` +
         `because it ${against}`;
     }
   }
-  const other = [...state.groups.values()].find((group) => restsOnThisVoter(state, group));
+  const other = [...state.groups.values()].find((group) => needsThisVoter(state, group));
   return other === undefined
     ? null
     : `group ${other.config.name} would lose its lease without the vote of ${state.self.node}`;
@@ -91,7 +94,7 @@ function againstRestart(state: ReadonlyState, own: readonly ReadonlyGroup[]): st
  * Whether another node's lease for the group depends on this node's vote. A clean shutdown, unlike
  * a restart in place, would first let that node become sole.
  */
-function restsOnThisVoter(state: ReadonlyState, group: ReadonlyGroup): boolean {
+function needsThisVoter(state: ReadonlyState, group: ReadonlyGroup): boolean {
   const record = knownGroup(state, group);
   const needsNone = record !== null && mayBeSole(record);
   const { votes, needed } = countVotes(state);
@@ -111,7 +114,7 @@ function awaitedFor(
   const voters = knownCluster(state)?.voters.map(({ node }) => node) ?? [];
   for (const { config, lease: { keeps, votes } } of own.filter((group) => !isSole(state, group))) {
     const missing = voters.filter((node) =>
-      (keeps.get(node) ?? 0) < state.now + ENOUGH || votes.get(node)! < since
+      (keeps.get(node) ?? 0) < state.now + MIN_HOLD_LEFT_MS || votes.get(node)! < since
     );
     if (voters.length - missing.length >= majorityOf(voters.length)) continue;
     return `a majority of the voters did not extend the lease of group ${config.name} for the ` +

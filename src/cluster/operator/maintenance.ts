@@ -14,7 +14,7 @@ import {
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type { Group } from "../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
 import { expectsFence } from "../voters/fencing.ts";
 
 /**
@@ -35,7 +35,7 @@ export function confirmEndWithOwners(
   if ([...state.groups.values()].some(isUnread) && now - at < 2 * timing.deadtime) return "waiting";
   const owned = groupsByOwner(state);
   const owners = [...peers.values()].filter(({ node }) => owned.has(node));
-  const silent = owners.filter((peer) => !answers(peer, timing));
+  const silent = owners.filter((peer) => !isMutuallyReachable(peer, timing));
   if (silent.length > 0) {
     if (now - state.startedAt < timing.deadtime || expectsFence(state)) return "waiting";
     return refusal(state, pending, unreachableText(state, silent, owned));

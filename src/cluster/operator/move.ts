@@ -5,9 +5,14 @@ import { failureText } from "../../protocol/wording.ts";
 import { powerRisk } from "../groups/conditions/power_risk.ts";
 import { departureOf, migrationError } from "../groups/migration/migration_hints.ts";
 import { gatherFacts, isJoining, runsAt } from "../groups/placement/facts.ts";
-import { failingLeader, isPlaced, placesAround, tieAgainst } from "../groups/placement/places.ts";
+import {
+  computePlacement,
+  failingLeader,
+  isPlaced,
+  violatedConstraint,
+} from "../groups/placement/places.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
-import { factsOf, JOINING, type Ranked, rankReceivers } from "../ownership/candidates.ts";
+import { factsOf, JOINING, type RankedCandidate, rankReceivers } from "../ownership/candidates.ts";
 import { whyLessConnected } from "../ownership/lost_network.ts";
 import {
   type ClusterState,
@@ -130,11 +135,11 @@ function whyWithdrawn(
  * Ranks the targets of a move. Colocated groups follow and `never_with` groups make room, but a
  * target is ruled out if one of them would be left without a node.
  */
-function rankTargets(state: ReadonlyState, group: ReadonlyGroup): Ranked[] {
+function rankTargets(state: ReadonlyState, group: ReadonlyGroup): RankedCandidate[] {
   return rankReceivers(gatherFacts(state, group)).map((ranked) => {
     if (ranked.against !== null || !isPlaced(state, group)) return ranked;
-    const places = placesAround(state, group, { wanted: ranked.node });
-    const tie = tieAgainst(group, ranked.node, (name) => places.get(name));
+    const places = computePlacement(state, group, { wanted: ranked.node });
+    const tie = violatedConstraint(group, ranked.node, (name) => places.get(name));
     return { ...ranked, against: tie && `${tie}, and the other group cannot move now` };
   });
 }
@@ -155,8 +160,8 @@ export function unmove(state: ClusterState, pending: PendingCommand, group: Grou
 function whyWorse(
   state: ReadonlyState,
   moved: ReadonlyGroup,
-  to: Ranked,
-  from: Ranked,
+  to: RankedCandidate,
+  from: RankedCandidate,
 ): string | null {
   const group = moved.config.name;
   const facts = gatherFacts(state, moved);

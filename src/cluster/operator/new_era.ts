@@ -32,14 +32,14 @@ import { setSuperseded } from "../groups/lease/superseded.ts";
 import { ownReplicas } from "../groups/placement/facts.ts";
 import { highestEpoch } from "../groups/record/record_changes.ts";
 import { acceptUnilaterally, forgetEra } from "../register/acceptor.ts";
-import { ERA_VERSIONS, heardEra, ownEra } from "../register/era.ts";
-import { acceptedCluster, newestAtHand } from "../register/own_voter.ts";
+import { ERA_VERSIONS, highestPeerEra, ownEra } from "../register/era.ts";
+import { acceptedCluster, newestLocalRecord } from "../register/own_voter.ts";
 import {
   type ClusterState,
   emit,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../state/cluster_state.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
@@ -89,7 +89,7 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
   const { acceptor, self, config, registers } = state;
   const before = knownCluster(state) ?? acceptedCluster(acceptor);
   const highest = Math.floor((before?.version ?? 0) / ERA_VERSIONS);
-  const era = nextEra(state, Math.max(ownEra(state), heardEra(state), highest));
+  const era = nextEra(state, Math.max(ownEra(state), highestPeerEra(state), highest));
   const version = era * ERA_VERSIONS + 1;
   const { solo: _solo, former: _former, ...rest }: Partial<ClusterRecord> = before ?? {};
   const value: ClusterRecord = {
@@ -137,12 +137,12 @@ export function beginEra(state: ClusterState, promotion: Promotion | null): void
   }
   const text = `An administrator forced ${promotion === null ? "the quorum" : "a promotion"}: ` +
     `${self.node} is now the only voter. The other nodes rejoin when they are reachable`;
-  note(state, "warning", "era", text, { era, before: before?.era ?? 0 }, { node: self.node });
+  logEvent(state, "warning", "era", text, { era, before: before?.era ?? 0 }, { node: self.node });
 }
 
 /** The epoch of a group's first record in an era, unless the group keeps its epoch. */
 export function openingEpoch(state: ReadonlyState, group: ReadonlyGroup): number {
-  return highestEpoch(state, group, newestAtHand(state, group)) + EPOCH_GAP;
+  return highestEpoch(state, group, newestLocalRecord(state, group)) + EPOCH_GAP;
 }
 
 /**
@@ -161,7 +161,7 @@ function openingRecord(
     sameIncarnation(known.owner, state.self);
   // No other node can have taken it, so it continues in its epoch.
   if (isServedAlone) return known;
-  const last = newestAtHand(state, group);
+  const last = newestLocalRecord(state, group);
   const awaitsPromotion = Object.values(last?.volumes ?? {})
     .some(({ upToDate }) => upToDate.length === 0);
   if (promotion === null || awaitsPromotion) return unpromotedRecord(state, group, last);
@@ -194,7 +194,7 @@ function unpromotedRecord(
  * incarnation 0 of this node as the owner, so that this node takes the group next.
  */
 function promotedRecord(state: ReadonlyState, group: ReadonlyGroup, lineage: string): Opening {
-  const last = newestAtHand(state, group);
+  const last = newestLocalRecord(state, group);
   const { wanted: _moved, bare: _ofItsEpoch, ...before }: Partial<GroupRecord> = last ?? {};
   const replicas = ownReplicas(state);
   const volumes: Record<string, VolumeRecord> = {};

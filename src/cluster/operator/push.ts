@@ -2,11 +2,11 @@
 import { reservationAgainst } from "../groups/lease/conflicts.ts";
 import { type ClusterState, knownCluster } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
-import { isRunByAll, lacksFile, objectionToPush, pushWaitsFor } from "../voters/config_push.ts";
+import { isRunByAll, lacksFile, pushRefusal, pushWaitsFor } from "../voters/config_push.ts";
 import { clusterChange, ensureCurrent, explainWait, markRecorded } from "./progress.ts";
 
 /** The milliseconds within which an agent notices a configuration file that was just copied. */
-const COPY_PATIENCE = 3000;
+const COPY_TIMEOUT_MS = 3000;
 
 /** Records the hash, and waits for as much of the change as needs no restart. */
 export function push(state: ClusterState, pending: PendingCommand, hash: string): Progress {
@@ -30,8 +30,8 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
     }
     const missing = lacksFile(state, config);
     // Wait briefly, because the file may have just been copied and agents only poll it.
-    if (missing !== null && state.now - pending.at < COPY_PATIENCE) return "waiting";
-    const error = missing ?? objectionToPush(state, config);
+    if (missing !== null && state.now - pending.at < COPY_TIMEOUT_MS) return "waiting";
+    const error = missing ?? pushRefusal(state, config);
     return error === null ? clusterChange("push", record, { config: hash }) : { done: true, error };
   }
   markRecorded(pending);
@@ -51,8 +51,10 @@ export function push(state: ClusterState, pending: PendingCommand, hash: string)
     // Do not keep waiting for a new node with a replica, which is usually set up after the push.
     const comesLater = config.volumes.flatMap(({ replicas }) => replicas)
       .some(({ node }) => !record.voters.some((voter) => voter.node === node));
-    return comesLater && state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
+    return comesLater && state.now - pending.at >= COPY_TIMEOUT_MS ? { done: true } : "waiting";
   }
   // Give the other agents time to poll their files, but do not wait for those that need a restart.
-  return isRunByAll(state) || state.now - pending.at >= COPY_PATIENCE ? { done: true } : "waiting";
+  return isRunByAll(state) || state.now - pending.at >= COPY_TIMEOUT_MS
+    ? { done: true }
+    : "waiting";
 }

@@ -3,17 +3,17 @@
  * miss it.
  */
 import type { GroupRecord } from "../../protocol/messages.ts";
-import { protocolOf, WITH_STOPS } from "../../protocol/versions.ts";
+import { protocolOf, STOPPED_GROUPS_SINCE } from "../../protocol/versions.ts";
 import { UNCLEAN_STOP } from "../../protocol/wording.ts";
 import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
-import { holderOf, says } from "../groups/placement/group_location.ts";
-import { canCome, isUp } from "../groups/placement/start_order.ts";
+import { holderOf, nodeReports } from "../groups/placement/group_location.ts";
+import { isUp, mayStillStart } from "../groups/placement/start_order.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
 import { factsOf } from "../ownership/candidates.ts";
 import { type ClusterState, knownCluster, knownGroup } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { type Group, isPinned } from "../state/group_state.ts";
-import { againstProtocol, protocolChange } from "../voters/protocol_upgrade.ts";
+import { protocolBlockers, protocolChange } from "../voters/protocol_upgrade.ts";
 import { ensureCurrent, explainWait, markRecorded, refuse } from "./progress.ts";
 
 /**
@@ -43,12 +43,12 @@ export function stopOrStart(state: ClusterState, pending: PendingCommand, group:
         "first",
     );
   }
-  if (protocolOf(cluster) < WITH_STOPS) {
-    const against = againstProtocol(state, cluster, WITH_STOPS);
+  if (protocolOf(cluster) < STOPPED_GROUPS_SINCE) {
+    const against = protocolBlockers(state, cluster, STOPPED_GROUPS_SINCE);
     return against === null
-      ? { register: "cluster", change: protocolChange(state, cluster, WITH_STOPS) }
+      ? { register: "cluster", change: protocolChange(state, cluster, STOPPED_GROUPS_SINCE) }
       : refuse(
-        `stopping a group requires version ${WITH_STOPS} of the cluster protocol on every ` +
+        `stopping a group requires version ${STOPPED_GROUPS_SINCE} of the cluster protocol on every ` +
           `node: ${against}`,
       );
   }
@@ -82,7 +82,7 @@ function awaitStop(
   }
   const isDone = owner === null
     ? group.volumes.length === 0 || trackLackOfCandidates(state, pending, group)
-    : runsAt(state, group) !== null && says(state, owner.node, "volumesOnly", group);
+    : runsAt(state, group) !== null && nodeReports(state, owner.node, "volumesOnly", group);
   return isDone ? { done: true } : "waiting";
 }
 
@@ -106,6 +106,6 @@ function trackLackOfCandidates(
   pending: PendingCommand,
   group: Group,
 ): boolean {
-  if (canCome(state, group)) pending.hopeAt = state.now;
+  if (mayStillStart(state, group)) pending.hopeAt = state.now;
   return state.now - pending.hopeAt >= state.timing.deadtime;
 }

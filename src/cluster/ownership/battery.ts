@@ -1,7 +1,7 @@
 /** Moves a group away from a node whose UPS has been on battery for `move_after`. */
 import type { Decision } from "../../protocol/decision.ts";
 import { POWER_RISK } from "../../protocol/power.ts";
-import { factsOf, type Ranked, riskOf } from "./candidates.ts";
+import { factsOf, type RankedCandidate, riskOf } from "./candidates.ts";
 import { release } from "./decision.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 
@@ -9,7 +9,7 @@ import type { NodeFacts, OwnershipInput } from "./input.ts";
 export function leaveBattery(
   input: OwnershipInput,
   own: NodeFacts,
-  best: Ranked | undefined,
+  best: RankedCandidate | undefined,
 ): Decision | null {
   if (own.powerRisk !== POWER_RISK.draining || best === undefined || input.rests) return null;
   const { node, reaches, unready, sameConfig, rating } = factsOf(input, best.node)!;

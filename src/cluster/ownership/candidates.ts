@@ -3,7 +3,7 @@ import { PHRASE } from "../../base/phrases.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
-import { volumesObjection } from "./record_volumes.ts";
+import { ineligibilityByVolumes } from "./record_volumes.ts";
 import { POWER_RISK } from "../../protocol/power.ts";
 import { failureText } from "../../protocol/wording.ts";
 import { scoreOf } from "../../config/constraints/check_results.ts";
@@ -13,7 +13,7 @@ import { isInstance } from "../../config/constraints/instances.ts";
 export const JOINING = "has not joined the voters yet";
 
 /** A candidate for a group. `against` is the reason why it cannot run the group now, or null. */
-export interface Ranked {
+export interface RankedCandidate {
   readonly node: string;
   readonly against: string | null;
   /** How many of the group's ping targets the node reaches, or null if that is unknown. */
@@ -29,25 +29,25 @@ export interface Ranked {
  */
 export function rankCandidates(
   input: OwnershipInput,
-): Ranked[] {
+): RankedCandidate[] {
   const ranked = candidateOrder(input.group, input.record).map((node) => {
     const facts = factsOf(input, node);
     const penalty = facts?.rating.penalty ?? 0;
     return {
       node,
-      against: facts ? objection(input, facts) : "is not in the configuration",
+      against: facts ? ineligibilityReason(input, facts) : "is not in the configuration",
       reaches: facts?.reaches ?? null,
       ...(penalty > 0 && { penalty }),
     };
   });
-  return byReach(input, ranked);
+  return sortByScore(input, ranked);
 }
 
 /**
  * The candidates as targets of a planned move. A node that is cut off may try to take a group that
  * has no owner, which costs the others only their turn, but no running group is stopped for it.
  */
-export function rankReceivers(input: OwnershipInput): Ranked[] {
+export function rankReceivers(input: OwnershipInput): RankedCandidate[] {
   return rankCandidates(input).map((ranked) =>
     ranked.against === null && factsOf(input, ranked.node)?.cutOff
       ? { ...ranked, against: "does not receive all heartbeats (check its network and firewall)" }
@@ -56,8 +56,11 @@ export function rankReceivers(input: OwnershipInput): Ranked[] {
 }
 
 /** Sorts by client networks, then by the score from pings and checks, then by the power supply. */
-export function byReach(input: OwnershipInput, ranked: readonly Ranked[]): Ranked[] {
-  const score = (each: Ranked) => scoreOf(input.group, each);
+export function sortByScore(
+  input: OwnershipInput,
+  ranked: readonly RankedCandidate[],
+): RankedCandidate[] {
+  const score = (each: RankedCandidate) => scoreOf(input.group, each);
   return ranked.toSorted((a, b) =>
     lostNetworks(input, a.node) - lostNetworks(input, b.node) ||
     score(b) - score(a) || riskOf(input, a.node) - riskOf(input, b.node)
@@ -95,14 +98,14 @@ export function factsOf({ nodes }: OwnershipInput, node: string): NodeFacts | un
  * Returns the reason why a node cannot take the group now, or null if it can. The text is meant to
  * follow the node's name, as in "is unreachable".
  */
-export function objection(input: OwnershipInput, facts: NodeFacts): string | null {
-  const against = nodeObjection(facts);
+export function ineligibilityReason(input: OwnershipInput, facts: NodeFacts): string | null {
+  const against = nodeIneligibility(facts);
   if (against !== null || input.record === null) return against;
-  return volumesObjection(input, input.record, facts) ?? (facts.joining ? JOINING : null);
+  return ineligibilityByVolumes(input, input.record, facts) ?? (facts.joining ? JOINING : null);
 }
 
 /** Returns the reason why a node cannot run the group regardless of its replicas, or null. */
-export function nodeObjection(facts: NodeFacts): string | null {
+export function nodeIneligibility(facts: NodeFacts): string | null {
   if (!facts.alive) return "is unreachable";
   if (facts.phase === null) return "has not reported its state yet";
   if (facts.phase === "stopping") return "is shutting down";
@@ -128,7 +131,10 @@ export function nodeObjection(facts: NodeFacts): string | null {
 /**
  * Builds the message that explains why no candidate can run the group, with a remedy if one exists.
  */
-export function noCandidate(input: OwnershipInput, ranked: readonly Ranked[]): string {
+export function explainNoCandidate(
+  input: OwnershipInput,
+  ranked: readonly RankedCandidate[],
+): string {
   const { group, nodes } = input;
   const against = ranked.map(({ node, against }) => `${node} ${against ?? "cannot take over yet"}`);
   const failed = nodes.some(({ node, failed }) =>
@@ -136,13 +142,13 @@ export function noCandidate(input: OwnershipInput, ranked: readonly Ranked[]): s
   );
   const way = failed
     ? `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately`
-    : wayAfterReplacement(input) ?? wayWithout(input);
+    : remedyForReplacedDisks(input) ?? remedyForLostReplica(input);
   const problem = isInstance(group.name) ? "The instance cannot run" : "No node can run the group";
   return `${problem}: ${against.join("; ")}${way}`;
 }
 
 /** If every replica of a volume was created again, the record waits for replicas that are gone. */
-function wayAfterReplacement(input: OwnershipInput): string | null {
+function remedyForReplacedDisks(input: OwnershipInput): string | null {
   for (const { name, replicas } of input.volumes) {
     const upToDate = input.record?.volumes[name]?.upToDate ?? [];
     const replaced = replicas.flatMap(({ node }) => {
@@ -166,7 +172,7 @@ function wayAfterReplacement(input: OwnershipInput): string | null {
  * Suggests a remedy if the reachable replicas may be missing writes and no up-to-date replica is
  * reachable. Returns an empty string in other cases.
  */
-function wayWithout({ group, nodes, volumes, record }: OwnershipInput): string {
+function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput): string {
   const unknown = volumes.find(({ name }) => record?.volumes[name]?.upToDate.length === 0);
   if (unknown !== undefined) {
     return `. The quorum was forced, so no replica is known to have every write: run ` +
@@ -175,7 +181,7 @@ function wayWithout({ group, nodes, volumes, record }: OwnershipInput): string {
   const candidates = nodes.filter(({ node }) => group.candidates.includes(node));
   const lost = candidates.filter(({ alive }) => !alive).map(({ node }) => node);
   const left = candidates.find((facts) =>
-    nodeObjection(facts) === null && volumes.every(({ name }) => {
+    nodeIneligibility(facts) === null && volumes.every(({ name }) => {
       const replica = facts.replicas[name];
       return replica !== undefined && replica.replicaId !== "" &&
         replica.disk !== "Diskless" && replica.disk !== "Inconsistent";

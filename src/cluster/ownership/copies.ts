@@ -21,24 +21,24 @@ interface Holder extends NodeIncarnation {
  * `holder` has the original. A Diskless replica is ignored, because its node has already stopped
  * using the disk.
  */
-export function twinOf(
+export function nodeWithSameReplica(
   volume: string,
   holder: Holder,
   nodes: readonly Holder[],
   record: GroupRecord | null,
 ): string | null {
   const own = holder.replicas[volume];
-  if (own === undefined || own.replicaId === "" || serves(record, holder)) return null;
+  if (own === undefined || own.replicaId === "" || isRecordedOwner(record, holder)) return null;
   const twin = nodes.find(({ node, replicas }) =>
     node !== holder.node && replicas[volume]?.replicaId === own.replicaId &&
     replicas[volume].disk !== "Diskless"
   );
   const isOriginal = own.bound === true && twin?.replicas[volume]?.bound !== true &&
-    (twin === undefined || !serves(record, twin));
+    (twin === undefined || !isRecordedOwner(record, twin));
   return twin === undefined || isOriginal ? null : twin.node;
 }
 
 /** Whether the record names this incarnation of a node as the owner. */
-export function serves(record: GroupRecord | null, run: NodeIncarnation): boolean {
+export function isRecordedOwner(record: GroupRecord | null, run: NodeIncarnation): boolean {
   return record !== null && sameIncarnation(record.owner, run);
 }

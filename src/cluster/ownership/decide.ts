@@ -9,22 +9,22 @@ import { sameIncarnation } from "../../protocol/ballot.ts";
 import type { Decision, Reason } from "../../protocol/decision.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import {
-  byReach,
+  explainNoCandidate,
   factsOf,
-  noCandidate,
-  objection,
+  ineligibilityReason,
   rankCandidates,
-  type Ranked,
+  type RankedCandidate,
   rankReceivers,
   riskOf,
+  sortByScore,
 } from "./candidates.ts";
 import { none, release, wait } from "./decision.ts";
 import { firstTake } from "./first_take.ts";
-import type { NodeFacts, OwnershipInput, Standing } from "./input.ts";
+import type { GroupFacts, NodeFacts, OwnershipInput } from "./input.ts";
 import { ownerLives } from "./record_volumes.ts";
 import { leaveBattery } from "./battery.ts";
-import { heardReplica } from "./replica_fitness.ts";
-import { keepPart, type ResyncFirst, resyncsFirst } from "./resync_first.ts";
+import { reachableReplica } from "./replica_fitness.ts";
+import { decideAsResyncSource, type ResyncPlan, resyncPlans } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
 import { FLAWLESS, scoreOf } from "../../config/constraints/check_results.ts";
 import { isInstance } from "../../config/constraints/instances.ts";
@@ -44,14 +44,14 @@ const IN_MAINTENANCE = none(
 /** Decides what the local node should do about the group. */
 export function decide(input: OwnershipInput): Decision {
   const { record } = input;
-  const settled = decideByStanding(input);
+  const settled = decideFromGroupFacts(input);
   if (settled !== null) return settled;
   if (isOwner(input)) return decideAsOwner(input);
   return record === null ? firstTake(input) : decideAsCandidate(input, record);
 }
 
 /** Whether the record names the local agent process as the owner, and it is serving the group. */
-export function isOwner({ record, self, serving }: Standing): boolean {
+export function isOwner({ record, self, serving }: GroupFacts): boolean {
   return serving && record !== null && sameIncarnation(record.owner, self);
 }
 
@@ -59,7 +59,7 @@ export function isOwner({ record, self, serving }: Standing): boolean {
  * Decides the common cases, which do not depend on the facts about the nodes. Returns null if those
  * facts are needed.
  */
-export function decideByStanding(input: Standing): Decision | null {
+export function decideFromGroupFacts(input: GroupFacts): Decision | null {
   if (!input.quorum && input.sole) {
     return none(
       "sole",
@@ -87,7 +87,7 @@ function decideAsOwner(input: OwnershipInput): Decision {
   const ownRank = ranked.findIndex(({ node }) => node === self.node);
   const others = ranked.filter(({ node, against }) => node !== self.node && against === null);
   const best = others[0]?.node;
-  if (input.part !== null) return keepPart(input, record!, input.part, best);
+  if (input.part !== null) return decideAsResyncSource(input, record!, input.part, best);
   const followed = followStop(input);
   if (followed !== null) return followed;
   if (own.standby) {
@@ -120,7 +120,7 @@ function decideAsOwner(input: OwnershipInput): Decision {
 }
 
 /** The decision that the owner keeps the group. */
-export function serving({ self, record }: Standing): Decision {
+export function serving({ self, record }: GroupFacts): Decision {
   return none("serving", `${self.node} is the active node`, { epoch: record?.epoch ?? 0 });
 }
 
@@ -137,8 +137,8 @@ export function leaveFailing({ node, rating }: NodeFacts, to: string | undefined
  */
 function connectivity(
   input: OwnershipInput,
-  own: Ranked | undefined,
-  others: readonly Ranked[],
+  own: RankedCandidate | undefined,
+  others: readonly RankedCandidate[],
 ): Decision | null {
   const { group, group: { ping }, pingSettle } = input;
   const [first] = others;
@@ -230,20 +230,20 @@ function failback(input: OwnershipInput, best: string): Decision | null {
  * Names the node or replica to wait for just after the quorum has returned, or returns null. A
  * repair that makes a majority reachable usually makes the other nodes reachable a moment later.
  */
-function awaitedFirst(input: OwnershipInput, { owner, volumes }: GroupRecord): string | null {
+function awaitedAfterQuorum(input: OwnershipInput, { owner, volumes }: GroupRecord): string | null {
   if (owner === null) return null;
   if (owner.node !== input.self.node) return owner.node;
   // The local disk may have been restored from a snapshot, which only a comparison with the other
   // member would reveal.
   const unheard = Object.entries(volumes).find(([name, { upToDate }]) =>
-    upToDate.some((id) => heardReplica(input.nodes, name, id) === null)
+    upToDate.some((id) => reachableReplica(input.nodes, name, id) === null)
   );
   return unheard === undefined ? null : `another up-to-date replica of volume ${unheard[0]}`;
 }
 
 function decideAsCandidate(input: OwnershipInput, record: GroupRecord): Decision {
   const { self } = input;
-  const awaited = input.quorumFor < input.delayPerRank ? awaitedFirst(input, record) : null;
+  const awaited = input.quorumFor < input.delayPerRank ? awaitedAfterQuorum(input, record) : null;
   if (awaited !== null) {
     const text = `Quorum was just regained. Waiting briefly for ${awaited} to become reachable`;
     return wait("quorum-new", text, {
@@ -268,7 +268,7 @@ function decideAsCandidate(input: OwnershipInput, record: GroupRecord): Decision
  * group can only be stopped cleanly after it has been adopted.
  */
 function canAdopt(input: OwnershipInput): boolean {
-  return objection(input, {
+  return ineligibilityReason(input, {
     ...factsOf(input, input.self.node)!,
     standby: false,
     rating: FLAWLESS,
@@ -277,14 +277,14 @@ function canAdopt(input: OwnershipInput): boolean {
 
 function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   const { self, freeFor } = input;
-  const ranked = byReach(input, againFirst(rankCandidates(input), record));
+  const ranked = sortByScore(input, lastOwnerFirst(rankCandidates(input), record));
   // An owner that is alive but has lost its lease cannot serve, so another node must take over.
   const others = ranked.filter(({ node }) =>
     !(record.owner?.node === node && node !== self.node && ownerLives(input, record))
   );
   const able = others.filter(({ against }) => against === null).map(({ node }) => node);
   // Consider taking the group just for a resync only if no node can run the whole group.
-  const parts = able.length > 0 ? [] : resyncsFirst(input, record, ranked.map(({ node }) => node))
+  const parts = able.length > 0 ? [] : resyncPlans(input, record, ranked.map(({ node }) => node))
     .filter(({ source }) => others.some(({ node }) => node === source));
   const takers = able.length > 0 ? able : parts.map(({ source }) => source);
   const known: Record<string, string | number | boolean> = {
@@ -296,7 +296,7 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   const first = takers[0];
   if (first === undefined) {
     const rule = isInstance(input.group.name) ? "instance-waits" : "no-candidate";
-    return wait(rule, noCandidate(input, ranked), known);
+    return wait(rule, explainNoCandidate(input, ranked), known);
   }
   const rank = takers.indexOf(self.node);
   if (rank < 0) {
@@ -328,7 +328,7 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
     return { ...waits, to: first, waitsFor: forPart ? `${first} for a part` : first };
   }
   const against = ranked.find(({ node }) => node === self.node)?.against ?? null;
-  return takeIt(self.node, record, known, parts[rank], against);
+  return takeDecision(self.node, record, known, parts[rank], against);
 }
 
 /**
@@ -355,11 +355,11 @@ function startupAllowance(input: OwnershipInput, record: GroupRecord, first: str
  * The decision that this node takes the group. If `part` is set, the node cannot run the whole
  * group and takes it only to resynchronize volumes.
  */
-function takeIt(
+function takeDecision(
   self: string,
   record: GroupRecord,
   known: Reason["known"],
-  part: ResyncFirst | undefined,
+  part: ResyncPlan | undefined,
   against: string | null,
 ): Decision {
   const from = record.owner === null
@@ -390,7 +390,7 @@ function takeIt(
  * Moves the last owner to the front, behind only the target of a manual move, because its restarted
  * agent may take the group without waiting for the lease to expire.
  */
-function againFirst(ranked: Ranked[], record: GroupRecord): Ranked[] {
+function lastOwnerFirst(ranked: RankedCandidate[], record: GroupRecord): RankedCandidate[] {
   const place = (node: string) => node === record.wanted ? 0 : node === record.owner?.node ? 1 : 2;
   return ranked.map((each, index) => ({ each, index }))
     .sort((a, b) => place(a.each.node) - place(b.each.node) || a.index - b.index)

@@ -8,7 +8,7 @@
  * copies nothing where both replicas read as zeroes.
  */
 import type { Decision } from "../../protocol/decision.ts";
-import { noCandidate, rankCandidates } from "./candidates.ts";
+import { explainNoCandidate, rankCandidates } from "./candidates.ts";
 import { wait } from "./decision.ts";
 import type { OwnershipInput } from "./input.ts";
 import { holdersOf, missingReplica } from "./gained_volume.ts";
@@ -45,7 +45,7 @@ export function firstTake(input: OwnershipInput): Decision {
   const first = able[0];
   if (first === undefined) {
     const text = ranked.every(({ against }) => against !== null)
-      ? noCandidate(input, ranked)
+      ? explainNoCandidate(input, ranked)
       : "No node that can run the group has the data of all its volumes";
     return wait("no-candidate", text);
   }

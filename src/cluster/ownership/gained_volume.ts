@@ -4,7 +4,7 @@
  */
 import type { VolumeConfig } from "../../config/types.ts";
 import type { ReplicaHealth } from "../../protocol/messages.ts";
-import { twinOf } from "./copies.ts";
+import { nodeWithSameReplica } from "./copies.ts";
 import type { OwnershipInput } from "./input.ts";
 
 /**
@@ -19,7 +19,7 @@ export type Holders =
  * Returns the reason why a node cannot serve a volume that was added to the group, or null if it
  * can. The text is meant to follow the node's name.
  */
-export function gainedVolumeFitness(
+export function gainedVolumeIneligibility(
   input: OwnershipInput,
   volume: VolumeConfig,
   node: string,
@@ -59,7 +59,7 @@ export function missingReplica(input: OwnershipInput, volume: VolumeConfig): str
       return `The replica of volume ${volume.name} on ${node} has no metadata. Run "bascule ` +
         `volume create ${volume.name}" on ${node}`;
     }
-    const twin = twinOf(volume.name, facts, input.nodes, null);
+    const twin = nodeWithSameReplica(volume.name, facts, input.nodes, null);
     if (twin !== null) {
       return `${node} and ${twin} have the same replica ID for volume ${volume.name}, so one ` +
         "disk is a copy of the other";
@@ -74,7 +74,7 @@ export function missingReplica(input: OwnershipInput, volume: VolumeConfig): str
  */
 export function holdersOf(input: OwnershipInput, volume: VolumeConfig): Holders {
   const { name } = volume;
-  const { carriers, halves } = carriersOf(input, volume);
+  const { carriers, halves } = replicasWithData(input, volume);
   if (carriers.size === 0 && halves.length > 0) {
     const conflict =
       `Every replica of volume ${name} that contains data is outdated, partly synchronized, ` +
@@ -114,7 +114,7 @@ function completeness({ disk, aheadOf }: ReplicaHealth): number {
  * Returns the replicas with usable data, by node, and separately the nodes whose replica is partly
  * synchronized, Diskless or outdated.
  */
-function carriersOf(
+function replicasWithData(
   input: OwnershipInput,
   volume: VolumeConfig,
 ): { readonly carriers: ReadonlyMap<string, ReplicaHealth>; readonly halves: readonly string[] } {

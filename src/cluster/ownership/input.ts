@@ -77,7 +77,7 @@ export interface NodeFacts {
 }
 
 /** The complete input of the decision about one group. */
-export interface OwnershipInput extends Standing {
+export interface OwnershipInput extends GroupFacts {
   /** All configured nodes, in the order of the configuration file. */
   readonly nodes: readonly NodeFacts[];
   /** The records of other groups that also name this group's volumes. */
@@ -85,7 +85,7 @@ export interface OwnershipInput extends Standing {
 }
 
 /** The part of the input that does not depend on the facts about individual nodes. */
-export interface Standing {
+export interface GroupFacts {
   readonly group: GroupConfig;
   readonly volumes: readonly VolumeConfig[];
   readonly self: NodeIncarnation;

@@ -1,7 +1,7 @@
 /** Moves a group away from a node on which clients cannot reach its virtual IP addresses. */
 import { describeFaults } from "../../protocol/client_network.ts";
 import type { Decision } from "../../protocol/decision.ts";
-import { factsOf, lostNetworks, type Ranked } from "./candidates.ts";
+import { factsOf, lostNetworks, type RankedCandidate } from "./candidates.ts";
 import { none, release } from "./decision.ts";
 import type { OwnershipInput } from "./input.ts";
 
@@ -19,7 +19,7 @@ export function whyLessConnected(
 /** Returns null unless one of `others`, which can all run the group, is better connected. */
 export function leaveLostNetwork(
   input: OwnershipInput,
-  others: readonly Ranked[],
+  others: readonly RankedCandidate[],
 ): Decision | null {
   const [best] = others;
   const cause = best && whyLessConnected(input, input.self.node, best.node);

@@ -10,36 +10,36 @@
 import type { VolumeConfig } from "../../config/types.ts";
 import type { VolumeUse } from "../../protocol/group_hints.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
-import { gainedVolumeFitness } from "./gained_volume.ts";
+import { gainedVolumeIneligibility } from "./gained_volume.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
-import { replicaFitness } from "./replica_fitness.ts";
+import { replicaIneligibility } from "./replica_fitness.ts";
 
 /**
  * Returns the reason why the group's volumes rule out a node, or null. The text is meant to follow
  * the node's name.
  */
-export function volumesObjection(
+export function ineligibilityByVolumes(
   input: OwnershipInput,
   record: GroupRecord,
   facts: NodeFacts,
 ): string | null {
   for (const volume of input.volumes) {
-    const unfit = volumeFitness(input, record, volume, facts);
+    const unfit = volumeIneligibility(input, record, volume, facts);
     if (unfit !== null) return unfit;
   }
-  return droppedObjection(input, record, facts.node);
+  return ineligibilityByDroppedVolume(input, record, facts.node);
 }
 
 /** Returns the reason why a node's replica cannot become Primary, or null if it can. */
-export function volumeFitness(
+export function volumeIneligibility(
   input: OwnershipInput,
   record: GroupRecord,
   volume: VolumeConfig,
   facts: NodeFacts,
 ): string | null {
   return isKept(input, record, volume)
-    ? replicaFitness(input, record, volume, facts)
-    : gainedVolumeFitness(input, volume, facts.node);
+    ? replicaIneligibility(input, record, volume, facts)
+    : gainedVolumeIneligibility(input, volume, facts.node);
 }
 
 /** Whether a record names a volume, and no other group's record does so in a later epoch. */
@@ -66,7 +66,11 @@ function isKept(input: OwnershipInput, record: GroupRecord, volume: VolumeConfig
  * Rules out other nodes while the owner may be the sole owner of volumes that the configuration has
  * dropped. For a kept volume, the in-sync set already does this.
  */
-function droppedObjection(input: OwnershipInput, record: GroupRecord, node: string): string | null {
+function ineligibilityByDroppedVolume(
+  input: OwnershipInput,
+  record: GroupRecord,
+  node: string,
+): string | null {
   const { owner, volumes } = record;
   if (owner === null || owner.node === node || !mayBeSole(record)) return null;
   const names = Object.keys(volumes);

@@ -4,7 +4,7 @@
  */
 import type { GroupRecord, ReplicaHealth } from "../../protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
-import { twinOf } from "./copies.ts";
+import { nodeWithSameReplica } from "./copies.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 
 /**
@@ -14,7 +14,7 @@ import type { NodeFacts, OwnershipInput } from "./input.ts";
  * A member is identified by the replica ID and generation in its superblock and never by the node's
  * name, so a blank disk or a restored snapshot does not pass as a member.
  */
-export function replicaFitness(
+export function replicaIneligibility(
   input: OwnershipInput,
   record: GroupRecord,
   volume: VolumeConfig,
@@ -24,7 +24,7 @@ export function replicaFitness(
   const replica = facts.replicas[name];
   if (replica === undefined) return `has not opened its replica of volume ${name}`;
   if (replica.replicaId === "") return `has no replica of volume ${name}`;
-  const twin = twinOf(name, facts, input.nodes, record);
+  const twin = nodeWithSameReplica(name, facts, input.nodes, record);
   if (twin !== null) {
     return `has the same replica ID for volume ${name} as ${twin} (one disk is a copy)`;
   }
@@ -47,7 +47,7 @@ export function replicaFitness(
   }
   if (replica.disk === "Diskless") return `has no working disk for volume ${name}`;
   const others = members.upToDate.filter((id) => id !== replica.replicaId)
-    .map((id) => heardReplica(input.nodes, name, id));
+    .map((id) => reachableReplica(input.nodes, name, id));
   const newer = others.find((other) => other !== null && isOldCopyOf(replica, other.replica));
   if (newer) return `has an old copy of volume ${name} (${newer.node} has newer data)`;
   if (!replica.unclean || members.upToDate.length === 1) return null;
@@ -69,7 +69,7 @@ export function isOldCopyOf(replica: ReplicaHealth, other: ReplicaHealth): boole
 }
 
 /** Finds the reachable node that reports this replica ID, together with the replica's state. */
-export function heardReplica(
+export function reachableReplica(
   nodes: readonly NodeFacts[],
   volume: string,
   replicaId: string,

@@ -13,16 +13,16 @@
  */
 import type { Decision } from "../../protocol/decision.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
-import { factsOf, nodeObjection, objection } from "./candidates.ts";
+import { factsOf, ineligibilityReason, nodeIneligibility } from "./candidates.ts";
 import { none, release } from "./decision.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
-import { volumeFitness } from "./record_volumes.ts";
+import { volumeIneligibility } from "./record_volumes.ts";
 
 /**
  * A plan in which `source` starts only some volumes and resynchronizes them, so that `target` can
  * run the group.
  */
-export interface ResyncFirst {
+export interface ResyncPlan {
   readonly source: string;
   /** The volumes for which the source has the newest data. */
   readonly volumes: readonly string[];
@@ -33,18 +33,18 @@ export interface ResyncFirst {
 }
 
 /** Returns all possible plans, with their sources in the given order. */
-export function resyncsFirst(
+export function resyncPlans(
   input: OwnershipInput,
   record: GroupRecord,
   order: readonly string[],
-): ResyncFirst[] {
+): ResyncPlan[] {
   const waits = input.volumes.some(({ afterPowerLoss }) => afterPowerLoss === "go");
   // After `initdead`, a replica that lost power becomes eligible, and its node may then run the
   // whole group.
   if (waits && !input.initdeadPassed) return [];
   const ready = order.flatMap((node) => {
     const facts = factsOf(input, node);
-    if (facts === undefined || !hasVolumes(facts)) return [];
+    if (facts === undefined || !canBeResyncSource(facts)) return [];
     // Skip a node that has not reported all of its replicas, because it may yet be able to run the
     // whole group.
     const isHeard = input.volumes.every(({ name }) =>
@@ -53,11 +53,12 @@ export function resyncsFirst(
     return isHeard ? [facts] : [];
   });
   return ready.flatMap((source) => {
-    const volumes = fitFor(input, record, source);
+    const volumes = promotableVolumes(input, record, source);
     if (volumes.length === 0) return [];
-    if (volumes.length === input.volumes.length && nodeObjection(source) === null) return [];
+    if (volumes.length === input.volumes.length && nodeIneligibility(source) === null) return [];
     const target = ready.find((each) =>
-      each !== source && nodeObjection(each) === null && completes(input, record, each, volumes)
+      each !== source && nodeIneligibility(each) === null &&
+      canBeResyncTarget(input, record, each, volumes)
     );
     if (target === undefined) return [];
     const left = input.volumes.map(({ name }) => name).filter((name) => !volumes.includes(name));
@@ -70,18 +71,18 @@ export function resyncsFirst(
  * Whether a node can be the source of a resync, even if it may not run the group. It cannot after a
  * stop that did not complete, because a resource may still be writing.
  */
-function hasVolumes({ unfit: _unfit, tie: _tie, ...facts }: NodeFacts): boolean {
+function canBeResyncSource({ unfit: _unfit, tie: _tie, ...facts }: NodeFacts): boolean {
   const { failed } = facts;
   const rating = { ...facts.rating, failed: undefined };
   return (failed === null || failed.againIn !== undefined || failed.released === true) &&
-    nodeObjection({ ...facts, standby: false, oldFile: false, failed: null, rating }) === null;
+    nodeIneligibility({ ...facts, standby: false, oldFile: false, failed: null, rating }) === null;
 }
 
 /**
  * Decides for an owner that took the group only for a resync. It keeps the group until `best`, a
  * node that may run the group, has the newest data of all volumes.
  */
-export function keepPart(
+export function decideAsResyncSource(
   input: OwnershipInput,
   record: GroupRecord,
   part: readonly string[],
@@ -90,21 +91,21 @@ export function keepPart(
   const { self: { node: self }, group: { candidates }, nodes, volumes } = input;
   const names = part.join(", ");
   const own = factsOf(input, self)!;
-  if (objection(input, own) === null) {
+  if (ineligibilityReason(input, own) === null) {
     return release("resync-first-ends", `${self} can run the whole group again`, self);
   }
   if (best !== undefined) {
     const text = `The resync is complete, so ${best} can now run the group`;
     return release("resynced", text, best);
   }
-  const leads = resyncsFirst(input, record, candidates).some(({ source }) => source === self);
+  const leads = resyncPlans(input, record, candidates).some(({ source }) => source === self);
   const others = nodes.filter(({ node }) => node !== self && candidates.includes(node));
   if (!leads && others.every(({ alive, phase }) => alive && phase === "running")) {
     const text = `A resync of ${names} from ${self} would not enable any node to run the group`;
     return release("resync-first-ends", text, undefined);
   }
   const but = part.length === volumes.length
-    ? `it ${nodeObjection(own)}. Another node`
+    ? `it ${nodeIneligibility(own)}. Another node`
     : "not of the group's other volumes. A node that has those volumes";
   return none(
     "resync-first",
@@ -115,12 +116,14 @@ export function keepPart(
 }
 
 /** Returns the volumes for which the node's replica may become Primary. */
-function fitFor(
+function promotableVolumes(
   input: OwnershipInput,
   record: GroupRecord,
   facts: NodeFacts,
 ): string[] {
-  return input.volumes.filter((volume) => volumeFitness(input, record, volume, facts) === null)
+  return input.volumes.filter((volume) =>
+    volumeIneligibility(input, record, volume, facts) === null
+  )
     .map(({ name }) => name);
 }
 
@@ -128,13 +131,13 @@ function fitFor(
  * Whether the node can receive a resync of `volumes`, and already has the newest data of all
  * others.
  */
-function completes(
+function canBeResyncTarget(
   input: OwnershipInput,
   record: GroupRecord,
   facts: NodeFacts,
   volumes: readonly string[],
 ): boolean {
-  const fit = fitFor(input, record, facts);
+  const fit = promotableVolumes(input, record, facts);
   return input.volumes.every(({ name }) => {
     if (!volumes.includes(name)) return fit.includes(name);
     return facts.replicas[name]!.disk !== "Diskless";

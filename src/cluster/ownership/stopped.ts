@@ -5,10 +5,10 @@
  */
 import type { Decision } from "../../protocol/decision.ts";
 import { none, release } from "./decision.ts";
-import type { Standing } from "./input.ts";
+import type { GroupFacts } from "./input.ts";
 
 /** The decision that a stopped group remains stopped. */
-export function staysStopped({ group, record, volumes }: Standing): Decision {
+export function staysStopped({ group, record, volumes }: GroupFacts): Decision {
   const served = record?.owner && volumes.length > 0
     ? `; ${record.owner.node} serves only its volumes`
     : "";
@@ -22,7 +22,7 @@ export function staysStopped({ group, record, volumes }: Standing): Decision {
  * Releases the group if an administrator has stopped or started it since the owner took it. Returns
  * null otherwise.
  */
-export function followStop({ record, bare = false }: Standing): Decision | null {
+export function followStop({ record, bare = false }: GroupFacts): Decision | null {
   if ((record?.stopped ?? false) === bare) return null;
   return bare
     ? release(

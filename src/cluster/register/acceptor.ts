@@ -36,8 +36,8 @@ import {
 } from "../state/cluster_state.ts";
 import { resetRegister } from "../state/register_state.ts";
 import { isFilled } from "./blank_voters.ts";
-import { isPast, ownEra } from "./era.ts";
-import { hearAccepted } from "./learner.ts";
+import { isEraSuperseded, ownEra } from "./era.ts";
+import { tallyAcceptance } from "./learner.ts";
 import { acceptedCluster, acceptedGroup, isListed } from "./own_voter.ts";
 import {
   closeWindows,
@@ -71,7 +71,7 @@ export function createAcceptor(
     const before = promised.get(register);
     const overtaken = before !== undefined && compareBallots(ballot, before) < 0;
     const held = accepted.get(register)?.proposal.value;
-    if (overtaken && !(record.kind === "accept" && isLater(record.proposal.value, held))) {
+    if (overtaken && !(record.kind === "accept" && isOfLaterEra(record.proposal.value, held))) {
       throw new Error(
         `voter.log is damaged: the votes for ${register} are out of order (${ballot.n} after ` +
           `${before.n}). Move voter.log and voter.mark out of the state directory; the other ` +
@@ -112,7 +112,7 @@ export function createAcceptor(
  * Whether `value` is a cluster record of a later era than `held`. Earlier promises do not block
  * such a record.
  */
-function isLater(value: Proposal["value"], held: Proposal["value"] | undefined): boolean {
+function isOfLaterEra(value: Proposal["value"], held: Proposal["value"] | undefined): boolean {
   if (!isClusterRecord(value)) return false;
   return (value.era ?? 0) > (held !== undefined && isClusterRecord(held) ? held.era ?? 0 : 0);
 }
@@ -128,7 +128,7 @@ function isLater(value: Proposal["value"], held: Proposal["value"] | undefined):
 function mayAnswer(
   state: ReadonlyState,
   register: RegisterName,
-  { votersVersion, era = 0 }: Under,
+  { votersVersion, era = 0 }: VoterListId,
 ): boolean {
   const record = acceptedCluster(state.acceptor);
   const own = record?.votersVersion ?? 0;
@@ -143,7 +143,7 @@ function mayAnswer(
 }
 
 /** Identifies the voter list that a request assumes. */
-interface Under {
+interface VoterListId {
   readonly votersVersion: number;
   readonly era?: number;
 }
@@ -162,14 +162,14 @@ function isOutdated(state: ReadonlyState, { votersVersion, era = 0, proposal }: 
  * Whether this voter may promise. It must be in the voter list, except for the first cluster record
  * or a newer era.
  */
-function mayPromise(state: ReadonlyState, register: RegisterName, under: Under): boolean {
+function mayPromise(state: ReadonlyState, register: RegisterName, under: VoterListId): boolean {
   return mayAnswer(state, register, under) &&
     (register !== "cluster" || under.votersVersion === 0 || isNews(state, under) ||
       isListed(state));
 }
 
 /** Whether a request belongs to a newer era than this voter's. */
-function isNews(state: ReadonlyState, { era = 0 }: Under): boolean {
+function isNews(state: ReadonlyState, { era = 0 }: VoterListId): boolean {
   return era > (acceptedCluster(state.acceptor)?.era ?? 0);
 }
 
@@ -218,7 +218,7 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
   // A promise from an earlier era may have a much higher ballot, but it does not apply to a later
   // era.
   const overtaken = promised !== undefined && compareBallots(ballot, promised) < 0;
-  if (overtaken && !again && !isLater(proposal.value, before?.proposal.value)) {
+  if (overtaken && !again && !isOfLaterEra(proposal.value, before?.proposal.value)) {
     return refuse("ballot", promised);
   }
   if (!again) {
@@ -242,7 +242,7 @@ export function handleAccept(state: ClusterState, from: string, message: Accept)
   const accepted = { type: "ACCEPTED", register, ballot, voterId: acceptor.voterId } as const;
   sendTo(state, from, accepted);
   for (const node of learners(state, register)) if (node !== from) sendTo(state, node, accepted);
-  hearAccepted(state, state.self.node, accepted, message.votersVersion);
+  tallyAcceptance(state, state.self.node, accepted, message.votersVersion);
 }
 
 /**
@@ -308,13 +308,13 @@ function refuser(
  * record. The heartbeat must echo a frame that this voter sent within `warntime`, because an owner
  * that receives nothing must not block other nodes.
  */
-export function grantAsked(
+export function grantRequestedLeases(
   state: ClusterState,
   owner: NodeIncarnation,
   seq: number,
   heartbeat: Heartbeat,
 ): void {
-  if ((heartbeat.era ?? 0) !== ownEra(state) || isPast(state)) return;
+  if ((heartbeat.era ?? 0) !== ownEra(state) || isEraSuperseded(state)) return;
   const echo = heartbeat.heard[state.self.node];
   const sent = echo?.incarnation === state.self.incarnation ? sendingTime(state, echo.seq) : null;
   if (sent === null || state.now - sent > state.timing.warntime) return;

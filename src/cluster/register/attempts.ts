@@ -76,12 +76,12 @@ export function resetRetries(register: Register, now: number): void {
 export function leaveOutHolders(register: Register, { promises, proposal }: Attempt): void {
   for (const [node, found] of promises) {
     if (found && found.proposal.value.version === proposal!.value.version) {
-      register.leaveOut.add(node);
+      register.ignoredVoters.add(node);
     }
   }
 }
 
 /** Undoes {@linkcode leaveOutHolders}. */
 export function countAllVoters(register: Register): void {
-  register.leaveOut.clear();
+  register.ignoredVoters.clear();
 }

@@ -10,7 +10,7 @@ import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Attempt } from "../state/register_state.ts";
-import { saidVoterId } from "./electorate.ts";
+import { reportedVoterId } from "./electorate.ts";
 import { ownEra } from "./era.ts";
 import { acceptedCluster, ownVotersVersion } from "./own_voter.ts";
 import { majorityOf } from "./quorum.ts";
@@ -39,7 +39,7 @@ export function hasEnoughAnswers(state: ReadonlyState, attempt: DeepReadonly<Att
 
 /** Whether a voter will never answer: its node has a new id, or is silent and was removed by a push. */
 function isGone(state: ReadonlyState, { node, voterId }: Voter): boolean {
-  const said = saidVoterId(state, node);
+  const said = reportedVoterId(state, node);
   if (said !== null) return said !== voterId;
   const { hash, nodes } = state.pushed;
   return knownCluster(state)?.config === hash && !nodes.some(({ name }) => name === node);

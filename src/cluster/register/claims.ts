@@ -9,7 +9,7 @@ import type { Claim, GroupHints } from "../../protocol/group_hints.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import type { ReadonlyState } from "../state/cluster_state.ts";
 import { isServing, type ReadonlyGroup } from "../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart } from "../state/quorum_policy.ts";
 import { acceptedGroup } from "./own_voter.ts";
 
@@ -97,7 +97,7 @@ export function weighClaims(
   // An earlier release reports no claims, and lets the later epoch continue when it proposes.
   if (heartbeat !== null && heartbeat.claims === undefined) return "later";
   // The promise may have overtaken the first heartbeat after the partition.
-  if (!answers(peer, state.timing)) return "undecided";
+  if (!isMutuallyReachable(peer, state.timing)) return "undecided";
   const [first, second] = [earlier, later].map(({ epoch }, index) => {
     const claim = takers[index] === peer.node
       ? heartbeat?.claims?.[group.config.name]

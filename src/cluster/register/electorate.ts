@@ -1,7 +1,7 @@
 /** Determines the voters of an operation, and whether enough of them are reachable. */
 import type { ClusterRecord, RegisterName, Voter } from "../../protocol/messages.ts";
 import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
-import { answers, isVoting, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isMutuallyReachable, isVoting, type ReadonlyPeer } from "../state/peer_state.ts";
 import { fencesForQuorum } from "../state/quorum_policy.ts";
 import type { Electorate } from "../state/register_state.ts";
 import { hasListened } from "./listening.ts";
@@ -27,7 +27,7 @@ export function electorateFor(state: ReadonlyState, register: RegisterName): Ele
         decidesAlone(state) || !canReach(state, votersOf(state, known, hasLentVote(state))));
     return votersOf(state, newer ? accepted : known, hasLentVote(state));
   }
-  const all = everybody(state);
+  const all = allConfiguredVoters(state);
   if (accepted === null) return all;
   // Ask all nodes to complete the first record only on alternate attempts. With a node down, or in
   // a large cluster, they may never all answer.
@@ -52,10 +52,10 @@ function votersOf(
  * Requires all configured nodes, under the voter IDs that they report. Returns null while any is
  * unreachable.
  */
-export function everybody(state: ReadonlyState): Electorate | null {
+export function allConfiguredVoters(state: ReadonlyState): Electorate | null {
   const voters: Voter[] = [];
   for (const { name } of state.config.nodes) {
-    const voterId = saidVoterId(state, name);
+    const voterId = reportedVoterId(state, name);
     if (voterId === null) return null;
     voters.push({ node: name, voterId });
   }
@@ -66,7 +66,7 @@ export function everybody(state: ReadonlyState): Electorate | null {
  * Returns the voter ID that a node reports, or null if the node is unreachable or its votes do not
  * count.
  */
-export function saidVoterId(state: ReadonlyState, node: string): string | null {
+export function reportedVoterId(state: ReadonlyState, node: string): string | null {
   if (node === state.self.node) return state.acceptor.voterId;
   const peer = state.membership.peers.get(node);
   return peer && isVoting(peer) ? peer.heartbeat?.voterId ?? null : null;
@@ -74,13 +74,13 @@ export function saidVoterId(state: ReadonlyState, node: string): string | null {
 
 /** Whether the heartbeats of a voter arrive, with its listed id. */
 export function isHeard(state: ReadonlyState, { node, voterId }: Voter): boolean {
-  return saidVoterId(state, node) === voterId;
+  return reportedVoterId(state, node) === voterId;
 }
 
 /** Whether a voter is heard, and also receives the messages of this node. */
 export function canAnswer(state: ReadonlyState, voter: Voter): boolean {
   const peer = state.membership.peers.get(voter.node);
-  return isHeard(state, voter) && (!peer || answers(peer, state.timing));
+  return isHeard(state, voter) && (!peer || isMutuallyReachable(peer, state.timing));
 }
 
 /** Whether enough voters are responsive for an operation to succeed. */

@@ -29,7 +29,7 @@ export function emptyVersion(state: ReadonlyState): number {
 }
 
 /** Returns the highest era that any peer has reported. */
-export function heardEra(state: ReadonlyState): number {
+export function highestPeerEra(state: ReadonlyState): number {
   let highest = 0;
   for (const { heartbeat } of state.membership.peers.values()) {
     highest = Math.max(highest, heartbeat?.era ?? 0);
@@ -41,8 +41,8 @@ export function heardEra(state: ReadonlyState): number {
  * Whether an administrator has begun a newer era on another node. This node then serves and grants
  * nothing.
  */
-export function isPast(state: ReadonlyState): boolean {
-  return heardEra(state) > ownEra(state);
+export function isEraSuperseded(state: ReadonlyState): boolean {
+  return highestPeerEra(state) > ownEra(state);
 }
 
 /**
@@ -50,6 +50,6 @@ export function isPast(state: ReadonlyState): boolean {
  * on a peer. In a new era, the local voter holds the group's record before any replica can get a
  * mark.
  */
-export function isForgotten(state: ReadonlyState, register: RegisterName): boolean {
-  return isPast(state) || ownEra(state) > 0 && !state.acceptor.accepted.has(register);
+export function isSoleMarkObsolete(state: ReadonlyState, register: RegisterName): boolean {
+  return isEraSuperseded(state) || ownEra(state) > 0 && !state.acceptor.accepted.has(register);
 }

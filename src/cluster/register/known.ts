@@ -3,7 +3,7 @@ import type { Ballot, ClusterRecord, GroupRecord } from "../../protocol/messages
 import {
   type ClusterState,
   isClusterRecord,
-  note,
+  logEvent,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import type { Attempt, Known, Register } from "../state/register_state.ts";
@@ -30,7 +30,7 @@ export function settle(
   if (version < before) {
     const text = `The voters returned an outdated cluster state (${register.name}), which is ` +
       "ignored. Check whether a node was restored from a backup or snapshot";
-    note(state, "error", "voters-rolled-back", text, { version, known: before });
+    logEvent(state, "error", "voters-rolled-back", text, { version, known: before });
     return;
   }
   if (register.known === null || version > before) requestHeartbeat(state);

@@ -26,7 +26,7 @@ import { majorityOf, voteOf } from "./quorum.ts";
  *
  * @param votersVersion of the ACCEPT, which only the own voter can tell
  */
-export function hearAccepted(
+export function tallyAcceptance(
   state: ClusterState,
   from: string,
   message: Accepted,

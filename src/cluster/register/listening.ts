@@ -41,14 +41,14 @@ export function listen(state: ClusterState, gap: number): void {
     state.listenedFor += gap > STALL.from * keepalive ? STALL.counts * keepalive : Math.max(0, gap);
   }
   const peers = [...state.membership.peers.values()];
-  if (peers.every((peer) => hasHadItsSay(state, peer))) state.listenedFor = deadtime;
+  if (peers.every((peer) => hadTimeToObject(state, peer))) state.listenedFor = deadtime;
 }
 
 /**
  * Whether a peer has had time to report an outdated voter log. It accepts the frames of a new agent
  * process only after the old one has fallen silent, and its verdict takes another round trip.
  */
-function hasHadItsSay(state: ReadonlyState, peer: ReadonlyPeer): boolean {
+function hadTimeToObject(state: ReadonlyState, peer: ReadonlyPeer): boolean {
   if (peer.incarnation === 0) return state.now >= silenceEnds(state);
   return isAlive(peer) && state.now - peer.aliveSince >= state.timing.keepalive;
 }

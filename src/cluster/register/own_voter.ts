@@ -53,7 +53,7 @@ export function acceptedGroup(
 }
 
 /** The newest record of a group that is at hand without a quorum, whether known or only accepted. */
-export function newestAtHand(state: ReadonlyState, group: ReadonlyGroup): GroupRecord | null {
+export function newestLocalRecord(state: ReadonlyState, group: ReadonlyGroup): GroupRecord | null {
   const known = knownGroup(state, group);
   const accepted = acceptedGroup(state.acceptor, group.register);
   return known !== null && known.version >= (accepted?.version ?? 0) ? known : accepted;

@@ -18,7 +18,7 @@
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { isContested } from "./claims.ts";
 import { hasListened } from "./listening.ts";
@@ -28,7 +28,7 @@ import { acceptedCluster, isListed } from "./own_voter.ts";
  * The time that a returning peer gets to copy the records and grant leases, as a multiple of
  * `deadtime`.
  */
-const RETURN_PATIENCE = 5;
+const REJOIN_DEADTIMES = 5;
 
 /**
  * Returns the other voter of a two-node cluster, or null unless the record lists this node and
@@ -84,8 +84,9 @@ export function peerServes(state: ReadonlyState, group: ReadonlyGroup): boolean 
  * Whether a survivor's peer has received nothing for so long that it would have taken over by now,
  * if it were going to. It is in standby, for example, and this node would wait for it for ever.
  */
-function staysDeaf({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
-  return !answers(peer, timing) && now - peer.answeredAt >= RETURN_PATIENCE * timing.deadtime;
+function staysUnresponsive({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
+  return !isMutuallyReachable(peer, timing) &&
+    now - peer.answeredAt >= REJOIN_DEADTIMES * timing.deadtime;
 }
 
 /** Whether the local vote alone currently forms a quorum. */
@@ -96,7 +97,9 @@ export function decidesAlone(state: ReadonlyState): boolean {
   const peer = record && isListed(state) ? otherVoter(state, record) : null;
   if (record === null || peer === null) return false;
   if (fencesForQuorum(state.config)) return record.solo === state.self.node && hasListened(state);
-  if (isAlive(peer) && !lostItsState(state, record, peer) && !staysDeaf(state, peer)) return false;
+  if (isAlive(peer) && !lostItsState(state, record, peer) && !staysUnresponsive(state, peer)) {
+    return false;
+  }
   // After the local agent was paused, wait for the peer as long as after a start.
   if (state.now < acceptor.restartedUntil) return false;
   if (pair.joint && !isBehind(state)) return true;
@@ -121,5 +124,5 @@ export function leasesAlone(state: ReadonlyState, group: ReadonlyGroup): boolean
   if (!isAlive(peer) || peerServes(state, group)) return false;
   const grant = group.lease.votes.get(peer.node) ?? -Infinity;
   return grant < peer.aliveSince &&
-    state.now - peer.aliveSince < RETURN_PATIENCE * state.timing.deadtime && !isBehind(state);
+    state.now - peer.aliveSince < REJOIN_DEADTIMES * state.timing.deadtime && !isBehind(state);
 }

@@ -11,7 +11,7 @@ import { formatBallot, sameBallot } from "../../protocol/ballot.ts";
 import type {
   Accepted,
   Ballot,
-  Mint,
+  PendingGeneration,
   PromiseMessage,
   Refused,
   RegisterName,
@@ -19,16 +19,16 @@ import type {
 import {
   type ClusterState,
   emit,
-  note,
+  logEvent,
   type ReadonlyState,
   sendTo,
 } from "../state/cluster_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
 import type {
+  AcceptedValue,
   Attempt,
   Change,
   Electorate,
-  Found,
   Outcome,
   ReadonlyRegister,
   Register,
@@ -45,17 +45,17 @@ import {
 } from "./attempts.ts";
 import { emptyVersion } from "./era.ts";
 import { indexVolume, settle } from "./known.ts";
-import { hearAccepted } from "./learner.ts";
+import { tallyAcceptance } from "./learner.ts";
 import { decidesAlone } from "./pair_quorum.ts";
 import { voteOf } from "./quorum.ts";
 import { changesVoters } from "./recipients.ts";
 import { afterPromise } from "./register.ts";
 import {
   backOff,
-  canStillCount,
+  cannotBeChosen,
   commonReason,
   isHopeless,
-  isImpossible,
+  possibleVotes,
   slowestVote,
 } from "./retry.ts";
 import { strategyFor } from "./strategy.ts";
@@ -158,7 +158,7 @@ export function handlePromise(state: ClusterState, from: string, message: Promis
  */
 export function handleAccepted(state: ClusterState, from: string, message: Accepted): void {
   const found = attemptOf(state, message.register, message.ballot);
-  if (!found) return hearAccepted(state, from, message);
+  if (!found) return tallyAcceptance(state, from, message);
   const { register, attempt } = found;
   const { phase, ballot, proposal } = attempt;
   if (phase !== "accept" || !proposal) return;
@@ -197,7 +197,7 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
   if (message.waitMs !== undefined) {
     attempt.refusedFor = Math.max(attempt.refusedFor ?? 0, message.waitMs);
   }
-  if (canStillCount(state, attempt) < attempt.electorate.needed) {
+  if (possibleVotes(state, attempt) < attempt.electorate.needed) {
     return fail(state, register, attempt, commonReason(attempt));
   }
   // After this refusal, a promise that was being disregarded may be needed for the quorum.
@@ -208,7 +208,7 @@ export function handleRefused(state: ClusterState, from: string, message: Refuse
  * Handles a replica's report that the generation for a proposal is durable. If `unfit` is true, the
  * replica can no longer become Primary, and the attempt fails.
  */
-export function handleMinted(state: ClusterState, mint: Mint, unfit: boolean): void {
+export function handleMinted(state: ClusterState, mint: PendingGeneration, unfit: boolean): void {
   for (const register of state.registersOfVolume.get(mint.volume) ?? []) {
     const { attempt } = register;
     if (!attempt?.minting.delete(mintKey(mint))) continue;
@@ -217,7 +217,7 @@ export function handleMinted(state: ClusterState, mint: Mint, unfit: boolean): v
   }
 }
 
-function mintKey({ volume, generation }: Mint): string {
+function mintKey({ volume, generation }: PendingGeneration): string {
   return `${volume}\n${generation}`;
 }
 
@@ -253,7 +253,7 @@ function noteOlder(
   const text = `Most voters have an outdated cluster state (${register.name}), so it cannot be ` +
     "changed. Check whether a node was restored from a backup or snapshot";
   const known = { version, known: change!.baseVersion };
-  note(state, "error", "voters-rolled-back", text, known);
+  logEvent(state, "error", "voters-rolled-back", text, known);
 }
 
 function beginDraft(
@@ -286,7 +286,7 @@ function beginDraft(
  * node no longer decides alone. This can happen if it was prepared long in advance, or if the
  * situation changed within one step.
  */
-function isOutlived(
+function lostOwnQuorum(
   state: ReadonlyState,
   { name }: ReadonlyRegister,
   { electorate }: DeepReadonly<Attempt>,
@@ -295,7 +295,9 @@ function isOutlived(
 }
 
 function beginAccept(state: ClusterState, register: Register, attempt: Attempt): void {
-  if (isOutlived(state, register, attempt)) return fail(state, register, attempt, "votersVersion");
+  if (lostOwnQuorum(state, register, attempt)) {
+    return fail(state, register, attempt, "votersVersion");
+  }
   attempt.phase = "accept";
   attempt.acceptSentAt = state.now;
   attempt.refused.clear();
@@ -303,8 +305,15 @@ function beginAccept(state: ClusterState, register: Register, attempt: Attempt):
 }
 
 /** Ends an attempt that has shown what is chosen. */
-function finish(state: ClusterState, register: Register, attempt: Attempt, found: Found): void {
-  if (isOutlived(state, register, attempt)) return fail(state, register, attempt, "votersVersion");
+function finish(
+  state: ClusterState,
+  register: Register,
+  attempt: Attempt,
+  found: AcceptedValue,
+): void {
+  if (lostOwnQuorum(state, register, attempt)) {
+    return fail(state, register, attempt, "votersVersion");
+  }
   settle(state, register, attempt, found?.proposal.value ?? null, found?.ballot ?? null);
   state.outcomes.push({ register: register.name, attempt, failure: null });
 }
@@ -318,11 +327,11 @@ function fail(
 ): void {
   const { change } = attempt;
   const granted = why === "granted" || why === "restarted";
-  recordFailure(register, attempt.phase === "accept" && !isImpossible(attempt));
+  recordFailure(register, attempt.phase === "accept" && !cannotBeChosen(attempt));
   if (granted && attempt.phase === "accept" && !attempt.own) leaveOutHolders(register, attempt);
   else if (why !== "ballot") countAllVoters(register);
   scheduleAttempt(register, state.now + backOff(state, register, attempt, granted));
-  note(state, "debug", "register-retry", `An operation on ${register.name} did not succeed`, {
+  logEvent(state, "debug", "register-retry", `An operation on ${register.name} did not succeed`, {
     purpose: change?.purpose ?? "read",
     why,
     ballot: formatBallot(attempt.ballot),
@@ -343,7 +352,7 @@ export function resumeProposal(state: ClusterState, register: Register): void {
  * Drops an operation that is only collecting promises in advance. This is safe because it has
  * proposed no value.
  */
-export function abandonGathering(register: Register): void {
+export function abandonEarlyPrepare(register: Register): void {
   const { attempt } = register;
   if (attempt?.phase !== "prepare" || !attempt.change?.mayAccept) return;
   if (!attempt.change.mayAccept()) dropAttempt(register);

@@ -5,11 +5,11 @@
 import type { ClusterRecord, GroupRecord, Voter } from "../../protocol/messages.ts";
 import { isClusterRecord, knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
-import { answers, isAlive } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable } from "../state/peer_state.ts";
 import type { Attempt, Electorate } from "../state/register_state.ts";
-import { isPast, ownEra } from "./era.ts";
+import { isEraSuperseded, ownEra } from "./era.ts";
 import { decidesAlone } from "./pair_quorum.ts";
-import { strangeState } from "./strange_state.ts";
+import { foreignVoterState } from "./strange_state.ts";
 
 /** Returns the number of votes that form a majority. */
 export function majorityOf(voters: number): number {
@@ -44,7 +44,7 @@ export function isAcceptedBy(
  * Whether a record found while forming a new cluster came from another cluster, because most of its
  * voters are not among these nodes. A node that accepted it could never reach a quorum again.
  */
-export function isOfOthers(record: GroupRecord | ClusterRecord, here: Electorate): boolean {
+export function isFromOtherCluster(record: GroupRecord | ClusterRecord, here: Electorate): boolean {
   if (here.votersVersion > 0 || !isClusterRecord(record)) return false;
   const left = record.voters.filter(({ node, voterId }) => voteOf(here.voters, node, voterId));
   return left.length < majorityOf(record.voters.length);
@@ -67,7 +67,7 @@ export interface Votes {
  */
 export function hasQuorum(state: ReadonlyState): boolean {
   const record = knownCluster(state);
-  if (record === null || isPast(state)) return false;
+  if (record === null || isEraSuperseded(state)) return false;
   const needed = neededOf(state, record.voters.length);
   let votes = 0;
   for (const { node, voterId } of record.voters) {
@@ -88,7 +88,7 @@ export function countVotes(state: ReadonlyState): Votes {
   const record = knownCluster(state);
   const missing: { node: string; why: string }[] = [];
   let votes = 0;
-  const blank = strangeState(state)?.blank ?? [];
+  const blank = foreignVoterState(state)?.blank ?? [];
   const voters: readonly { node: string; voterId?: string }[] = record?.voters ??
     state.config.nodes.map((node) => ({ node: node.name }));
   for (const { node, voterId } of voters) {
@@ -113,8 +113,8 @@ function absence(state: ReadonlyState, node: string, voterId: string | undefined
   if (peer === undefined) return "not in the configuration";
   if (!isAlive(peer)) return peer.liveness === "dead" ? "dead" : "not heard yet";
   if (peer.heartbeat === null) return "starting";
-  if (!answers(peer, state.timing)) return "receives no heartbeats from this node";
-  if (peer.forgetful) return "has forgotten its votes";
+  if (!isMutuallyReachable(peer, state.timing)) return "receives no heartbeats from this node";
+  if (peer.hasLostVotes) return "has forgotten its votes";
   if ((peer.heartbeat.era ?? 0) !== ownEra(state)) return "in another era";
   return voterId === undefined || voterId === peer.heartbeat.voterId ? null : "lost its state";
 }

@@ -11,12 +11,12 @@
  */
 import { sameBallot } from "../../protocol/ballot.ts";
 import type { Proposal, Refused } from "../../protocol/messages.ts";
-import type { Attempt, Change, Electorate, Found } from "../state/register_state.ts";
+import type { AcceptedValue, Attempt, Change, Electorate } from "../state/register_state.ts";
 
 /** The conclusion that a strategy draws from the counted promises. */
-export type Shown =
+export type PromiseResult =
   /** The accepted value with the highest ballot, or null if no voter has accepted a value. */
-  | { readonly newest: Found }
+  | { readonly newest: AcceptedValue }
   /** This value must be proposed in place of the requested operation. */
   | { readonly instead: Proposal }
   /** The voter list has changed, so the operation must restart with these voters. */
@@ -27,13 +27,13 @@ export interface Strategy {
   /** Whether too few promises are enough together with the blank answers. Default: if all answered. */
   hasEnoughAnswers?(attempt: Attempt): boolean;
   /** Selects the promises to use, or returns null to wait for more. */
-  counted(attempt: Attempt): readonly Found[] | null;
+  counted(attempt: Attempt): readonly AcceptedValue[] | null;
   /** Draws the conclusion from the selected promises. */
-  shown(attempt: Attempt, counted: readonly Found[]): Shown;
+  shown(attempt: Attempt, counted: readonly AcceptedValue[]): PromiseResult;
   /** Whether the agreement of all promises on this value proves that it is chosen. */
-  isProven(attempt: Attempt, found: NonNullable<Found>): boolean;
+  isProven(attempt: Attempt, found: NonNullable<AcceptedValue>): boolean;
   /** Whether the attempt's voters may complete this partly accepted value. */
-  mayComplete(attempt: Attempt, found: NonNullable<Found>): boolean;
+  mayComplete(attempt: Attempt, found: NonNullable<AcceptedValue>): boolean;
   /** Returns the nodes to which the ACCEPT is sent now. */
   recipients(attempt: Attempt, proposal: Proposal): ReadonlySet<string>;
   /**
@@ -47,7 +47,7 @@ export interface Strategy {
 }
 
 /** The proposer's next step after it has received a promise. */
-export type Next =
+export type ProposerStep =
   /** Wait for more promises, or until the change may be proposed. */
   | { readonly next: "wait" }
   /** The promises show the version that the change expects, so build and propose the new value. */
@@ -55,20 +55,20 @@ export type Next =
   /** Send an ACCEPT for a value that an earlier attempt or another node proposed. */
   | { readonly next: "complete"; readonly proposal: Proposal }
   /** The value is known to be chosen, and no further message is needed. */
-  | { readonly next: "known"; readonly found: Found }
+  | { readonly next: "known"; readonly found: AcceptedValue }
   | { readonly next: "restart"; readonly voters: Electorate }
   /** The voters hold an older version than the one that was known to be chosen. */
   | { readonly next: "older"; readonly version: number }
   | { readonly next: "fail"; readonly why: Refused["why"] };
 
-const WAIT: Next = { next: "wait" };
-const NO_STATE: Next = { next: "fail", why: "noState" };
+const WAIT: ProposerStep = { next: "wait" };
+const NO_STATE: ProposerStep = { next: "fail", why: "noState" };
 
 /**
  * Determines the proposer's next step. `empty` is the version of a register that has no accepted
  * value.
  */
-export function afterPromise(attempt: Attempt, empty: number, strategy: Strategy): Next {
+export function afterPromise(attempt: Attempt, empty: number, strategy: Strategy): ProposerStep {
   const { change, promises, blank, refused, electorate: { needed, voters } } = attempt;
   // A voter without state does not count towards the quorum. Once every voter has answered,
   // however, no stored value can have been missed.

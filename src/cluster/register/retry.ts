@@ -3,9 +3,9 @@ import type { Refused } from "../../protocol/messages.ts";
 import { nextBetween } from "../../protocol/random.ts";
 import { groupOfRegister, knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
-import { answers, isAlive } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable } from "../state/peer_state.ts";
 import { fencesForQuorum } from "../state/quorum_policy.ts";
-import type { Attempt, Found, ReadonlyRegister } from "../state/register_state.ts";
+import type { AcceptedValue, Attempt, ReadonlyRegister } from "../state/register_state.ts";
 
 /** Precedence ends after so many failures in a row, in case two nodes both believe that they have it. */
 const PRECEDENCE_FAILURES = 3;
@@ -14,14 +14,15 @@ const PRECEDENCE_FAILURES = 3;
  * Counts the voters that have agreed or may still agree. Dead and unresponsive voters are excluded,
  * to avoid waiting for the timeout.
  */
-export function canStillCount(state: ReadonlyState, attempt: DeepReadonly<Attempt>): number {
+export function possibleVotes(state: ReadonlyState, attempt: DeepReadonly<Attempt>): number {
   const answered = attempt.phase === "accept" ? attempt.accepted : attempt.promises;
   let count = 0;
   for (const { node } of attempt.electorate.voters) {
     if (attempt.refused.has(node)) continue;
     const peer = state.membership.peers.get(node);
     // A voter that is missing from the local configuration has no peer entry and cannot answer.
-    const mayAnswer = node === state.self.node || peer !== undefined && answers(peer, state.timing);
+    const mayAnswer = node === state.self.node ||
+      peer !== undefined && isMutuallyReachable(peer, state.timing);
     if (answered.has(node) || attempt.blank.has(node) || mayAnswer) count++;
   }
   return count;
@@ -88,7 +89,7 @@ function hasPrecedence(
 ): boolean {
   const group = groupOfRegister(state, register.name);
   const peer = state.membership.peers.get(rival ?? "");
-  if (!group || !peer || !answers(peer, state.timing)) return false;
+  if (!group || !peer || !isMutuallyReachable(peer, state.timing)) return false;
   if (register.failures > PRECEDENCE_FAILURES) return false;
   if (register.known === null) return readRank(state, register) === 0;
   return group.placement.decision.action === "take" && group.placement.waiting?.on !== rival;
@@ -117,7 +118,7 @@ function timeForRival(state: ReadonlyState, { refused, startedAt }: DeepReadonly
  * one. This is unknown after a retransmission, because a voter may have accepted the first message
  * and its answer may have been lost.
  */
-export function isImpossible(attempt: DeepReadonly<Attempt>): boolean {
+export function cannotBeChosen(attempt: DeepReadonly<Attempt>): boolean {
   if (attempt.sentAt > attempt.acceptSentAt) return false;
   const lost = [...attempt.refused.values()].filter((why) => why === "ballot").length;
   return attempt.electorate.voters.length - lost < attempt.electorate.needed;
@@ -133,7 +134,7 @@ export function isHopeless(
   attempt: DeepReadonly<Attempt>,
   keepalive: number,
 ): boolean {
-  if (canStillCount(state, attempt) < attempt.electorate.needed) return true;
+  if (possibleVotes(state, attempt) < attempt.electorate.needed) return true;
   const { phase, promises, blank, electorate, startedAt } = attempt;
   return phase === "prepare" && promises.size + blank.size < electorate.needed &&
     state.now - startedAt >= keepalive;
@@ -147,14 +148,14 @@ export function countedPromises(
   state: ReadonlyState,
   register: ReadonlyRegister,
   attempt: DeepReadonly<Attempt>,
-): Found[] | null {
+): AcceptedValue[] | null {
   const { promises, refused, blank, electorate: { voters, needed } } = attempt;
-  const spared = (node: string) => !register.leaveOut.has(node);
+  const spared = (node: string) => !register.ignoredVoters.has(node);
   const others = [...promises].filter(([node]) => spared(node));
   if (others.length >= needed) return others.map(([, found]) => found);
   const awaited = voters.filter(({ node }) => {
     const peer = state.membership.peers.get(node);
-    return spared(node) && peer !== undefined && answers(peer, state.timing) &&
+    return spared(node) && peer !== undefined && isMutuallyReachable(peer, state.timing) &&
       !promises.has(node) &&
       !refused.has(node) && !blank.has(node);
   });

@@ -11,22 +11,22 @@ import type { GroupRecord, Heartbeat, Proposal, RegisterName } from "../../proto
 import {
   type ClusterState,
   isClusterRecord,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
 import type { Peer } from "../state/peer_state.ts";
 import { decidesApart } from "../state/quorum_policy.ts";
-import type { Found } from "../state/register_state.ts";
+import type { AcceptedValue } from "../state/register_state.ts";
 import { takerOf, weighClaims } from "./claims.ts";
 
-type Side = NonNullable<Found>;
+type Side = NonNullable<AcceptedValue>;
 
 /** Whether the promises show two records between which the nodes' claims cannot decide yet. */
 export function awaitsClaims(
   state: ReadonlyState,
   register: RegisterName,
-  counted: readonly Found[],
+  counted: readonly AcceptedValue[],
 ): boolean {
   return decidesApart(state.config) &&
     byClaims(state, register, counted) === "undecided";
@@ -36,7 +36,7 @@ export function awaitsClaims(
 function byClaims(
   state: ReadonlyState,
   register: RegisterName,
-  counted: readonly Found[],
+  counted: readonly AcceptedValue[],
 ): Side | "undecided" | null {
   const group = state.groups.get(register.slice("group:".length));
   const [one, other] = counted;
@@ -54,10 +54,10 @@ function byClaims(
  * or the mode is not `survivor`. If the records have diverged, its version exceeds both, so that
  * each node treats it as new.
  */
-export function reunite(
+export function mergeRecords(
   state: ClusterState,
   register: RegisterName,
-  counted: readonly Found[],
+  counted: readonly AcceptedValue[],
 ): Proposal | null {
   if (!decidesApart(state.config) || counted.length < 2) return null;
   const sides = counted.filter((found) => found !== null);
@@ -70,12 +70,12 @@ export function reunite(
   const { value } = best.proposal;
   const others = sides.filter((side) => side !== best).map(({ proposal }) => proposal.value);
   const newest = others.reduce((most, { version }) => Math.max(most, version), 0);
-  if (best === claimed) noteEarlier(state, register, value as GroupRecord);
+  if (best === claimed) logEarlierEpochWins(state, register, value as GroupRecord);
   // No new version is needed if the losing record has a lower version or is identical.
   if (newest < value.version || others.every((other) => isSame(other, value))) {
     return withoutTakes(best.proposal);
   }
-  note(
+  logEvent(
     state,
     "info",
     "reunion",
@@ -90,12 +90,16 @@ export function reunite(
   return { value: { ...value, version: newest + 1 } };
 }
 
-function noteEarlier(state: ClusterState, register: RegisterName, record: GroupRecord): void {
+function logEarlierEpochWins(
+  state: ClusterState,
+  register: RegisterName,
+  record: GroupRecord,
+): void {
   const group = register.slice("group:".length);
   const node = takerOf(state, record);
   const text = `Group ${group} stays on ${node}, because the other node acknowledged no write or ` +
     "did not finish starting during the partition";
-  note(state, "info", "reunion", text, { epoch: record.epoch }, { group, node });
+  logEvent(state, "info", "reunion", text, { epoch: record.epoch }, { group, node });
 }
 
 /** Compares two values deeply, ignoring the order of their keys. */
@@ -141,7 +145,7 @@ function compareSides(state: ReadonlyState, one: Side, other: Side): number {
  * Logs a split brain if the peer is serving a group that this node also serves. Their data may have
  * diverged.
  */
-export function noteParted(state: ClusterState, peer: Peer, { asks }: Heartbeat): void {
+export function logSplitBrain(state: ClusterState, peer: Peer, { asks }: Heartbeat): void {
   if (!decidesApart(state.config)) return;
   for (const group of state.groups.values()) {
     const { name } = group.config;
@@ -159,7 +163,7 @@ export function noteParted(state: ClusterState, peer: Peer, { asks }: Heartbeat)
     const text =
       `SPLIT BRAIN: group ${name} is running on both ${state.self.node} and ${peer.node}, ` +
       `because the nodes could not reach each other. ${ways}`;
-    note(state, "error", "split-brain", text, { epoch: group.epoch, other: epoch }, {
+    logEvent(state, "error", "split-brain", text, { epoch: group.epoch, other: epoch }, {
       group: name,
     });
   }

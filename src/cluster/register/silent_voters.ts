@@ -5,7 +5,7 @@
 import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import { holders } from "./blank_voters.ts";
 import { canAnswer, canReach } from "./electorate.ts";
-import { isPast } from "./era.ts";
+import { isEraSuperseded } from "./era.ts";
 import { acceptedCluster } from "./own_voter.ts";
 import { decidesAlone } from "./pair_quorum.ts";
 import { hasQuorum, majorityIn, majorityOf } from "./quorum.ts";
@@ -53,7 +53,7 @@ function silentVoters(state: ReadonlyState): string[] {
 /** For `status`: what cannot be decided without the silent voters, where the votes do not show it. */
 export function silentVotersProblem(state: ReadonlyState): string | null {
   const silent = silentVoters(state).join(", ");
-  if (silent === "" || hasJustStarted(state) || isPast(state)) return null;
+  if (silent === "" || hasJustStarted(state) || isEraSuperseded(state)) return null;
   const force = `run "bascule quorum force" on ${state.self.node}`;
   if (!canDecide(state) && (isEraIncomplete(state) || hasQuorum(state))) {
     return `a change of the voters is incomplete, and the cluster needs the vote of ${silent}. ` +

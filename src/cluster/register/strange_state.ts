@@ -13,7 +13,7 @@ import { needsMajority } from "../state/quorum_policy.ts";
 import { ownVotersVersion } from "./own_voter.ts";
 
 /** The nodes that have a cluster state (`remember`) and the nodes that have none (`blank`). */
-export interface StrangeState {
+export interface ForeignVoterState {
   readonly remember: readonly string[];
   readonly blank: readonly string[];
   /**
@@ -30,7 +30,7 @@ export interface StrangeState {
  * while a node is unreachable or a majority has its state, because the cluster may then recover
  * automatically.
  */
-export function strangeState(state: ReadonlyState): StrangeState | null {
+export function foreignVoterState(state: ReadonlyState): ForeignVoterState | null {
   const { timing, allHeardAt, now, config: { nodes } } = state;
   if (!needsMajority(state.config) || knownCluster(state) !== null) return null;
   if (allHeardAt === null || now - allHeardAt < 2 * timing.deadtime) return null;
@@ -54,7 +54,7 @@ function replicasOf(state: ReadonlyState, node: string): Readonly<Record<string,
     : state.membership.peers.get(node)?.heartbeat?.replicas ?? {};
 }
 
-function keptBy(state: ReadonlyState, nodes: readonly string[]): StrangeState["kept"] {
+function keptBy(state: ReadonlyState, nodes: readonly string[]): ForeignVoterState["kept"] {
   const found = nodes.flatMap((node) => {
     return Object.entries(replicasOf(state, node)).map(([volume, { epoch }]) => ({
       node,
@@ -67,7 +67,7 @@ function keptBy(state: ReadonlyState, nodes: readonly string[]): StrangeState["k
 }
 
 /** Returns the instructions for the administrator. */
-export function remedyOf({ remember, blank, kept, unread }: StrangeState): string {
+export function remedyOf({ remember, blank, kept, unread }: ForeignVoterState): string {
   const has = remember.length === 1 ? "has" : "have";
   const [who, others] = [remember.join(", "), blank.join(", ")];
   if (kept !== null) {
@@ -96,7 +96,7 @@ export function remedyOf({ remember, blank, kept, unread }: StrangeState): strin
  * must be reachable once, because a missing node could hold a cluster state that the others have
  * lost.
  */
-export function awaitedAtFirst(state: ReadonlyState): string | null {
+export function formationProblem(state: ReadonlyState): string | null {
   if (knownCluster(state) !== null) return null;
   const versions = state.config.nodes.map(({ name }) =>
     [name, statedVersion(state, name)] as const
@@ -114,7 +114,7 @@ export function awaitedAtFirst(state: ReadonlyState): string | null {
  * For a node without a quorum, returns a message if a reachable node has no voter state and the
  * voters that could admit it are unreachable. Returns null otherwise.
  */
-export function awaitedToAdmit(state: ReadonlyState): string | null {
+export function admissionProblem(state: ReadonlyState): string | null {
   const { nodes } = state.config;
   const stating = (version: number | null) =>
     nodes.map(({ name }) => name).filter((name) => statedVersion(state, name) === version);

@@ -4,13 +4,18 @@
  */
 import type { ClusterState, ReadonlyState } from "../state/cluster_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
-import type { Attempt, Found, ReadonlyRegister, Register } from "../state/register_state.ts";
+import type {
+  AcceptedValue,
+  Attempt,
+  ReadonlyRegister,
+  Register,
+} from "../state/register_state.ts";
 import { hasEnoughAnswers } from "./blank_voters.ts";
-import { isAcceptedBy, isOfOthers, voteOf } from "./quorum.ts";
+import { isAcceptedBy, isFromOtherCluster, voteOf } from "./quorum.ts";
 import { changesVoters, recipients } from "./recipients.ts";
-import type { Shown, Strategy } from "./register.ts";
+import type { PromiseResult, Strategy } from "./register.ts";
 import { countedPromises } from "./retry.ts";
-import { awaitsClaims, reunite } from "./reunion.ts";
+import { awaitsClaims, mergeRecords } from "./reunion.ts";
 import { formerVoters, newestOf, votersAfter } from "./voter_swap.ts";
 
 /** Returns the quorum rules for the running operation on a register. */
@@ -27,7 +32,7 @@ export function strategyFor(state: ClusterState, register: Register): Strategy {
     isProven: (attempt, { proposal }) =>
       attempt.blank.size === 0 && !register.forceWriteBack &&
       !changesVoters(attempt, proposal.value),
-    mayComplete: ({ electorate }, { proposal }) => !isOfOthers(proposal.value, electorate),
+    mayComplete: ({ electorate }, { proposal }) => !isFromOtherCluster(proposal.value, electorate),
     recipients: (attempt, proposal) => recipients(state, attempt, proposal),
     accepted: (attempt, from, voterId) => count(state, attempt, from, voterId),
   };
@@ -37,10 +42,10 @@ function show(
   state: ClusterState,
   register: Register,
   { electorate }: Attempt,
-  counted: readonly Found[],
-): Shown {
+  counted: readonly AcceptedValue[],
+): PromiseResult {
   const newest = newestOf(counted);
-  const instead = reunite(state, register.name, counted);
+  const instead = mergeRecords(state, register.name, counted);
   if (instead !== null) return { instead };
   const voters = votersAfter(electorate, newest);
   return voters === null ? { newest: asCopy(state, register, newest) } : { voters };
@@ -53,8 +58,8 @@ function show(
 function asCopy(
   state: ReadonlyState,
   { forceWriteBack, known }: ReadonlyRegister,
-  found: Found,
-): Found {
+  found: AcceptedValue,
+): AcceptedValue {
   const isChosen = needsMajority(state.config) &&
     found?.proposal.value.version === known?.record?.version;
   if (!forceWriteBack || !found?.proposal.takes || !isChosen) return found;

@@ -19,7 +19,12 @@ import { compareBallots } from "../../protocol/ballot.ts";
 import type { ClusterRecord, Proposal, Voter } from "../../protocol/messages.ts";
 import { isClusterRecord } from "../state/cluster_state.ts";
 import type { DeepReadonly } from "../state/deep_readonly.ts";
-import type { Attempt, Electorate, Found, ReadonlyRegister } from "../state/register_state.ts";
+import type {
+  AcceptedValue,
+  Attempt,
+  Electorate,
+  ReadonlyRegister,
+} from "../state/register_state.ts";
 import { isAcceptedBy, majorityIn } from "./quorum.ts";
 
 /**
@@ -42,8 +47,8 @@ export function formerVoters(attempt: DeepReadonly<Attempt>): readonly Voter[] |
  * Returns the record with the highest ballot. If that record is a swap, a record with a later
  * version overrides it.
  */
-export function newestOf(shown: readonly Found[]): Found {
-  let newest: Found = null;
+export function newestOf(shown: readonly AcceptedValue[]): AcceptedValue {
+  let newest: AcceptedValue = null;
   for (const found of shown) {
     if (found && (!newest || compareBallots(found.ballot, newest.ballot) > 0)) newest = found;
   }
@@ -59,7 +64,7 @@ export function newestOf(shown: readonly Found[]): Found {
  */
 export function votersAfter(
   { voters, votersVersion }: Electorate,
-  found: Found,
+  found: AcceptedValue,
 ): Electorate | null {
   const value = found?.proposal.value;
   if (value === undefined || !isClusterRecord(value) || value.former !== undefined) return null;

@@ -11,9 +11,9 @@ import type {
   Frame,
   GroupRecord,
   Heartbeat,
+  LogEvent,
   Message,
   NodeIncarnation,
-  Note,
   Proposal,
   ProtocolRange,
   RegisterName,
@@ -247,12 +247,12 @@ export function rememberFiles(state: ClusterState): void {
 }
 
 /** Emits an entry for the event log. */
-export function note(
+export function logEvent(
   state: ClusterState,
-  level: Note["level"],
+  level: LogEvent["level"],
   rule: Rule,
   text: string,
-  known: Note["known"],
+  known: LogEvent["known"],
   about: { readonly group?: string; readonly node?: string } = {},
 ): void {
   emit(state, { type: "note", note: { level, rule, ...about, text, known } });
@@ -274,7 +274,7 @@ export function broadcast(state: ClusterState, body: Heartbeat): number {
 function nextFrame(state: ClusterState, body: Message): Frame {
   state.seq += 1;
   state.sentAt.push(state.now);
-  return { ...state.self, seq: state.seq, protocol: protocolInForce(state), body };
+  return { ...state.self, seq: state.seq, protocol: activeProtocol(state), body };
 }
 
 /**
@@ -352,7 +352,7 @@ export function knownCluster(state: ReadonlyState): ClusterRecord | null {
 }
 
 /** Returns the protocol version in which this node sends its messages. */
-export function protocolInForce(state: ReadonlyState): number {
+export function activeProtocol(state: ReadonlyState): number {
   return Math.max(protocolOf(knownCluster(state)), state.speaks.least);
 }
 

@@ -1,7 +1,7 @@
 /** The failures of one group on this node. `groups/failures/failures.ts` writes this state. */
 
 /** The ban of a group from this node. */
-export interface OwnFailure {
+export interface Ban {
   readonly reason: string;
   /** After an unclean stop: the failure that made the stop necessary. */
   readonly cause?: string;
@@ -13,7 +13,7 @@ export interface OwnFailure {
 }
 
 export class FailureState {
-  ban: OwnFailure | null = null;
+  ban: Ban | null = null;
   /** The number of failures. It is reset `failure_timeout` after `countedSince`. */
   count = 0;
   /** When the last ban expired. */

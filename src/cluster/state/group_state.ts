@@ -77,7 +77,7 @@ export class Group implements HasLifecycle {
     public config: GroupConfig,
     public volumes: readonly VolumeConfig[],
     readonly register: RegisterName,
-    public ties: Constraints,
+    public constraints: Constraints,
   ) {
     this.related = [config.name];
     this.usedVolumes = volumes;

@@ -6,7 +6,7 @@ import type { DeepReadonly } from "./deep_readonly.ts";
  * The size of the replay window. Frames that are this many sequence numbers behind the newest are
  * dropped.
  */
-export const WINDOW = 1024;
+export const REPLAY_WINDOW = 1024;
 
 /** All peers and the counters of dropped frames. */
 export interface Membership {
@@ -64,7 +64,7 @@ export interface Peer {
   /** The last reported reason why the peer may not run any group, or null. */
   unfit: string | null;
   /** The peer has lost votes that it cast, so its vote does not count. */
-  forgetful: boolean;
+  hasLostVotes: boolean;
   /** This incarnation uses a different `deadtime`, so all its frames are dropped. */
   otherDeadtime: boolean;
   /** A higher incarnation that is being rejected as a possible second machine, or null. */
@@ -127,7 +127,10 @@ export function isAlive(peer: ReadonlyPeer): boolean {
  * Whether frames pass in both directions. A peer whose heartbeats arrive, but which has received
  * nothing from this node for deadtime, can neither vote for this node nor grant it a lease.
  */
-export function answers(peer: ReadonlyPeer, { deadtime }: { readonly deadtime: number }): boolean {
+export function isMutuallyReachable(
+  peer: ReadonlyPeer,
+  { deadtime }: { readonly deadtime: number },
+): boolean {
   return isAlive(peer) && peer.lastHeard! - peer.answeredAt < deadtime;
 }
 
@@ -165,7 +168,7 @@ export function createPeer(node: string, links: number, now: number): Peer {
     node,
     incarnation: 0,
     highest: 0,
-    seen: new Float64Array(WINDOW),
+    seen: new Float64Array(REPLAY_WINDOW),
     lastHeard: null,
     answeredAt: now,
     liveness: "unknown",
@@ -178,7 +181,7 @@ export function createPeer(node: string, links: number, now: number): Peer {
     heartbeatSeq: 0,
     heartbeatAt: now,
     unfit: null,
-    forgetful: false,
+    hasLostVotes: false,
     otherDeadtime: false,
     second: null,
   };
@@ -186,7 +189,7 @@ export function createPeer(node: string, links: number, now: number): Peer {
 
 /** Whether the peer's votes count: it is alive and has not lost any. */
 export function isVoting(peer: ReadonlyPeer): boolean {
-  return isAlive(peer) && !peer.forgetful;
+  return isAlive(peer) && !peer.hasLostVotes;
 }
 
 /** Creates the state of a peer's links, which are initially down. */

@@ -3,7 +3,7 @@ import type {
   Ballot,
   ClusterRecord,
   GroupRecord,
-  Mint,
+  PendingGeneration,
   Proposal,
   Refused,
   RegisterName,
@@ -17,7 +17,7 @@ import type { DeepReadonly } from "./deep_readonly.ts";
  */
 export interface Draft {
   readonly proposal: Proposal;
-  readonly mints: readonly Mint[];
+  readonly mints: readonly PendingGeneration[];
 }
 
 /** A compare-and-set on the known-chosen version. */
@@ -52,7 +52,7 @@ export interface Electorate {
 /** The phase of an attempt. In `mint`, it waits for new generations to become durable. */
 export type Phase = "prepare" | "mint" | "accept";
 /** The accepted value that a promise reported, or null if the voter has none. */
-export type Found = { readonly ballot: Ballot; readonly proposal: Proposal } | null;
+export type AcceptedValue = { readonly ballot: Ballot; readonly proposal: Proposal } | null;
 
 /** One attempt to read or change a register, under a single ballot. */
 export interface Attempt {
@@ -66,7 +66,7 @@ export interface Attempt {
   sentAt: number;
   /** When the ACCEPT was first sent. The first lease of a take counts from this time. */
   acceptSentAt: number;
-  readonly promises: Map<string, Found>;
+  readonly promises: Map<string, AcceptedValue>;
   /**
    * The voters that answered `noState`: they promised, but hold no value and may have missed one.
    */
@@ -154,7 +154,7 @@ export interface Register {
    * The voters that reported a value whose write-back was refused. Their promises are ignored if
    * the others form a quorum.
    */
-  readonly leaveOut: Set<string>;
+  readonly ignoredVoters: Set<string>;
 }
 
 /** A register as queries see it. */
@@ -176,7 +176,7 @@ export function createRegister(name: RegisterName): Register {
     failures: 0,
     maxN: 0,
     tallies: [],
-    leaveOut: new Set(),
+    ignoredVoters: new Set(),
   };
 }
 

@@ -16,7 +16,7 @@ import {
   emit,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
@@ -43,8 +43,8 @@ export function followPush(state: ClusterState): void {
     const text =
       `${state.self.node} has not joined the cluster yet and applied its local configuration ` +
       `file (${config.hash.slice(0, 12)})`;
-    note(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
-    return run(state, config, []);
+    logEvent(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
+    return applyConfig(state, config, []);
   }
   if (file?.live && file.config.hash === record.config && !state.shutdown) {
     const { config } = file;
@@ -52,12 +52,12 @@ export function followPush(state: ClusterState): void {
     state.file = null;
     const left = state.config.nodes.filter(({ name }) => !config.nodes.some(sameName(name)));
     const text = `${state.self.node} applied the pushed configuration ${config.hash.slice(0, 12)}`;
-    note(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
-    run(state, config, left);
+    logEvent(state, "info", "config", text, { before: state.config.hash.slice(0, 12) });
+    applyConfig(state, config, left);
   }
   const leaving = leavingNodes(state);
   const stays = leaving.filter(({ name }) => record.voters.some(({ node }) => node === name));
-  if (stays.length < leaving.length) run(state, state.pushed, stays);
+  if (stays.length < leaving.length) applyConfig(state, state.pushed, stays);
 }
 
 function sameName(name: string): (node: NodeConfig) => boolean {
@@ -68,7 +68,7 @@ function sameName(name: string): (node: NodeConfig) => boolean {
  * Applies a configuration. The `leaving` nodes remain peers until the record no longer lists them
  * as voters.
  */
-function run(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
+function applyConfig(state: ClusterState, config: Config, leaving: readonly NodeConfig[]): void {
   state.pushed = config;
   state.config = { ...config, nodes: [...config.nodes, ...leaving] };
   changeMembers(state, state.config.nodes);
@@ -106,10 +106,10 @@ export function isRunByAll({ membership, pushed }: ReadonlyState): boolean {
 }
 
 /** Returns the reason why a configuration cannot be pushed, with the remedy, or null if it can. */
-export function objectionToPush(state: ReadonlyState, config: Config): string | null {
+export function pushRefusal(state: ReadonlyState, config: Config): string | null {
   for (const peer of state.membership.peers.values()) {
     if (!config.nodes.some(({ name }) => name === peer.node)) {
-      const used = whatUses(state, peer);
+      const used = removalRefusal(state, peer);
       if (used !== null) return used;
     }
   }
@@ -123,7 +123,7 @@ export function objectionToPush(state: ReadonlyState, config: Config): string | 
  * Returns the reason why a node cannot be removed yet (it runs a group or has an in-sync replica),
  * or null.
  */
-function whatUses(state: ReadonlyState, peer: ReadonlyPeer): string | null {
+function removalRefusal(state: ReadonlyState, peer: ReadonlyPeer): string | null {
   for (const group of state.groups.values()) {
     const record = knownGroup(state, group);
     // No node takes over a group from its only candidate, so the record would name it for ever.

@@ -15,7 +15,7 @@ import { decide } from "../ownership/decide.ts";
 import { mayBeSole } from "../ownership/record_volumes.ts";
 import { knownCluster, knownGroup, type ReadonlyState } from "../state/cluster_state.ts";
 import { isLeaving, isServing, type ReadonlyGroup } from "../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
 
 /**
  * Turns that a node waits in addition. The ordinary turns of two nodes differ by one, so these
@@ -26,7 +26,9 @@ const HANDICAP = { servesWorse: 2, lacksData: 4 } as const;
 /** The time at which the peer is to be fenced, as things stand; Infinity: it is not to be. */
 export function fenceTime(state: ReadonlyState, peer: ReadonlyPeer): number {
   const { config, pair, self, shutdown, timing } = state;
-  if (!pair.joint || shutdown || peer.lastHeard === null || answers(peer, timing)) return Infinity;
+  if (!pair.joint || shutdown || peer.lastHeard === null || isMutuallyReachable(peer, timing)) {
+    return Infinity;
+  }
   const groups = [...state.groups.values()];
   const whole = groups.filter((group) => hasData(state, group));
   const lacksData = whole.length < groups.length;

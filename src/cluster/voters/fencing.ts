@@ -23,7 +23,7 @@ import {
 } from "../groups/lease/required_fence.ts";
 import { endRun } from "../liveness.ts";
 import { isLent } from "../register/electorate.ts";
-import { isPast } from "../register/era.ts";
+import { isEraSuperseded } from "../register/era.ts";
 import { acceptedCluster } from "../register/own_voter.ts";
 import { otherVoter } from "../register/pair_quorum.ts";
 import { abandonJoint } from "../register/proposer.ts";
@@ -31,18 +31,18 @@ import {
   type ClusterState,
   emit,
   knownCluster,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
 import type { PendingFence } from "../state/pair_state.ts";
-import { answers, isAlive, type Peer, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type Peer, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { fenceTime } from "./fence_time.ts";
 import { becomeSolo, endSolo } from "./solo.ts";
 
 /** The maximum delay between fencing attempts, in milliseconds. */
-const RETRY_MOST = 60_000;
+const MAX_RETRY_DELAY_MS = 60_000;
 /**
  * A result counts as lost this many milliseconds after the timeouts of all fence devices have
  * passed.
@@ -56,7 +56,7 @@ const ANSWER_GRACE = 60_000;
 export function driveFencing(state: ClusterState): void {
   // Nothing is decided in a superseded era, and this node's ballots would obstruct the node that
   // admits it.
-  if (decidesApart(state.config) || isPast(state)) return;
+  if (decidesApart(state.config) || isEraSuperseded(state)) return;
   if (needsMajority(state.config)) return fenceForGroups(state);
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
@@ -68,10 +68,10 @@ export function driveFencing(state: ClusterState): void {
   }
   if (fencing.pending !== null) return watchPending(state, fencing.pending);
   if (isLent(state, record, peer)) return becomeSolo(state, record, peer);
-  if (answers(peer, state.timing)) return forgetFailures(state);
+  if (isMutuallyReachable(peer, state.timing)) return forgetFailures(state);
   if (state.now >= Math.max(fenceTime(state, peer), fencing.retryAt)) {
     const why = isAlive(peer) ? "does not receive its heartbeats" : "has stopped responding";
-    order(state, peer, why);
+    requestFence(state, peer, why);
   }
 }
 
@@ -82,7 +82,9 @@ function fenceForGroups(state: ClusterState): void {
   if (waiting.length === 0) return forgetFailures(state);
   for (const group of now < fencing.retryAt ? [] : waiting) {
     const peer = ownerToFence(state, group);
-    if (peer !== null) return order(state, peer, `did not release group ${group.config.name}`);
+    if (peer !== null) {
+      return requestFence(state, peer, `did not release group ${group.config.name}`);
+    }
   }
 }
 
@@ -95,7 +97,7 @@ export function expectsFence(state: ReadonlyState): boolean {
     state.fencing.failures === 0 && fenceTime(state, peer) < Infinity;
 }
 
-function order(state: ClusterState, peer: ReadonlyPeer, why: string): void {
+function requestFence(state: ClusterState, peer: ReadonlyPeer, why: string): void {
   const { fencing, now } = state;
   const attempt = ++fencing.attempt;
   const epochs = epochsOf(state, peer.node);
@@ -107,7 +109,7 @@ function order(state: ClusterState, peer: ReadonlyPeer, why: string): void {
     silentForMs: now - (peer.lastHeard ?? now),
     incarnation: peer.incarnation,
   };
-  note(state, "warning", "fence", text, known, { node: peer.node });
+  logEvent(state, "warning", "fence", text, known, { node: peer.node });
   emit(state, { type: "fence", node: peer.node, attempt });
 }
 
@@ -141,21 +143,26 @@ export function handleFenced(
     fencing.failures++;
     fencing.detail = detail;
     const pause = Math.max(1000, timing.deadtime) * 2 ** Math.min(fencing.failures - 1, 10);
-    fencing.retryAt = now + Math.min(RETRY_MOST, pause);
+    fencing.retryAt = now + Math.min(MAX_RETRY_DELAY_MS, pause);
     const text = `Fencing of ${node} failed, so ${state.self.node} cannot take over: ${detail}`;
-    return note(state, "error", "fence-failed", text, known, { node });
+    return logEvent(state, "error", "fence-failed", text, known, { node });
   }
   forgetFailures(state);
   // A push may have removed the node meanwhile, and then it has no vote to lend.
   if (needsMajority(state.config) || peer === undefined) {
     markFenced(state, pending.epochs);
-    return note(state, "warning", "fence-confirmed", `${node} was fenced`, known, { node });
+    return logEvent(state, "warning", "fence-confirmed", `${node} was fenced`, known, { node });
   }
   if (peer.incarnation > pending.incarnation) {
     const text = `${node} was fenced and has already rejoined the cluster`;
-    return note(state, "info", "fence-over", text, known, { node });
+    return logEvent(state, "info", "fence-over", text, known, { node });
   }
-  lend(state, peer, `${node} was fenced. ${state.self.node} uses its vote until it rejoins`, known);
+  usePeerVote(
+    state,
+    peer,
+    `${node} was fenced. ${state.self.node} uses its vote until it rejoins`,
+    known,
+  );
 }
 
 /** Resets the count of failed fencing attempts and the retry delay. */
@@ -166,13 +173,13 @@ function forgetFailures({ fencing }: ClusterState): void {
 }
 
 /** Records that the peer is powered off, so its agent has ended and this node may use its vote. */
-export function lend(
+export function usePeerVote(
   state: ClusterState,
   peer: Peer,
   text: string,
   known: Readonly<Record<string, string | number | boolean>>,
 ): void {
-  note(state, "warning", "fence-confirmed", text, known, { node: peer.node });
+  logEvent(state, "warning", "fence-confirmed", text, known, { node: peer.node });
   endRun(state, peer);
   for (const register of state.registers.values()) abandonJoint(state, register);
   forgetFailures(state);

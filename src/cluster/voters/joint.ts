@@ -3,7 +3,7 @@ import { requestRead, requestWriteBack } from "../register/attempts.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { decidesAlone, isBehind, otherVoter } from "../register/pair_quorum.ts";
 import { abandonJoint } from "../register/proposer.ts";
-import { type ClusterState, knownCluster, note } from "../state/cluster_state.ts";
+import { type ClusterState, knownCluster, logEvent } from "../state/cluster_state.ts";
 import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, needsMajority } from "../state/quorum_policy.ts";
 import type { Register } from "../state/register_state.ts";
@@ -72,7 +72,7 @@ function noteBehind(state: ClusterState): void {
     "Bring the other node back. If that node is permanently lost, make sure that it is off, and run " +
     `"bascule volume promote VOLUME --force" on ${node}. Writes that only the lost node has are ` +
     "then LOST";
-  note(state, "warning", "behind", text, {});
+  logEvent(state, "warning", "behind", text, {});
 }
 
 /**
@@ -88,7 +88,9 @@ function readJointly(registers: Iterable<Register>, time: number): void {
 function becomeJoint(state: ClusterState, peer: ReadonlyPeer, reason: string): void {
   state.pair.joint = true;
   const text = `${state.self.node} ${reason} and can now continue if ${peer.node} fails`;
-  note(state, "info", "joint", text, { quorum: state.config.cluster.quorum }, { node: peer.node });
+  logEvent(state, "info", "joint", text, { quorum: state.config.cluster.quorum }, {
+    node: peer.node,
+  });
 }
 
 /** The node must read every register with its peer again before it can continue alone. */

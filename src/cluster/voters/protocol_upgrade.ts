@@ -1,7 +1,7 @@
 /** Raises the version of the cluster protocol once every node supports the newer version. */
 import type { ClusterRecord } from "../../protocol/messages.ts";
-import { protocolOf, WITH_STOPS } from "../../protocol/versions.ts";
-import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
+import { protocolOf, STOPPED_GROUPS_SINCE } from "../../protocol/versions.ts";
+import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import { isAlive } from "../state/peer_state.ts";
 import type { Change } from "../state/register_state.ts";
 
@@ -19,7 +19,9 @@ export function raiseProtocol(state: ClusterState, record: ClusterRecord): Chang
     if (!isAlive(peer) || peer.heartbeat === null) return null;
     newest = Math.min(newest, peer.heartbeat.speaks.newest);
   }
-  return newest > Math.max(inForce, WITH_STOPS) ? protocolChange(state, record, newest) : null;
+  return newest > Math.max(inForce, STOPPED_GROUPS_SINCE)
+    ? protocolChange(state, record, newest)
+    : null;
 }
 
 /** Builds the change that sets the cluster's protocol version. */
@@ -31,7 +33,7 @@ export function protocolChange(
   const draft = () => {
     const text =
       `All nodes support version ${protocol} of the cluster protocol, and the cluster now uses it`;
-    note(state, "info", "protocol-raised", text, { before: protocolOf(record), now: protocol });
+    logEvent(state, "info", "protocol-raised", text, { before: protocolOf(record), now: protocol });
     return { proposal: { value: { ...record, version: record.version + 1, protocol } }, mints: [] };
   };
   return { purpose: "raise-protocol", baseVersion: record.version, draft };
@@ -41,7 +43,7 @@ export function protocolChange(
  * Lists the nodes that may not support a protocol version, each with a remedy. Returns null if all
  * nodes last reported that they support it.
  */
-export function againstProtocol(
+export function protocolBlockers(
   state: ReadonlyState,
   { voters }: ClusterRecord,
   protocol: number,

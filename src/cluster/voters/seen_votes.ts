@@ -16,7 +16,7 @@ import type { Acceptor } from "../state/acceptor_state.ts";
 import {
   type ClusterState,
   emit,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../state/cluster_state.ts";
@@ -27,10 +27,10 @@ import type { Peer } from "../state/peer_state.ts";
  * The interval at which a group's owner requests a promise, in milliseconds. Restoring any older
  * backup is therefore detected.
  */
-const ASKED_EVERY = 600_000;
+const REFRESH_INTERVAL_MS = 600_000;
 
 /** Returns a voter's progress, which is the sum of the ballot numbers that it has promised. */
-export function votesOf({ promised }: DeepReadonly<Acceptor>): number {
+export function voterProgress({ promised }: DeepReadonly<Acceptor>): number {
   let votes = 0;
   for (const { n } of promised.values()) votes += n;
   return votes;
@@ -41,9 +41,9 @@ export function votesOf({ promised }: DeepReadonly<Acceptor>): number {
  */
 export function statedVotes(state: ReadonlyState): Pick<Heartbeat, "votes" | "forgot"> {
   const forgot = [...state.seenVotes].filter(([node]) =>
-    state.membership.peers.get(node)?.forgetful === true
+    state.membership.peers.get(node)?.hasLostVotes === true
   );
-  const votes = { begun: state.votesBegun, now: votesOf(state.acceptor) };
+  const votes = { begun: state.votesBegun, now: voterProgress(state.acceptor) };
   return forgot.length === 0 ? { votes } : { votes, forgot: Object.fromEntries(forgot) };
 }
 
@@ -51,13 +51,13 @@ export function statedVotes(state: ReadonlyState): Pick<Heartbeat, "votes" | "fo
  * Checks a heartbeat for signs that the peer or this node has lost votes, and stores the peer's
  * progress.
  */
-export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void {
+export function checkVoterProgress(state: ClusterState, peer: Peer, heartbeat: Heartbeat): void {
   const { voterId, votes, forgot = {}, era = 0 } = heartbeat;
-  judgeOwn(state, peer.node, forgot[state.self.node]);
+  checkOwnProgress(state, peer.node, forgot[state.self.node]);
   const before = state.seenVotes.get(peer.node);
   if (votes === undefined) {
     // Older releases report no progress, but a voter with a new ID cannot have lost any votes.
-    if (before?.voterId !== voterId) peer.forgetful = false;
+    if (before?.voterId !== voterId) peer.hasLostVotes = false;
     return;
   }
   const run = peer.incarnation;
@@ -65,15 +65,15 @@ export function hearVotes(state: ClusterState, peer: Peer, heartbeat: Heartbeat)
   // ballot advances it.
   const isBehind = before !== undefined && before.voterId === voterId && before.run < run &&
     isFurther(before, votes.begun, era);
-  if (isBehind && !peer.forgetful) {
+  if (isBehind && !peer.hasLostVotes) {
     const text =
       `${peer.node} has lost votes that it cast, so it was probably restored from a backup or ` +
       "snapshot. Its vote does not count until it has been readmitted";
     const known = { voterId, votes: votes.begun, seen: before.votes };
-    note(state, "error", "voter-restored", text, known, { node: peer.node });
+    logEvent(state, "error", "voter-restored", text, known, { node: peer.node });
   }
-  if (isBehind !== peer.forgetful) requestHeartbeat(state);
-  peer.forgetful = isBehind;
+  if (isBehind !== peer.hasLostVotes) requestHeartbeat(state);
+  peer.hasLostVotes = isBehind;
   const isKnown = before?.voterId === voterId && before.run === run && before.votes === votes.now &&
     (before.era ?? 0) === era;
   if (isBehind || isKnown) return;
@@ -88,7 +88,7 @@ export function rememberFilled(state: ClusterState, { votersVersion, era }: Clus
   state.seenVotes.set(self.node, {
     voterId: acceptor.voterId,
     run: self.incarnation,
-    votes: votesOf(acceptor),
+    votes: voterProgress(acceptor),
     ...(era !== undefined && { era }),
     filled: { votersVersion, registers: acceptor.accepted.size },
   });
@@ -104,7 +104,7 @@ function isFurther(seen: SeenVotes, votes: number, era: number): boolean {
   return seenIn === era ? seen.votes > votes : seenIn > era;
 }
 
-function judgeOwn(state: ClusterState, by: string, seen: SeenVotes | undefined): void {
+function checkOwnProgress(state: ClusterState, by: string, seen: SeenVotes | undefined): void {
   const { acceptor, self, votesBegun } = state;
   if (seen?.voterId !== acceptor.voterId || seen.run >= self.incarnation) return;
   if (!isFurther(seen, votesBegun, ownEra(state))) return;
@@ -118,11 +118,11 @@ function judgeOwn(state: ClusterState, by: string, seen: SeenVotes | undefined):
  * Periodically reads the register of each group that runs on this node, so that the voters'
  * progress advances.
  */
-export function askNowAndThen(state: ClusterState): void {
+export function refreshPromises(state: ClusterState): void {
   if (state.quorumSince === null) return;
   for (const { phase, register: name } of state.groups.values()) {
     const register = state.registers.get(name)!;
-    const isOld = state.now - register.confirmedAt >= ASKED_EVERY;
+    const isOld = state.now - register.confirmedAt >= REFRESH_INTERVAL_MS;
     if (phase === "running" && isOld) requestRead(register);
   }
 }

@@ -3,7 +3,7 @@
  * returns the peer's vote, and how it hands its own vote to the peer at a planned shutdown.
  */
 import type { ClusterRecord } from "../../protocol/messages.ts";
-import { isPast } from "../register/era.ts";
+import { isEraSuperseded } from "../register/era.ts";
 import { otherVoter } from "../register/pair_quorum.ts";
 import { isFree, needsRead, startChange, startRead } from "../register/proposer.ts";
 import { majorityIn } from "../register/quorum.ts";
@@ -12,10 +12,10 @@ import {
   isRetired,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
 } from "../state/cluster_state.ts";
 import { isServing } from "../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, needsMajority } from "../state/quorum_policy.ts";
 import type { Change, Electorate, ReadonlyRegister } from "../state/register_state.ts";
 
@@ -45,7 +45,7 @@ export function becomeSolo(state: ClusterState, record: ClusterRecord, peer: Rea
   if (!isFree(state, register) || needsRead(register)) return;
   const { node } = state.self;
   const text = `${node} is running the cluster alone until ${peer.node} rejoins`;
-  note(state, "warning", "solo", text, { version: record.version + 1 }, { node });
+  logEvent(state, "warning", "solo", text, { version: record.version + 1 }, { node });
   startChange(state, register, electorate(record, node), soloChange(record, "solo", node));
 }
 
@@ -55,7 +55,9 @@ export function endSolo(state: ClusterState, record: ClusterRecord, peer: Readon
   const { now, timing } = state;
   const { heartbeat } = peer;
   if (record.solo !== state.self.node || !isFree(state, cluster) || needsRead(cluster)) return;
-  if (!answers(peer, timing) || heartbeat === null || heartbeat.phase === "stopping") return;
+  if (!isMutuallyReachable(peer, timing) || heartbeat === null || heartbeat.phase === "stopping") {
+    return;
+  }
   if (now - peer.aliveSince < timing.deadtime / 2) return;
   const listed = record.voters.find(({ node }) => node === peer.node);
   if (listed?.voterId !== heartbeat.voterId) return;
@@ -67,7 +69,7 @@ export function endSolo(state: ClusterState, record: ClusterRecord, peer: Readon
   }
   const text =
     `${peer.node} has caught up with the cluster state, so both votes are required again`;
-  note(state, "info", "solo-over", text, { version: record.version + 1 }, { node: peer.node });
+  logEvent(state, "info", "solo-over", text, { version: record.version + 1 }, { node: peer.node });
   startChange(state, cluster, electorate(record, null), soloChange(record, "solo-over", undefined));
 }
 
@@ -99,7 +101,7 @@ function isShared({ name, known, jointAt }: ReadonlyRegister, peer: ReadonlyPeer
  */
 export function handOver(state: ClusterState): boolean {
   const { self, shutdown, timing, now } = state;
-  if (needsMajority(state.config) || shutdown === null || isPast(state)) return true;
+  if (needsMajority(state.config) || shutdown === null || isEraSuperseded(state)) return true;
   const record = knownCluster(state);
   const peer = record && otherVoter(state, record);
   if (record === null || peer === null || record.solo === peer.node) return true;
@@ -117,7 +119,9 @@ export function handOver(state: ClusterState): boolean {
   const register = state.registers.get("cluster")!;
   if (isFree(state, register) && !needsRead(register)) {
     const text = `${self.node} is shutting down and hands its vote to ${peer.node}`;
-    note(state, "info", "hand-over", text, { version: record.version + 1 }, { node: peer.node });
+    logEvent(state, "info", "hand-over", text, { version: record.version + 1 }, {
+      node: peer.node,
+    });
     const change = soloChange(record, "hand-over", peer.node);
     startChange(state, register, electorate(record, null), change);
   }

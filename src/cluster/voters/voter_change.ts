@@ -6,14 +6,14 @@
  * `tests/cluster/voter_change_model_test.ts` checks the conditions of a step.
  */
 import type { ClusterRecord, Voter } from "../../protocol/messages.ts";
-import { unfitFor } from "../../protocol/versions.ts";
+import { protocolMismatch } from "../../protocol/versions.ts";
 import { answersNeeded, isHolder } from "../register/blank_voters.ts";
-import { isHeard, saidVoterId } from "../register/electorate.ts";
+import { isHeard, reportedVoterId } from "../register/electorate.ts";
 import { ensureReadSince } from "../register/proposer.ts";
 import { majorityOf, voteOf } from "../register/quorum.ts";
 import { formerOf } from "../register/voter_swap.ts";
 import { newcomerWindow } from "../register/windows.ts";
-import { type ClusterState, note, type ReadonlyState } from "../state/cluster_state.ts";
+import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import { fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import type { Change } from "../state/register_state.ts";
 
@@ -81,7 +81,7 @@ function nextStep(state: ReadonlyState, record: ClusterRecord): Step | null {
 /** The voter on a node, if it is not listed and may join now. */
 function newVoterOn(state: ReadonlyState, record: ClusterRecord, node: string): Voter | undefined {
   const peer = state.membership.peers.get(node);
-  const voterId = saidVoterId(state, node);
+  const voterId = reportedVoterId(state, node);
   if (!peer?.heartbeat || voterId === null || voteOf(record.voters, node, voterId)) return;
   const { era = 0, heard, holds, configHash, phase, speaks } = peer.heartbeat;
   const isListed = record.voters.some((voter) => voter.node === node);
@@ -89,7 +89,7 @@ function newVoterOn(state: ReadonlyState, record: ClusterRecord, node: string): 
   // may have failed together with those for which an era was forced.
   const since = Math.max(peer.aliveSince, isListed ? -Infinity : state.quorumSince ?? state.now);
   const isSteady = peer.liveness === "alive" && state.now - since >= state.timing.deadtime;
-  if (!isSteady || phase === "stopping" || unfitFor(record, speaks) !== null) return;
+  if (!isSteady || phase === "stopping" || protocolMismatch(record, speaks) !== null) return;
   if (era > (record.era ?? 0)) return;
   // It would miss the record that lists it, and the values that follow.
   const hearsNow = heard[state.self.node]?.incarnation === state.self.incarnation &&
@@ -160,16 +160,22 @@ function noteStep(state: ClusterState, record: ClusterRecord, { comes, goes }: S
     const { node, voterId } = comes;
     const text = `${node} lost its cluster state and is being readmitted as a voter`;
     const ids = { before: goes.voterId, now: voterId, ...known };
-    return note(state, "warning", "admit-voter", text, ids, { node });
+    return logEvent(state, "warning", "admit-voter", text, ids, { node });
   }
   if (comes !== undefined && goes === undefined && record.dropped?.includes(comes.node)) {
     const text = `${comes.node} is reachable again and is being readmitted as a voter`;
-    return note(state, "warning", "admit-voter", text, known, { node: comes.node });
+    return logEvent(state, "warning", "admit-voter", text, known, { node: comes.node });
   }
   const change = comes === undefined
     ? `${goes!.node} is being removed from the voters`
     : goes === undefined
     ? `${comes.node} is being added to the voters`
     : `${comes.node} is replacing ${goes.node} as a voter`;
-  note(state, "info", "change-voter", `${change}, as the pushed configuration specifies`, known);
+  logEvent(
+    state,
+    "info",
+    "change-voter",
+    `${change}, as the pushed configuration specifies`,
+    known,
+  );
 }

@@ -13,12 +13,12 @@ import type { ClusterRecord } from "../../protocol/messages.ts";
 import { raiseBallot, requestRead, requestWriteBack } from "../register/attempts.ts";
 import { hasCaughtUp, isFilled } from "../register/blank_voters.ts";
 import {
+  allConfiguredVoters,
   canReach,
   electorateFor,
-  everybody,
   isHeard,
   isMyTurn,
-  saidVoterId,
+  reportedVoterId,
 } from "../register/electorate.ts";
 import {
   acceptedCluster,
@@ -31,7 +31,7 @@ import { hasQuorum, voteOf } from "../register/quorum.ts";
 import {
   type ClusterState,
   knownCluster,
-  note,
+  logEvent,
   type ReadonlyState,
   sendTo,
 } from "../state/cluster_state.ts";
@@ -106,7 +106,7 @@ function isLeader(state: ReadonlyState, record: ClusterRecord, knownAt: number):
     if (!isSelf) {
       const known = heartbeat?.known["cluster"]?.version ?? 0;
       if (known < record.version && !isNews) continue;
-      if (!voteOf(record.voters, name, saidVoterId(state, name) ?? "")) continue;
+      if (!voteOf(record.voters, name, reportedVoterId(state, name) ?? "")) continue;
     }
     const runs = isSelf ? state.pushed.hash : heartbeat!.configHash;
     if (record.config === undefined || runs === record.config) return isSelf;
@@ -147,7 +147,7 @@ function readAhead(state: ClusterState, register: Register): void {
 }
 
 function makeFirstRecord(state: ClusterState, register: Register): void {
-  const electorate = everybody(state);
+  const electorate = allConfiguredVoters(state);
   if (!electorate || !isMyTurn(state)) return;
   const { voters } = electorate;
   const lineage = createHash("sha256")
@@ -166,7 +166,7 @@ function makeFirstRecord(state: ClusterState, register: Register): void {
     draft: () => ({ proposal: { value }, mints: [] }),
   };
   const text = "All configured nodes are online: creating the initial cluster state";
-  note(state, "info", "first-record", text, { voters: voters.length, lineage });
+  logEvent(state, "info", "first-record", text, { voters: voters.length, lineage });
   startChange(state, register, electorate, change);
 }
 

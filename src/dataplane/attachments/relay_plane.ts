@@ -20,7 +20,7 @@ import { NO_HEAD } from "../../wire/replication.ts";
 import type { ReplicationEvents } from "../peers/link_events.ts";
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
 import { allocationOf } from "../../disk/disk.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 
 /** How often listeners and waiting requests are checked, in milliseconds. */
 const HOUSEKEEPING = 1000;
@@ -209,13 +209,13 @@ class RelayPlane {
       zeroesFast: () => false,
       sendfileSource: () => -1,
       serving: (entry) => this.#post({ type: "serving", export: entry }),
-      note: (level: Note["level"], rule, text) => this.#note(level, rule, text),
+      note: (level: LogEvent["level"], rule, text) => this.#note(level, rule, text),
       tellPeer: () => {},
       ...{ dirty: unused, pass: unused, beginTls: unused, vacated: unused },
     };
   }
 
-  #note(level: Note["level"], rule: Note["rule"], text: string): void {
+  #note(level: LogEvent["level"], rule: LogEvent["rule"], text: string): void {
     this.#post({ type: "note", note: noteAbout(this.#settings, level, rule, text) });
   }
 }

@@ -1,6 +1,6 @@
 /** Connects the admission of a shared volume to the links of the relays and to the replica. */
 import type { ExportHost } from "../clients/export_server.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { MAX_NODES } from "../../config/types.ts";
 import { type AttachmentSettings, WINDOW } from "../../attachment/types.ts";
 import { Admission } from "../../attachment/admission.ts";
@@ -13,7 +13,7 @@ import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
 /** What the server needs from the replica's data plane. */
 export interface AttachmentHost extends Pick<ExportHost, "pool" | "request"> {
   /** Logs an event. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }
 
 /**

@@ -18,7 +18,7 @@
  */
 import { pause } from "../../os/process/timers.ts";
 import { type IoSnapshot, IoStats } from "../memory/io_stats.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { ClusterKeys } from "../../config/secrets/key_file.ts";
 import {
   type Config,
@@ -98,7 +98,7 @@ export class VolumeWorker {
   /** Called with the volume's requests to the cluster and its replies to commands. */
   onAsk: (ask: VolumeMessage) => void = () => {};
   /** Called with each event to log. */
-  onNote: (note: Note) => void = () => {};
+  onNote: (note: LogEvent) => void = () => {};
   /** Called when the Worker has failed to start or cannot continue. It has then been ended. */
   onFatal: (reason: string) => void = () => {};
   /** Called when the export starts or changes its size, and with null when it stops. */

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type {
   IpNetwork,
   ReplicationAddress,
@@ -186,7 +186,7 @@ export type WorkerMessage =
   | { readonly type: "ready"; readonly ready: WorkerReady }
   | { readonly type: "report"; readonly report: VolumeReport }
   | { readonly type: "ask"; readonly ask: VolumeMessage }
-  | { readonly type: "note"; readonly note: Note }
+  | { readonly type: "note"; readonly note: LogEvent }
   /** The export has started or changed its size or, with null, has stopped. */
   | { readonly type: "serving"; readonly export: NbdExport | null }
   | { readonly type: "vacated" }

@@ -322,7 +322,7 @@ export class ReplicaLink implements Completion {
         return this.#challengeStep();
       case Phase.Header: {
         if (this.#end - this.#at < REPLICATION_HEADER_BYTES) return false;
-        this.#proofs?.take(this.#slab.bytes, this.#base + this.#at);
+        this.#proofs?.extractProof(this.#slab.bytes, this.#base + this.#at);
         const error = decodeHeader(this.#slab.view, this.#base + this.#at, this.#header);
         if (error !== undefined) {
           this.#fail(`the peer sent an invalid message header (${error})`);
@@ -444,7 +444,7 @@ export class ReplicaLink implements Completion {
    */
   #check(data: Uint8Array): boolean {
     const proofs = this.#proofs;
-    const intact = proofs?.holds(this.#control, data) ??
+    const intact = proofs?.verify(this.#control, data) ??
       payloadChecksum(data, this.#control) === this.#header.payloadCrc;
     const what = proofs === null ? "checksum" : "authentication";
     if (!intact) this.#fail(`a message from the peer failed its ${what} test`);

@@ -1,12 +1,12 @@
 /** Describes for the event log what a guard did. */
 
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Life } from "./life.ts";
 import { boottimeMs } from "../../os/clock.ts";
 import { CAUSE, type Cell } from "./cell.ts";
 
 /** A log event without its `node` and `group` fields. */
-export type GuardNote = Pick<Note, "level" | "rule" | "text" | "known">;
+export type GuardNote = Pick<LogEvent, "level" | "rule" | "text" | "known">;
 
 /**
  * Returns the event for a guard that has fired, or null if it found nothing to kill while the agent

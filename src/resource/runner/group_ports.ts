@@ -1,7 +1,7 @@
 /**
  * The context that a group's runner receives from the agent, and the callbacks that it reports to.
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
 import type { ResourceContext } from "../kind.ts";
 import type { GroupConfig, ResourceConfig } from "../../config/types.ts";
@@ -33,7 +33,7 @@ export interface GroupCallbacks {
    */
   steady?(epoch: number, resources: GroupConfig["resources"]): void;
   /** Writes an event to the process log and the event log. */
-  note(note: Note): void;
+  note(note: LogEvent): void;
 }
 
 /** The part of a resource's context that the agent supplies. The runner adds the rest. */

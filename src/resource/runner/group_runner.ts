@@ -3,7 +3,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import { providesVolume, runsPrograms } from "../../config/constraints/kind_traits.ts";
-import type { GroupRecord, Note } from "../../protocol/messages.ts";
+import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { ResourceContext, ResourceKind } from "../kind.ts";
 import { createResource, forRunner } from "./resource.ts";
@@ -414,7 +414,7 @@ export class GroupRunner {
     };
   }
 
-  #note(level: Note["level"], rule: Rule, text: string, index: number): void {
+  #note(level: LogEvent["level"], rule: Rule, text: string, index: number): void {
     this.#callbacks.note({
       level,
       rule,

@@ -3,7 +3,7 @@
  * promises, and whether fencing removes the last good replica.
  */
 import { ownVolumes } from "../../config/constraints/volume_sets.ts";
-import type { GroupRecord, Note } from "../../protocol/messages.ts";
+import type { GroupRecord, LogEvent } from "../../protocol/messages.ts";
 import { view } from "../../cluster/view.ts";
 import { Violation } from "../ground/violation.ts";
 import type { Agent } from "../machine/agent.ts";
@@ -33,7 +33,7 @@ export class PairWatch {
   }
 
   /** Handles an event that a node has logged. */
-  noted(who: string, { rule }: Note): void {
+  noted(who: string, { rule }: LogEvent): void {
     const world = this.#world;
     const machine = world.machine(who);
     const peer = world.machines.find((each) => each !== machine);

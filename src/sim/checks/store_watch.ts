@@ -2,7 +2,7 @@
  * Checks S1, S2 and S4 to S6 for the snapshots of one replica. It observes the production layer from
  * both sides, and needs no cluster, so the tests of a pair of replicas use it too.
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { CHUNK_BYTES } from "../../snapshot/format.ts";
 import { SnapshotLayer } from "../../snapshot/layer.ts";
 import type { StoreIo } from "../../snapshot/types.ts";
@@ -167,7 +167,7 @@ export class StoreWatch {
     return volume;
   }
 
-  #noted({ rule, text }: Note): void {
+  #noted({ rule, text }: LogEvent): void {
     if (rule === "store-failed") this.#mayLackToken = true;
     if (rule === "snapshot-dropped" || rule === "snapshot-deleted") {
       this.#promised.delete(/snapshot (\S+) on/.exec(text)![1]!);

@@ -4,7 +4,7 @@
  */
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { createAcceptor } from "../../cluster/register/acceptor.ts";
-import { votesOf } from "../../cluster/voters/seen_votes.ts";
+import { voterProgress } from "../../cluster/voters/seen_votes.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { isRetired } from "../checks/health.ts";
 import { truncatedLog } from "../hardware/damaged_logs.ts";
@@ -48,7 +48,7 @@ export function isRestoreDetectable(
 ): boolean {
   const { voterLog, voterId, name } = machines.find((machine) => machine.name === node)!;
   const acceptor = createAcceptor(truncatedLog(voterLog, share), voterId, 0);
-  const votes = votesOf(acceptor);
+  const votes = voterProgress(acceptor);
   return machines.every(({ name: other, seenVotes }) => {
     const seen = seenVotes[name];
     return other === name || seen?.voterId === voterId && seen.votes > votes;

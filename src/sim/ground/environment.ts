@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import type { Options } from "./options.ts";
@@ -31,5 +31,5 @@ export interface Environment {
   /** Adds a line to the timeline. `text` is evaluated only if the timeline is being recorded. */
   say(who: string, text: () => string): void;
   /** Adds an event that a core or a volume has logged to the timeline. */
-  note(who: string, note: Note): void;
+  note(who: string, note: LogEvent): void;
 }

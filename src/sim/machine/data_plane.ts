@@ -2,7 +2,7 @@
  * The data plane of a simulated agent: the production volume on a simulated disk and simulated
  * connections, as the volume's Worker runs it. A payload is one number per block.
  */
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { DEFAULT_DISK_TIMEOUT } from "../../config/types.ts";
 import { StallTimer } from "../../volume/stall_timer.ts";
 import {
@@ -445,7 +445,7 @@ export class DataPlane implements VolumeIo, Listener {
     this.#shell.reported(report);
   }
 
-  note(note: Note): void {
+  note(note: LogEvent): void {
     this.machine.world.note(this.machine.name, note);
   }
 }

@@ -5,14 +5,14 @@
  * @module
  */
 import {
-  isComingUp,
+  isStartingOnPeer,
   knownGroup,
+  nodeReports,
   ownerLostSince,
   type ReadonlyGroup,
   type ReadonlyState,
-  says,
 } from "../../cluster/queries.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import { formatDowntime } from "../../base/format.ts";
 import { type Cause, causeNow, CERTAIN, type Tenure } from "./cause.ts";
 import type { FailoverRecord, Move, MoveKind, MoveTotal } from "./types.ts";
@@ -103,7 +103,7 @@ export class FailoverObserver {
 }
 
 /** Returns the entry of the event log for a move. */
-export function moveNote({ group, epoch, kind, from, to, downMs, text }: Move): Note {
+export function moveNote({ group, epoch, kind, from, to, downMs, text }: Move): LogEvent {
   const known = { epoch, from, to, ...(downMs !== null && { downMs }) };
   return { level: kind === "failover" ? "warning" : "info", rule: kind, group, text, known };
 }
@@ -120,8 +120,9 @@ function servedBy(state: ReadonlyState, group: ReadonlyGroup): Tenure | null {
   const { owner, epoch } = record;
   const peer = state.membership.peers.get(owner.node);
   const serves = peer?.liveness === "alive" && peer.heartbeat?.asks[group.config.name] === epoch &&
-    !isComingUp(state, group, record) && !says(state, owner.node, "stopping", group) &&
-    !says(state, owner.node, "volumesOnly", group) && ownerLostSince(state, group, record) === null;
+    !isStartingOnPeer(state, group, record) && !nodeReports(state, owner.node, "stopping", group) &&
+    !nodeReports(state, owner.node, "volumesOnly", group) &&
+    ownerLostSince(state, group, record) === null;
   return serves ? { ...owner, epoch } : null;
 }
 

@@ -1,7 +1,7 @@
 /** The messages between the main thread and the Worker of the status port. */
 import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { StatusConfig } from "../../config/types.ts";
 import type { Rule } from "../../journal/rules.ts";
 import type { NodeReport } from "./node_report.ts";
@@ -40,7 +40,7 @@ export type FromStatusPort =
   | { readonly type: "ask" }
   | {
     readonly type: "note";
-    readonly level: Note["level"];
+    readonly level: LogEvent["level"];
     readonly rule: Rule;
     readonly text: string;
   }

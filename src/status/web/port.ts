@@ -12,7 +12,7 @@ import { errorMessage } from "../../base/errors.ts";
 import { startWorker } from "../../os/process/scheduling.ts";
 import type { MergedLog } from "../timeline/types.ts";
 import type { StatusDocument } from "../types.ts";
-import type { Note } from "../../protocol/messages.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 import type { Config } from "../../config/types.ts";
 import {
   type FromStatusPort,
@@ -38,7 +38,7 @@ export interface PortProvider {
     reports(document: StatusDocument): Snapshot["reports"];
   };
   /** Writes an event to the agent's log and to the event log. */
-  note(level: Note["level"], rule: Rule, text: string): void;
+  note(level: LogEvent["level"], rule: Rule, text: string): void;
 }
 
 interface Running {

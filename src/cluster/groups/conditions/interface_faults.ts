@@ -12,7 +12,7 @@ import {
 } from "../../../protocol/client_network.ts";
 import {
   type ClusterState,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
@@ -63,11 +63,11 @@ export function driveInterfaces(state: ClusterState): void {
     if (fault === undefined) {
       if (!isLogged) continue;
       const text = `Interface ${name} of ${node} no longer shows a fault`;
-      note(state, "info", "interface-up", text, { interface: name }, { node });
+      logEvent(state, "info", "interface-up", text, { interface: name }, { node });
     } else if (fault !== "silent") {
       outages.get(name)!.isLogged = true;
       const text = `Node ${node} ${describeFaults(found.slice(-1))}, so clients cannot reach it`;
-      note(state, "warning", "interface-down", text, { interface: name }, { node });
+      logEvent(state, "warning", "interface-down", text, { interface: name }, { node });
     }
   }
   faults.set(node, found);

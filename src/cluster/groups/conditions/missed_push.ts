@@ -15,7 +15,7 @@ import type { ConfigHints, PushedGroups } from "../../../protocol/config_hints.t
 import {
   type ClusterState,
   knownCluster,
-  note,
+  logEvent,
   type ReadonlyState,
   rememberFiles,
   requestHeartbeat,
@@ -65,7 +65,7 @@ export function driveMissedPush(state: ClusterState): void {
       `${node} missed a configuration push that changed the addresses or volumes of group ` +
       `${group}, so it cannot take over the group. Copy the current configuration file to ` +
       `${node} and restart its agent`;
-    note(state, "error", "old-file", text, { pushed: missed!.hash.slice(0, 12) }, { group });
+    logEvent(state, "error", "old-file", text, { pushed: missed!.hash.slice(0, 12) }, { group });
   }
   state.oldFile = changed;
   requestHeartbeat(state);

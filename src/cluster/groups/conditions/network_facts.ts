@@ -50,7 +50,7 @@ export function mayBeCutOff(state: ReadonlyState, group: ReadonlyGroup): boolean
 /** Colocated groups move together, so each of them needs the networks of all. */
 function watchedGroups(state: ReadonlyState, group: ReadonlyGroup): string[] {
   if (hasOlderCandidate(state, group)) return [];
-  return group.ties.partners.filter((name) => {
+  return group.constraints.partners.filter((name) => {
     const each = state.groups.get(name)!;
     return each.config.onNetworkLoss === undefined && !knownGroup(state, each)?.stopped;
   });

@@ -44,12 +44,12 @@ export function watchNodes(state: ClusterState, group: Group): void {
     const rating = peerRating(state, group, peer);
     const lead = (own === null ? 0 : (reached ?? 0) - own) + penalty - rating.penalty;
     const behind = lead < 0 || rating.failed !== undefined;
-    keep(group.healthySince, node, state.now, isCalm(state, group, peer) && !behind);
+    keep(group.healthySince, node, state.now, isHealthy(state, group, peer) && !behind);
     keep(group.betterSince, node, state.now, isAlive(peer) && lead > 0);
   }
 }
 
-function isCalm(state: ReadonlyState, group: ReadonlyGroup, peer: ReadonlyPeer): boolean {
+function isHealthy(state: ReadonlyState, group: ReadonlyGroup, peer: ReadonlyPeer): boolean {
   const { node, heartbeat, liveness, links } = peer;
   return liveness === "alive" && heartbeat?.phase === "running" && links.every(({ up }) => up) &&
     !heartbeat.network?.faults?.some(({ groups }) => groups.includes(group.config.name)) &&

@@ -20,12 +20,12 @@ import { banAtStart } from "./failures.ts";
  * Stops leftover resources that cannot be adopted. This check sees every record before a take is
  * built on it.
  */
-export function reviewLeft(state: ClusterState, group: Group): void {
-  const reason = isAdoptable(group) ? againstAdoption(state, group) : null;
-  if (reason !== null) sweepLeft(state, group, reason);
+export function reviewLeftovers(state: ClusterState, group: Group): void {
+  const reason = isAdoptable(group) ? adoptionRefusal(state, group) : null;
+  if (reason !== null) requestSweep(state, group, reason);
 }
 
-function againstAdoption(state: ReadonlyState, group: ReadonlyGroup): string | null {
+function adoptionRefusal(state: ReadonlyState, group: ReadonlyGroup): string | null {
   if (state.shutdown) return "the agent is shutting down";
   if (group.failures.ban !== null) return group.failures.ban.reason;
   if (state.registers.get(group.register)!.known === null) return null;
@@ -44,7 +44,7 @@ export function awaitsAdoption({ phase, groups }: ReadonlyState): boolean {
 }
 
 /** Orders the group's leftover resources to be stopped instead of adopted, if there are any. */
-export function sweepLeft(state: ClusterState, group: Group, reason: string): void {
+export function requestSweep(state: ClusterState, group: Group, reason: string): void {
   if (!isAdoptable(group)) return;
   group.leftoverEpoch = "sweeping";
   emit(state, { type: "sweep", group: group.config.name, reason });

@@ -8,13 +8,13 @@ import { failureText, UNCLEAN_STOP } from "../../../protocol/wording.ts";
 import {
   type ClusterState,
   knownGroup,
-  note,
+  logEvent,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 
 /** The maximum length of a ban, as a multiple of `failure_timeout`. */
-const MOST = 16;
+const MAX_BAN_FACTOR = 16;
 
 /**
  * Bans the group from this node. `length` overrides the duration in milliseconds, and is Infinity
@@ -28,9 +28,9 @@ export function markFailed(
 ): void {
   const { name, failureTimeout } = group.config;
   group.failures.count += 1;
-  const bar = length ??
-    Math.min(failureTimeout * 2 ** (group.failures.count - 1), failureTimeout * MOST);
-  const until = state.now + bar;
+  const duration = length ??
+    Math.min(failureTimeout * 2 ** (group.failures.count - 1), failureTimeout * MAX_BAN_FACTOR);
+  const until = state.now + duration;
   const cleanups = knownGroup(state, group)?.cleanups ?? 0;
   const first = group.failures.ban?.cause ?? group.failures.ban?.reason;
   const cause = reason === UNCLEAN_STOP && first !== reason && first;
@@ -38,19 +38,19 @@ export function markFailed(
   requestHeartbeat(state);
   const when = until === Infinity
     ? `until you run "bascule cleanup ${name}"`
-    : `for ${Math.ceil(bar / 1000)} s`;
+    : `for ${Math.ceil(duration / 1000)} s`;
   const text =
     `Group ${name} failed on ${state.self.node}: ${failureText(group.failures.ban)}. The group ` +
     `is banned from ${state.self.node} ${when}`;
   const known = { epoch: group.epoch, reason, failures: group.failures.count };
-  note(state, "error", "failed", text, known, { group: name });
+  logEvent(state, "error", "failed", text, known, { group: name });
 }
 
 /**
  * Restores the ban for a failure that a previous agent process recorded, and whose cause survives a
  * reboot.
  */
-export function failedBefore(state: ClusterState, past: PastFailure): void {
+export function restoreBan(state: ClusterState, past: PastFailure): void {
   const group = state.groups.get(past.group);
   if (group === undefined) return;
   group.failures.count = past.failures - 1;
@@ -63,7 +63,7 @@ export function failedBefore(state: ClusterState, past: PastFailure): void {
  * Shortens a ban because the missing prerequisite is available again. The ban ends immediately
  * after a first failure, and later after each further one. A ban that requires a cleanup remains.
  */
-export function failureMended(state: ClusterState, name: string): void {
+export function handlePrerequisiteRestored(state: ClusterState, name: string): void {
   const group = state.groups.get(name);
   if (group === undefined || group.failures.ban === null || group.failures.ban.until === Infinity) {
     return;
@@ -104,7 +104,9 @@ export function clearFailure(state: ClusterState, group: Group): void {
     group.failures.countedSince = state.now;
     const text = `Group ${name} may run on ${state.self.node} again: the ban expired after ` +
       `${Math.round((state.now - failed.at) / 1000)} s. The failure was: ${failed.reason}`;
-    note(state, "info", "failure-aged", text, { failures: group.failures.count }, { group: name });
+    logEvent(state, "info", "failure-aged", text, { failures: group.failures.count }, {
+      group: name,
+    });
   } else return;
   requestHeartbeat(state);
 }

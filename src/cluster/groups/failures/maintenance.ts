@@ -7,7 +7,7 @@ import {
   type ClusterState,
   emit,
   knownCluster,
-  note,
+  logEvent,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
@@ -24,7 +24,7 @@ export function followMaintenance(state: ClusterState): void {
   const text = record.maintenance
     ? "Maintenance mode is on: the cluster does not start, stop, move or fail over any group"
     : "Maintenance mode is off: the cluster manages its groups again";
-  note(state, "info", record.maintenance ? "maintenance" : "maintenance-over", text, {
+  logEvent(state, "info", record.maintenance ? "maintenance" : "maintenance-over", text, {
     version: record.version,
   });
   // Starts are deferred first: the runners restart what has failed as soon as maintenance ends.
@@ -40,7 +40,7 @@ export function deferFailure(state: ClusterState, group: Group, reason: string):
   const { name } = group.config;
   const text = `Group ${name} failed on ${state.self.node}: ${reason}. No action is taken until ` +
     "maintenance mode ends";
-  note(state, "error", "failed-held", text, { epoch: group.epoch, reason }, { group: name });
+  logEvent(state, "error", "failed-held", text, { epoch: group.epoch, reason }, { group: name });
 }
 
 /** Removes and returns the deferred failure, if there is one and maintenance mode has ended. */

@@ -16,7 +16,7 @@ import {
   emit,
   knownCluster,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
@@ -57,7 +57,7 @@ export function driveSearch(state: ClusterState, group: Group): void {
     const text = `The search for stray copies of ${name} has not finished on ${awaited} after ` +
       `${Math.round(limit / 1000)} s. ${state.self.node} no longer waits for it, so ${name} may ` +
       `run twice. Check the services of ${name} on ${awaited}`;
-    note(state, "warning", "search-overdue", text, { nodes: awaited }, { group: name });
+    logEvent(state, "warning", "search-overdue", text, { nodes: awaited }, { group: name });
   }
   group.search = null;
   emit(state, {

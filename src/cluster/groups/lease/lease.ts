@@ -22,7 +22,7 @@ import {
   type ClusterState,
   emit,
   knownCluster,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
   sendingTime,
@@ -34,7 +34,7 @@ import { isHeldBack } from "./conflicts.ts";
 import { isSuperseded } from "./superseded.ts";
 
 /** Returns the epoch of each group for which the next heartbeat requests a lease. */
-export function leaseAsks(state: ReadonlyState): Record<string, number> {
+export function leaseRequests(state: ReadonlyState): Record<string, number> {
   const asks: Record<string, number> = {};
   for (const group of state.groups.values()) {
     const wants = isServing(group) && state.now >= group.lease.yieldUntil &&
@@ -163,7 +163,7 @@ export function isSole(state: ReadonlyState, group: ReadonlyGroup): boolean {
  * Whether the peer may also be serving the group as a sole owner, which is possible only in
  * `survivor` mode.
  */
-function isDoubled(state: ReadonlyState, group: ReadonlyGroup): boolean {
+function peerMayBeSole(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (!decidesApart(state.config)) return false;
   // A node that started without a quorum cannot complete a read while its peer is down. It waits
   // for the peer only as long as after a restart.
@@ -183,7 +183,7 @@ function isWithdrawn(state: ReadonlyState, group: ReadonlyGroup, until: number):
 /** Returns the time until which this node may serve the group, or 0 if it may not. */
 function heldUntil(state: ReadonlyState, group: ReadonlyGroup): number {
   if (!isServing(group) || isSuperseded(state, group) || isHeldBack(state, group)) return 0;
-  if (isSole(state, group) && !isDoubled(state, group)) return Infinity;
+  if (isSole(state, group) && !peerMayBeSole(state, group)) return Infinity;
   const voters = knownCluster(state)?.voters;
   const fencesPeer = state.fencing.pending !== null && fencesForQuorum(state.config);
   if (!voters || group.lease.awaitingRead || group.servesAsSoleReplica || fencesPeer) return 0;
@@ -231,7 +231,7 @@ export function updateLease(state: ClusterState, group: Group): void {
     withdrawn !== group.lease.withdrawn
   ) {
     group.lease.withdrawn = withdrawn;
-    sayLease(state, group, until, kept);
+    emitLease(state, group, until, kept);
   }
   if (!isServing(group)) {
     group.lease.frozenSince = null;
@@ -247,7 +247,7 @@ export function updateLease(state: ClusterState, group: Group): void {
     const text =
       `Group ${name} has resumed on ${state.self.node}: the lease was renewed and no failover ` +
       "took place";
-    note(state, "info", "lease-back", text, known, { group: name });
+    logEvent(state, "info", "lease-back", text, known, { group: name });
     emit(state, { type: "resume", group: name });
   } else if (group.lease.frozenSince === null) {
     group.lease.frozenSince = state.now;
@@ -259,12 +259,12 @@ export function updateLease(state: ClusterState, group: Group): void {
       `Group ${name} is suspended on ${state.self.node} because ${why}. Its virtual IP ` +
       "addresses are removed and its I/O is frozen";
     const known = { epoch: group.epoch, ...voteAges(state, group) };
-    note(state, "warning", "lease-lost", text, known, { group: name });
+    logEvent(state, "warning", "lease-lost", text, known, { group: name });
     emit(state, { type: "suspend", group: name });
   }
 }
 
-function sayLease(state: ClusterState, group: Group, until: number, kept: number): void {
+function emitLease(state: ClusterState, group: Group, until: number, kept: number): void {
   group.lease.until = until;
   group.lease.keptUntil = kept;
   const { config: { name }, epoch, lease: { withdrawn } } = group;
@@ -292,12 +292,12 @@ function voteAges(state: ReadonlyState, group: ReadonlyGroup): Record<string, nu
 export function withdrawLease(state: ClusterState, group: Group): void {
   if (group.lease.withdrawn || !isServing(group)) return;
   group.lease.withdrawn = true;
-  sayLease(state, group, 0, 0);
+  emitLease(state, group, 0, 0);
 }
 
 /** Ends the lease, because this node no longer serves the group. */
 export function dropLease(state: ClusterState, group: Group): void {
   clearVotes(group);
   group.lease.frozenSince = null;
-  if (group.lease.until !== 0) sayLease(state, group, 0, 0);
+  if (group.lease.until !== 0) emitLease(state, group, 0, 0);
 }

@@ -19,7 +19,7 @@ import {
   type ReadonlyState,
 } from "../../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../../state/peer_state.ts";
 
 /** Milliseconds between the turns of nodes that hear each other: enough for a fence to take effect. */
 const TURN = 5000;
@@ -78,7 +78,7 @@ export function ownerToFence(state: ReadonlyState, group: ReadonlyGroup): Readon
   const withdrawn = voters.filter(({ node, voterId }) => {
     if (node === self.node) return now >= (own?.at ?? state.startedAt) + timing.deadtime + delay;
     const voter = membership.peers.get(node);
-    if (voter === undefined || voter === peer || !answers(voter, timing)) return false;
+    if (voter === undefined || voter === peer || !isMutuallyReachable(voter, timing)) return false;
     const seen = group.lease.seenGrants.get(node);
     const grantEnds = seen === undefined ? 0 : seen.at + (seen.grant.window ?? timing.deadtime);
     return voter.heartbeat?.voterId === voterId &&

@@ -1,6 +1,6 @@
 /** Detects, without a quorum read, that a forced promotion has ended the owner's epoch. */
 import type { Heartbeat } from "../../../protocol/messages.ts";
-import { isPast } from "../../register/era.ts";
+import { isEraSuperseded } from "../../register/era.ts";
 import { type ClusterState, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import { decidesApart } from "../../state/quorum_policy.ts";
@@ -11,7 +11,7 @@ import { decidesApart } from "../../state/quorum_policy.ts";
  * slow read. A later epoch alone proves nothing, because a newly admitted node may still request
  * the epoch of its former era.
  */
-export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: Heartbeat): void {
+export function detectLaterEpochs(state: ClusterState, { asks, grants, known }: Heartbeat): void {
   if (decidesApart(state.config)) return;
   for (const group of state.groups.values()) {
     const { name } = group.config;
@@ -27,7 +27,7 @@ export function hearLaterEpochs(state: ClusterState, { asks, grants, known }: He
  * marks.
  */
 export function isSuperseded(state: ReadonlyState, group: ReadonlyGroup): boolean {
-  return group.lease.supersededIn === group.epoch || isPast(state);
+  return group.lease.supersededIn === group.epoch || isEraSuperseded(state);
 }
 
 /** Records whether a later epoch or era has ended the current epoch. */

@@ -17,7 +17,7 @@ import {
   type ClusterState,
   emit,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
@@ -25,7 +25,7 @@ import { type Group, isAdoptable, type ReadonlyGroup } from "../../state/group_s
 import { type Departure, isActive, isUnderWay } from "../../state/migration_state.ts";
 import type { Change } from "../../state/register_state.ts";
 import { setDecision } from "../placement/current_decision.ts";
-import { gatherStanding, REASON_MOST } from "../placement/facts.ts";
+import { gatherGroupFacts, MAX_REASON_LENGTH } from "../placement/facts.ts";
 import { plainChange } from "../record/record_changes.ts";
 import { beginStop } from "../stopping/ending.ts";
 import { describeDeparture, hintsOf, requestsFor } from "./migration_hints.ts";
@@ -35,7 +35,7 @@ const OPTIONAL: readonly Rule[] = ["moved", "standby", "failback"];
 /** The time after which a failed migration is repeated without a command, in milliseconds. */
 export const RETRY_AFTER = 300_000;
 /** How long the target may take to prepare, in milliseconds. */
-export const OFFER_PATIENCE = 30_000;
+export const OFFER_TIMEOUT_MS = 30_000;
 /** How long the source leaves the released group to the target, in deadtimes. */
 const TAKE_PATIENCE = 3;
 
@@ -63,7 +63,7 @@ export function withMigration(state: ClusterState, group: Group, decision: Decis
       : decision;
   }
   if (decision.to === undefined || phase === "taken" && !isAdoptable(group)) return decision;
-  if (phase !== "running" || state.restart !== null) return serving(gatherStanding(state, group));
+  if (phase !== "running" || state.restart !== null) return serving(gatherGroupFacts(state, group));
   return describeDeparture(enqueue(state, group, decision, decision.to));
 }
 
@@ -88,7 +88,9 @@ function failureStands(state: ReadonlyState, group: ReadonlyGroup, { to, why }: 
 function enqueue(state: ClusterState, group: Group, decision: Decision, to: string): Departure {
   const { epoch, config: { name } } = group;
   const id = `${state.self.incarnation}/${epoch}/${++group.migration.departures}`;
-  note(state, "info", decision.why.rule, decision.why.text, decision.why.known, { group: name });
+  logEvent(state, "info", decision.why.rule, decision.why.text, decision.why.known, {
+    group: name,
+  });
   offerInTurn(state, group, advance(state, group, { id, epoch, to, decision, step: "queued" }));
   return group.migration.departure!;
 }
@@ -96,9 +98,16 @@ function enqueue(state: ClusterState, group: Group, decision: Decision, to: stri
 function offerInTurn(state: ClusterState, group: Group, queued: Departure): void {
   if (state.groups.values().some(({ migration: { departure } }) => isActive(departure))) return;
   const [{ to }, { name }] = [queued, group.config];
-  note(state, "info", "migrating", `Migrating ${name} from ${state.self.node} to ${to}`, { to }, {
-    group: name,
-  });
+  logEvent(
+    state,
+    "info",
+    "migrating",
+    `Migrating ${name} from ${state.self.node} to ${to}`,
+    { to },
+    {
+      group: name,
+    },
+  );
   advance(state, group, { ...queued, step: "offered" });
 }
 
@@ -153,8 +162,8 @@ export function driveDeparture(state: ClusterState, group: Group): void {
   } else if (answer !== undefined) {
     advance(state, group, { ...departure, step: "sending" });
     emit(state, { type: "migration", action: "send", group: name, id, to });
-  } else if (elapsed >= OFFER_PATIENCE) {
-    fail(state, group, `${to} was not ready within ${formatSeconds(OFFER_PATIENCE)}`);
+  } else if (elapsed >= OFFER_TIMEOUT_MS) {
+    fail(state, group, `${to} was not ready within ${formatSeconds(OFFER_TIMEOUT_MS)}`);
   }
 }
 
@@ -171,11 +180,11 @@ function fail(state: ClusterState, group: Group, reason: string): void {
   const departure = group.migration.departure!;
   const [{ to }, { name }] = [departure, group.config];
   const text = `The live migration of ${name} from ${state.self.node} to ${to} failed: ${reason}`;
-  note(state, "warning", "migration-failed", text, { to }, { group: name });
+  logEvent(state, "warning", "migration-failed", text, { to }, { group: name });
   advance(state, group, {
     ...departure,
     step: "failed",
-    reason: reason.slice(0, REASON_MOST),
+    reason: reason.slice(0, MAX_REASON_LENGTH),
     answers: requestsFor(state, group).filter(({ coldTo }) => coldTo !== to).map(({ id }) => id),
   });
 }
@@ -188,7 +197,7 @@ export function handleSent(state: ClusterState, group: Group, { id, error }: Mig
   const { to } = departure;
   const tookMs = Math.round(state.now - departure.since);
   const text = `The memory of ${name} was copied to ${to} in ${formatSeconds(tookMs, 1)}`;
-  note(state, "info", "migrated", text, { to, tookMs }, { group: name });
+  logEvent(state, "info", "migrated", text, { to, tookMs }, { group: name });
   setDecision(group, departure.decision);
   // The guest is paused, so the stop does not wait for the groups that are ordered after it.
   beginStop(state, group, `the guest has migrated to ${to}`);

@@ -9,13 +9,13 @@ import {
   type ClusterState,
   emit,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { type Arrival, isUnderWay } from "../../state/migration_state.ts";
-import { REASON_MOST } from "../placement/facts.ts";
+import { MAX_REASON_LENGTH } from "../placement/facts.ts";
 import { departureOf, hintsOf } from "./migration_hints.ts";
 import { handleSent } from "./migration_source.ts";
 
@@ -32,7 +32,7 @@ export function driveArrival(state: ClusterState, group: Group): void {
   if (reason === null) return;
   const text = `${state.self.node} is discarding its paused copy of ${name}, because ${reason}`;
   const level = arrival.step === "complete" ? "warning" : "info";
-  note(state, level, "migration-discarded", text, { from: arrival.from }, { group: name });
+  logEvent(state, level, "migration-discarded", text, { from: arrival.from }, { group: name });
   arrival.step = "discarding";
   requestHeartbeat(state);
   emit(state, { type: "migration", action: "discard", group: name, id: arrival.id });
@@ -93,6 +93,6 @@ export function handleMigration(state: ClusterState, event: MigrationEvent): voi
   if (event.action === "discard") group.migration.arrival = null;
   else if (arrival.step === "preparing") {
     arrival.step = "prepared";
-    if (event.error !== undefined) arrival.refusal = event.error.slice(0, REASON_MOST);
+    if (event.error !== undefined) arrival.refusal = event.error.slice(0, MAX_REASON_LENGTH);
   }
 }

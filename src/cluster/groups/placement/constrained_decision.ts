@@ -1,9 +1,9 @@
 /** Applies ordering and colocation constraints to the decision about a group. */
 import type { Decision } from "../../../protocol/decision.ts";
-import { factsOf, objection } from "../../ownership/candidates.ts";
+import { factsOf, ineligibilityReason } from "../../ownership/candidates.ts";
 import {
   decide,
-  decideByStanding,
+  decideFromGroupFacts,
   isOwner,
   leaveFailing,
   serving,
@@ -12,17 +12,17 @@ import { release, wait } from "../../ownership/decision.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
 import { type ClusterState, knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
-import { gatherFacts, gatherStanding, withNodes } from "./facts.ts";
+import { gatherFacts, gatherGroupFacts, withNodes } from "./facts.ts";
 import { groupsNamed } from "./group_location.ts";
 import {
   claimedNodes,
   claimsAround,
+  computePlacement,
   isPlaced,
   isUnread,
   occupiedBy,
-  placesAround,
-  tieAgainst,
-  withTies,
+  violatedConstraint,
+  withConstraints,
 } from "./places.ts";
 import { awaitEarlier, endWaitForEarlier } from "./start_order.ts";
 
@@ -30,25 +30,27 @@ import { awaitEarlier, endWaitForEarlier } from "./start_order.ts";
  * Decides what this node should do about a group, including its constraints. They do not apply to
  * the take of a group that is already running, either awaiting adoption or under a `sole` mark.
  */
-export function decideWithTies(state: ClusterState, group: Group): Decision {
-  const standing = gatherStanding(state, group);
-  const settled = decideByStanding(standing);
+export function decideWithConstraints(state: ClusterState, group: Group): Decision {
+  const standing = gatherGroupFacts(state, group);
+  const settled = decideFromGroupFacts(standing);
   if (settled !== null || standing.serving) endWaitForEarlier(group);
   if (settled !== null) return settled;
   const input = withNodes(state, group, standing);
   const isExempt = input.adopts || group.servesAsSoleReplica || input.record?.stopped || input.bare;
-  if (!group.ties.isTied || isExempt) return decide(input);
+  if (!group.constraints.isTied || isExempt) return decide(input);
   if (!isOwner(input)) return asCandidate(state, group, input);
   const hasPlace = input.part === null && isPlaced(state, group);
-  return hasPlace ? asOwner(state, group, input) : decide(withTies(state, group, input));
+  return hasPlace ? asOwner(state, group, input) : decide(withConstraints(state, group, input));
 }
 
 function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): Decision {
-  const tied = withTies(state, group, input);
+  const tied = withConstraints(state, group, input);
   const decision = decide(tied);
   if (decision.to === undefined) endWaitForEarlier(group);
   // An ineligible node takes the group only for a resync, which need not wait for other groups.
-  if (decision.to === undefined || objection(tied, factsOf(tied, decision.to)!) !== null) {
+  if (
+    decision.to === undefined || ineligibilityReason(tied, factsOf(tied, decision.to)!) !== null
+  ) {
     return decision;
   }
   return awaitRoom(state, group, decision.to) ?? awaitEarlier(state, group, decision.to) ??
@@ -60,7 +62,7 @@ function asCandidate(state: ClusterState, group: Group, input: OwnershipInput): 
  * otherwise null.
  */
 function awaitRoom(state: ReadonlyState, group: ReadonlyGroup, node: string): Decision | null {
-  const unread = groupsNamed(state, group.ties.placed).find((each) => isUnread(state, each));
+  const unread = groupsNamed(state, group.constraints.placed).find((each) => isUnread(state, each));
   // Limit this wait, because a new group's register may be unreadable for as long as a voter is
   // down.
   if (unread !== undefined && state.now - (state.quorumSince ?? 0) < state.timing.deadtime) {
@@ -71,7 +73,7 @@ function awaitRoom(state: ReadonlyState, group: ReadonlyGroup, node: string): De
     overruled.some((each) => each.name === name)
       ? undefined
       : occupiedBy(state, state.groups.get(name)!);
-  const against = tieAgainst(group, node, placeOf);
+  const against = violatedConstraint(group, node, placeOf);
   if (against === null) return null;
   return wait(
     "awaits-room",
@@ -83,7 +85,7 @@ function awaitRoom(state: ReadonlyState, group: ReadonlyGroup, node: string): De
 function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInput): Decision {
   const { node } = state.self;
   const own = decide(input);
-  const places = placesAround(state, group);
+  const places = computePlacement(state, group);
   const to = places.get(group.config.name);
   if (to === node) {
     return own.to !== undefined && !mayLead(state, group, own) ? serving(input) : own;
@@ -94,10 +96,10 @@ function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInp
   if (own.why.rule === "standby") {
     return release("standby", `${node} is in standby mode, so the group ${goes}`, to);
   }
-  const against = tieAgainst(group, node, (name) => places.get(name));
+  const against = violatedConstraint(group, node, (name) => places.get(name));
   // Do not move during a push. With different configurations, each of two colocated groups would
   // consider the other immovable and follow it.
-  const isEarly = groupsNamed(state, group.ties.partners).some((each) => {
+  const isEarly = groupsNamed(state, group.constraints.partners).some((each) => {
     const facts = factsOf(input, occupiedBy(state, each) ?? node);
     return facts !== undefined && facts.alive && !facts.sameConfig;
   });
@@ -114,15 +116,15 @@ function asOwner(state: ReadonlyState, group: ReadonlyGroup, input: OwnershipInp
  * score displaces no rival, but the loss of a client network does.
  */
 function mayLead(state: ReadonlyState, group: ReadonlyGroup, { to, why }: Decision): boolean {
-  const { config: { name }, ties } = group;
+  const { config: { name }, constraints: ties } = group;
   if (why.rule === "network-lost") {
     const nodes = claimedNodes(group, gatherFacts(state, group));
-    const place = placesAround(state, group, { leaves: true, nodes }).get(name);
+    const place = computePlacement(state, group, { leaves: true, nodes }).get(name);
     return place !== undefined && place !== state.self.node;
   }
   const isPinned = why.rule !== "check-score" &&
     groupsNamed(state, ties.partners).some((each) =>
       each !== group && knownGroup(state, each)?.wanted === state.self.node
     );
-  return !isPinned && placesAround(state, group, { leaves: true }).get(name) === to;
+  return !isPinned && computePlacement(state, group, { leaves: true }).get(name) === to;
 }

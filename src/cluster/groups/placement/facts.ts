@@ -7,7 +7,7 @@ import type {
   ReplicaHealth,
   ReplicaReport,
 } from "../../../protocol/messages.ts";
-import type { NodeFacts, OwnershipInput, Standing } from "../../ownership/input.ts";
+import type { GroupFacts, NodeFacts, OwnershipInput } from "../../ownership/input.ts";
 import { decidesAlone } from "../../register/pair_quorum.ts";
 import { hasQuorum } from "../../register/quorum.ts";
 import { slowestVote } from "../../register/retry.ts";
@@ -18,7 +18,7 @@ import {
   type ReadonlyState,
 } from "../../state/cluster_state.ts";
 import { isAdoptable, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
-import { answers, isAlive, type ReadonlyPeer } from "../../state/peer_state.ts";
+import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../../state/peer_state.ts";
 import { networkFacts } from "../conditions/network_facts.ts";
 import { heldFor, peerRating, reachOf } from "../conditions/node_stability.ts";
 import { powerRisk } from "../conditions/power_risk.ts";
@@ -28,7 +28,7 @@ import { ownerLostSince } from "../lease/owner_loss.ts";
 import { usesElsewhere } from "../record/volume_uses.ts";
 
 /** Whether the recorded owner is a peer that reports the group as still starting. */
-export function isComingUp(
+export function isStartingOnPeer(
   { membership }: ReadonlyState,
   { config: { name } }: ReadonlyGroup,
   { owner }: GroupRecord,
@@ -47,7 +47,7 @@ export function runsAt(state: ReadonlyState, group: ReadonlyGroup): string | nul
   // An agent that is shutting down may have interrupted the start without reporting that.
   if (heartbeat?.phase === "stopping") return null;
   const asked = heartbeat?.asks[group.config.name];
-  return asked === record.epoch && !isComingUp(state, group, record) ? node : null;
+  return asked === record.epoch && !isStartingOnPeer(state, group, record) ? node : null;
 }
 
 /**
@@ -107,8 +107,8 @@ export function ownReplicas(
  * The maximum characters of one failure reason, and of all reasons together, in a heartbeat. The
  * event log has the full text.
  */
-export const REASON_MOST = 300;
-const REASONS_MOST = 4096;
+export const MAX_REASON_LENGTH = 300;
+const MAX_TOTAL_REASON_LENGTH = 4096;
 
 /**
  * Returns this node's bans for the heartbeat, with their reasons truncated to fit into a datagram.
@@ -139,7 +139,7 @@ export function statedUnready(state: ReadonlyState): Pick<Heartbeat, "unready"> 
 }
 
 function shortened({ groups }: ReadonlyState, reason: string): string {
-  const room = Math.min(REASON_MOST, Math.floor(REASONS_MOST / groups.size));
+  const room = Math.min(MAX_REASON_LENGTH, Math.floor(MAX_TOTAL_REASON_LENGTH / groups.size));
   return reason.length <= room ? reason : `${reason.slice(0, room - 1)}…`;
 }
 
@@ -173,7 +173,7 @@ export function isBooting(state: ReadonlyState): boolean {
 
 /** The input of the decision about one group. */
 export function gatherFacts(state: ReadonlyState, group: ReadonlyGroup): OwnershipInput {
-  return withNodes(state, group, gatherStanding(state, group));
+  return withNodes(state, group, gatherGroupFacts(state, group));
 }
 
 /**
@@ -183,7 +183,7 @@ export function gatherFacts(state: ReadonlyState, group: ReadonlyGroup): Ownersh
 export function withNodes(
   state: ReadonlyState,
   group: ReadonlyGroup,
-  standing: Standing,
+  standing: GroupFacts,
 ): OwnershipInput {
   const standby = knownCluster(state)?.standby ?? [];
   const nodes = state.config.nodes.map(({ name }) => {
@@ -198,7 +198,7 @@ export function withNodes(
 }
 
 /** Gathers the part of the decision's input that does not depend on individual nodes. */
-export function gatherStanding(state: ReadonlyState, group: ReadonlyGroup): Standing {
+export function gatherGroupFacts(state: ReadonlyState, group: ReadonlyGroup): GroupFacts {
   const cluster = knownCluster(state);
   const record = knownGroup(state, group);
   const { now, self, timing } = state;
@@ -224,7 +224,7 @@ export function gatherStanding(state: ReadonlyState, group: ReadonlyGroup): Stan
     initdeadPassed: now - state.startedAt >= timing.initdead,
     // Allow for the two consecutive rounds of votes that a take needs.
     delayPerRank: 2 * timing.keepalive + 2 * Math.min(slowestVote(state), timing.deadtime),
-    rests: now - group.epochBeganAt < restAfterTake(state),
+    rests: now - group.epochBeganAt < minimumStay(state),
     settleTime: timing.deadtime,
     pingSettle: state.config.cluster.pingSettle,
   };
@@ -235,7 +235,7 @@ export function gatherStanding(state: ReadonlyState, group: ReadonlyGroup): Stan
  * is a long outage and the better node may repeatedly lose its turn to this one, so the group must
  * run for longer than a switchover takes.
  */
-function restAfterTake(state: ReadonlyState): number {
+function minimumStay(state: ReadonlyState): number {
   const { keepalive, deadtime } = state.timing;
   const slowest = slowestVote(state);
   return slowest < keepalive ? 0 : Math.min(8 * slowest, 6 * deadtime);
@@ -315,7 +315,7 @@ function nodeFacts(
 
 /** A node that has just appeared has no quorum yet, and gets deadtime to find one. */
 function isCutOff({ now, timing }: ReadonlyState, peer: ReadonlyPeer): boolean {
-  return !answers(peer, timing) ||
+  return !isMutuallyReachable(peer, timing) ||
     peer.heartbeat?.cutOff === true && now - peer.aliveSince >= timing.deadtime;
 }
 

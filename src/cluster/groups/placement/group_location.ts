@@ -11,7 +11,7 @@ import { ownerLostSince } from "../lease/owner_loss.ts";
 const HINTS = {
   starting: isStarting,
   stopping: ({ phase }: ReadonlyGroup) => phase === "stopping" || phase === "releasing",
-  leaving: (group: ReadonlyGroup) => group.ties.isTied && isLeaving(group),
+  leaving: (group: ReadonlyGroup) => group.constraints.isTied && isLeaving(group),
   volumesOnly: (group: ReadonlyGroup) => group.volumeSubset !== null,
 };
 
@@ -30,7 +30,7 @@ export function statedGroups(state: ReadonlyState): GroupHints {
  * Whether a node last reported this state for the group. For the local node, the current state is
  * used.
  */
-export function says(
+export function nodeReports(
   state: ReadonlyState,
   node: string,
   hint: keyof typeof HINTS,
@@ -72,7 +72,7 @@ export function isHeardByOthers(state: ReadonlyState, group: ReadonlyGroup, node
 }
 
 /** Returns the nodes that could take the group if constraints are ignored, best first. */
-export function ableNodes(input: OwnershipInput): string[] {
+export function eligibleNodes(input: OwnershipInput): string[] {
   const able = rankReceivers(input).filter(({ against }) => against === null)
     .map(({ node }) => node);
   if (input.record !== null) return able;

@@ -7,9 +7,9 @@
  */
 import { place, type PlacementRequest } from "../../../config/constraints/placement.ts";
 import type { ReadonlyState } from "../../state/cluster_state.ts";
-import { answers } from "../../state/peer_state.ts";
-import { gatherFacts, gatherStanding } from "./facts.ts";
-import { ableNodes } from "./group_location.ts";
+import { isMutuallyReachable } from "../../state/peer_state.ts";
+import { gatherFacts, gatherGroupFacts } from "./facts.ts";
+import { eligibleNodes } from "./group_location.ts";
 
 /** Deadtimes in which the unreachable node may still start the partner itself, or become reachable. */
 const PATIENCE = 5;
@@ -32,14 +32,14 @@ export function overruledAmong(
 
 /** The claim that a group would have if it were not running. */
 export function unplaced(state: ReadonlyState, claim: PlacementRequest): PlacementRequest {
-  const nodes = ableNodes(gatherFacts(state, state.groups.get(claim.name)!));
+  const nodes = eligibleNodes(gatherFacts(state, state.groups.get(claim.name)!));
   return { ...claim, nodes, at: undefined };
 }
 
 /** Whether `node` has had its time to start the group, and has the same constraints as this node. */
 function isOverdue(state: ReadonlyState, { name }: PlacementRequest, node: string): boolean {
   const { hash } = state.config;
-  const { freeFor } = gatherStanding(state, state.groups.get(name)!);
+  const { freeFor } = gatherGroupFacts(state, state.groups.get(name)!);
   return (state.membership.peers.get(node)!.heartbeat?.configHash ?? hash) === hash &&
     Math.min(silenceOf(state, node)!, freeFor ?? 0) >= PATIENCE * state.timing.deadtime;
 }
@@ -62,5 +62,5 @@ function canLead(
 /** Milliseconds since an unresponsive node last responded, or null if the node is responsive. */
 function silenceOf({ membership, now, timing }: ReadonlyState, node: string): number | null {
   const peer = membership.peers.get(node);
-  return peer === undefined || answers(peer, timing) ? null : now - peer.answeredAt;
+  return peer === undefined || isMutuallyReachable(peer, timing) ? null : now - peer.answeredAt;
 }

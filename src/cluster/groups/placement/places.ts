@@ -8,12 +8,12 @@ import {
   type Places,
 } from "../../../config/constraints/placement.ts";
 import { sameIncarnation } from "../../../protocol/ballot.ts";
-import { factsOf, lostNetworks, nodeObjection } from "../../ownership/candidates.ts";
+import { factsOf, lostNetworks, nodeIneligibility } from "../../ownership/candidates.ts";
 import type { OwnershipInput } from "../../ownership/input.ts";
 import { knownGroup, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { ReadonlyGroup } from "../../state/group_state.ts";
 import { gatherFacts } from "./facts.ts";
-import { ableNodes, groupsNamed, holderOf, says } from "./group_location.ts";
+import { eligibleNodes, groupsNamed, holderOf, nodeReports } from "./group_location.ts";
 import { overruledAmong, unplaced } from "./overruled_partner.ts";
 
 /** The latest results of `place` for each group, with their inputs. They only save time. */
@@ -24,7 +24,7 @@ const PLANS = new WeakMap<object, Record<string, { key: string; places: Places }
  * volumes, and is exempt.
  */
 export function isPlaced(state: ReadonlyState, group: ReadonlyGroup): boolean {
-  return group.ties.placed.length > 1 && !knownGroup(state, group)?.stopped;
+  return group.constraints.placed.length > 1 && !knownGroup(state, group)?.stopped;
 }
 
 /**
@@ -32,14 +32,14 @@ export function isPlaced(state: ReadonlyState, group: ReadonlyGroup): boolean {
  */
 export function occupiedBy(state: ReadonlyState, group: ReadonlyGroup): string | undefined {
   const node = holderOf(state, group);
-  return node === null || says(state, node, "volumesOnly", group) ? undefined : node;
+  return node === null || nodeReports(state, node, "volumesOnly", group) ? undefined : node;
 }
 
 /**
  * Computes the nodes of a group and of all groups that share colocation constraints with it.
  * `supposed` overrides the group's request, to evaluate a possible move.
  */
-export function placesAround(
+export function computePlacement(
   state: ReadonlyState,
   group: ReadonlyGroup,
   supposed?: Partial<PlacementRequest>,
@@ -60,7 +60,10 @@ export function placesAround(
 type GroupClaim = PlacementRequest & { readonly isFixed: boolean; readonly isOverruled?: boolean };
 
 /** The claims of a group and of those that are placed with it, in order of priority. */
-export function claimsAround(state: ReadonlyState, { ties }: ReadonlyGroup): GroupClaim[] {
+export function claimsAround(
+  state: ReadonlyState,
+  { constraints: ties }: ReadonlyGroup,
+): GroupClaim[] {
   const claims = groupsNamed(state, ties.placed).map((each) => claimOf(state, each));
   const overruled = overruledAmong(state, claims);
   return claims.map((each) =>
@@ -71,8 +74,11 @@ export function claimsAround(state: ReadonlyState, { ties }: ReadonlyGroup): Gro
 }
 
 /** The nodes that a group asks for. It displaces a lesser rival rather than become unreachable. */
-export function claimedNodes({ config, ties }: ReadonlyGroup, input: OwnershipInput): string[] {
-  const able = ableNodes(input);
+export function claimedNodes(
+  { config, constraints: ties }: ReadonlyGroup,
+  input: OwnershipInput,
+): string[] {
+  const able = eligibleNodes(input);
   const lesser = ties.placed.slice(ties.placed.indexOf(config.name) + 1);
   return lesser.some((name) => ties.rivals.includes(name))
     ? able.filter((node) => lostNetworks(input, node) === lostNetworks(input, able[0]!))
@@ -80,7 +86,7 @@ export function claimedNodes({ config, ties }: ReadonlyGroup, input: OwnershipIn
 }
 
 function claimOf(state: ReadonlyState, group: ReadonlyGroup): GroupClaim {
-  const { config: { name }, ties: { partners, rivals } } = group;
+  const { config: { name }, constraints: { partners, rivals } } = group;
   const input = gatherFacts(state, group);
   const { record } = input;
   const claim = { name, partners, rivals, isFixed: false, wanted: record?.wanted };
@@ -99,11 +105,11 @@ function claimOf(state: ReadonlyState, group: ReadonlyGroup): GroupClaim {
   if (!facts?.alive || !facts.sameConfig || !sameIncarnation(record?.owner, facts)) {
     return { ...claim, nodes: [at], at, isFixed: true };
   }
-  const leaves = says(state, at, "leaving", group);
+  const leaves = nodeReports(state, at, "leaving", group);
   // To stay, an owner needs neither an eligible replica nor the newest configuration.
   const { conflict: _conflict, ...asOwner } = facts;
   const rating = { ...facts.rating, pending: undefined };
-  const mayStay = !leaves && nodeObjection({ ...asOwner, oldFile: false, rating }) === null;
+  const mayStay = !leaves && nodeIneligibility({ ...asOwner, oldFile: false, rating }) === null;
   const wanted = claim.wanted === at ? undefined : claim.wanted;
   return { ...claim, nodes: mayStay ? [...able, at] : able, at, leaves, wanted };
 }
@@ -111,7 +117,7 @@ function claimOf(state: ReadonlyState, group: ReadonlyGroup): GroupClaim {
 /** The first of a placed group's partners, if its checks rate `node` below its best node. */
 export function failingLeader(
   state: ReadonlyState,
-  { ties }: ReadonlyGroup,
+  { constraints: ties }: ReadonlyGroup,
   node: string,
 ): string | null {
   const leader = ties.placed.find((name) =>
@@ -119,7 +125,7 @@ export function failingLeader(
   )!;
   const input = gatherFacts(state, state.groups.get(leader)!);
   const penaltyOn = (name = node) => factsOf(input, name)!.rating.penalty;
-  return penaltyOn(ableNodes(input)[0]) < penaltyOn(node) ? leader : null;
+  return penaltyOn(eligibleNodes(input)[0]) < penaltyOn(node) ? leader : null;
 }
 
 /** Whether the group's register has not been read yet. */
@@ -131,8 +137,8 @@ export function isUnread(state: ReadonlyState, group: ReadonlyGroup): boolean {
  * Describes the colocation constraint that rules out a node, or returns null. The text is meant to
  * follow the node's name.
  */
-export function tieAgainst(
-  { config, ties }: ReadonlyGroup,
+export function violatedConstraint(
+  { config, constraints: ties }: ReadonlyGroup,
   node: string,
   placeOf: (group: string) => string | undefined,
 ): string | null {
@@ -145,16 +151,16 @@ export function tieAgainst(
 }
 
 /** Adds to each node's facts the colocation constraint that rules it out, if any. */
-export function withTies(
+export function withConstraints(
   state: ReadonlyState,
   group: ReadonlyGroup,
   input: OwnershipInput,
 ): OwnershipInput {
   // A group that no node can take has no placement yet, and may need a resync to any node.
-  if (!isPlaced(state, group) || ableNodes(input).length === 0) return input;
-  const places = placesAround(state, group);
+  if (!isPlaced(state, group) || eligibleNodes(input).length === 0) return input;
+  const places = computePlacement(state, group);
   const nodes = input.nodes.map((facts) => {
-    const tie = tieAgainst(group, facts.node, (name) => places.get(name));
+    const tie = violatedConstraint(group, facts.node, (name) => places.get(name));
     return tie === null ? facts : { ...facts, tie };
   });
   return { ...input, nodes };
@@ -164,7 +170,7 @@ export function withTies(
  * Whether a `never_with` group has resources on this node. This check uses only local state, so
  * outdated reports cannot affect it.
  */
-export function hasRivalHere(state: ReadonlyState, { ties }: ReadonlyGroup): boolean {
+export function hasRivalHere(state: ReadonlyState, { constraints: ties }: ReadonlyGroup): boolean {
   return groupsNamed(state, ties.rivals).some((
     { phase, volumeSubset, leftoverEpoch },
   ) =>

@@ -11,19 +11,25 @@ import {
 } from "../../../config/constraints/shared.ts";
 import type { Decision } from "../../../protocol/decision.ts";
 import { wait } from "../../ownership/decision.ts";
-import { resyncsFirst } from "../../ownership/resync_first.ts";
+import { resyncPlans } from "../../ownership/resync_first.ts";
 import {
   type ClusterState,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
-import { failureMended } from "../failures/failures.ts";
+import { handlePrerequisiteRestored } from "../failures/failures.ts";
 import { gatherFacts, runsAt } from "./facts.ts";
-import { ableNodes, groupsNamed, holderOf, isHeardByOthers, says } from "./group_location.ts";
-import { isUnread, occupiedBy, withTies } from "./places.ts";
+import {
+  eligibleNodes,
+  groupsNamed,
+  holderOf,
+  isHeardByOthers,
+  nodeReports,
+} from "./group_location.ts";
+import { isUnread, occupiedBy, withConstraints } from "./places.ts";
 
 /**
  * Whether a group is fully running and not about to stop. An owner that only other nodes can reach
@@ -34,7 +40,7 @@ export function isUp(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (node === undefined) return isPrimaryGroup(group.config.name) && isReportedUp(state, group);
   const peer = state.membership.peers.get(node);
   if (peer !== undefined && !isAlive(peer)) return isHeardByOthers(state, group, node);
-  return runsAt(state, group) === node && !says(state, node, "leaving", group);
+  return runsAt(state, group) === node && !nodeReports(state, node, "leaving", group);
 }
 
 /**
@@ -44,19 +50,20 @@ export function isUp(state: ReadonlyState, group: ReadonlyGroup): boolean {
 function isReportedUp(state: ReadonlyState, primary: ReadonlyGroup): boolean {
   const peer = state.membership.peers.get(runsAt(state, primary) ?? "");
   return peer !== undefined && isAlive(peer) && !peer.heartbeat?.cutOff &&
-    !says(state, peer.node, "leaving", primary) && !says(state, peer.node, "volumesOnly", primary);
+    !nodeReports(state, peer.node, "leaving", primary) &&
+    !nodeReports(state, peer.node, "volumesOnly", primary);
 }
 
 /**
  * Whether a group is running or may still start, because a node can take it or has not yet reported
  * its state.
  */
-export function canCome(state: ReadonlyState, group: ReadonlyGroup): boolean {
+export function mayStillStart(state: ReadonlyState, group: ReadonlyGroup): boolean {
   if (isUnread(state, group) || holderOf(state, group) !== null) return true;
-  const input = withTies(state, group, gatherFacts(state, group));
-  return ableNodes(input).length > 0 ||
+  const input = withConstraints(state, group, gatherFacts(state, group));
+  return eligibleNodes(input).length > 0 ||
     input.record !== null &&
-      resyncsFirst(input, input.record, group.config.candidates).length > 0 ||
+      resyncPlans(input, input.record, group.config.candidates).length > 0 ||
     input.nodes.some(({ node, alive, replicas, rating }) =>
       alive && group.config.candidates.includes(node) &&
       (rating.pending !== undefined ||
@@ -68,7 +75,7 @@ export function canCome(state: ReadonlyState, group: ReadonlyGroup): boolean {
  * Returns the maximum milliseconds needed to stop and start each of these groups on each of its
  * candidates.
  */
-export function timeFor(groups: readonly ReadonlyGroup[]): number {
+export function maxRestartTime(groups: readonly ReadonlyGroup[]): number {
   return groups.flatMap(({ config: { resources, candidates }, usedVolumes }) =>
     resources.map((each) => (startTimeOf(each) + stopTimeOf(each, usedVolumes)) * candidates.length)
   ).reduce((sum, time) => sum + time, 0);
@@ -77,7 +84,7 @@ export function timeFor(groups: readonly ReadonlyGroup[]): number {
 /** The groups that start before this one does on `node`. Instances on other nodes do not count. */
 function earlierOn(
   state: ReadonlyState,
-  { ties }: ReadonlyGroup,
+  { constraints: ties }: ReadonlyGroup,
   node = state.self.node,
 ): ReadonlyGroup[] {
   return groupsNamed(state, ties.earlier.filter((name) => !isForeignInstance(name, node)));
@@ -102,15 +109,16 @@ export function awaitEarlier(state: ClusterState, group: Group, node: string): D
   if (group.migration.arrival?.step === "complete") return null;
   const earlier = earlierOn(state, group, node);
   const missing = earlier.filter((each) =>
-    !knownGroup(state, each)?.stopped && (!isUp(state, each) || isOldNews(state, each, group))
+    !knownGroup(state, each)?.stopped &&
+    (!isUp(state, each) || isReportOutdated(state, each, group))
   );
   if (missing.length === 0) return null;
   const turn = group.placement.turn ??= { since: now, hopeAt: now };
-  if (missing.some((each) => canCome(state, each))) turn.hopeAt = now;
+  if (missing.some((each) => mayStillStart(state, each))) turn.hopeAt = now;
   // Give up only after `deadtime`, because a group can briefly appear to have no eligible node
   // while it changes owners.
   if (now - turn.hopeAt >= deadtime) return null;
-  if (now - turn.since >= 10 * deadtime + timeFor(earlier)) return null;
+  if (now - turn.since >= 10 * deadtime + maxRestartTime(earlier)) return null;
   const names = missing.map(({ config }) => config.name).join(", ");
   return wait("after", `The group is waiting for ${names} to start (ordering constraint "after")`, {
     after: names,
@@ -121,14 +129,18 @@ export function awaitEarlier(state: ClusterState, group: Group, node: string): D
  * Whether the last heartbeat from the node of `earlier` predates the stop of `later` on that node.
  * The cause of that stop may be stopping `earlier` too.
  */
-function isOldNews(state: ReadonlyState, earlier: ReadonlyGroup, later: ReadonlyGroup): boolean {
+function isReportOutdated(
+  state: ReadonlyState,
+  earlier: ReadonlyGroup,
+  later: ReadonlyGroup,
+): boolean {
   const peer = state.membership.peers.get(holderOf(state, earlier) ?? "");
   return peer !== undefined && isAlive(peer) &&
     peer.heartbeat?.asks[later.config.name] !== undefined;
 }
 
 /** Logs a warning if a group starts while a group that is ordered before it is not running. */
-export function noteStartWithout(state: ClusterState, group: Group): void {
+export function logOutOfOrderStart(state: ClusterState, group: Group): void {
   const names = earlierOn(state, group).filter((each) => !isUp(state, each))
     .map(({ config }) => config.name).join(", ");
   if (names === "" || group.migration.arrival !== null) return;
@@ -136,7 +148,7 @@ export function noteStartWithout(state: ClusterState, group: Group): void {
   const text =
     `Group ${name} is starting on ${state.self.node} without ${names}, which should start ` +
     'first (ordering constraint "after")';
-  note(state, "warning", "out-of-order", text, { after: names }, { group: name });
+  logEvent(state, "warning", "out-of-order", text, { after: names }, { group: name });
 }
 
 /**
@@ -147,7 +159,9 @@ export function retryWithEarlier(state: ClusterState, group: Group): void {
   const lacked = group.placement.lacksEarlierGroup;
   group.placement.lacksEarlierGroup = group.failures.ban !== null &&
     earlierOn(state, group).some((each) => !isUp(state, each));
-  if (lacked && !group.placement.lacksEarlierGroup) failureMended(state, group.config.name);
+  if (lacked && !group.placement.lacksEarlierGroup) {
+    handlePrerequisiteRestored(state, group.config.name);
+  }
 }
 
 /** Resets the time limit of the wait for earlier groups. */

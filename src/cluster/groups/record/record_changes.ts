@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type {
   GroupRecord,
-  Mint,
+  PendingGeneration,
   Proposal,
   Takes,
   VolumeRecord,
@@ -24,7 +24,7 @@ import { usesElsewhere } from "./volume_uses.ts";
  * stores only one pending generation, so a second ID would overwrite the first, and the replica
  * would not match the chosen record.
  */
-function mintGeneration(
+function deriveGeneration(
   state: ReadonlyState,
   group: ReadonlyGroup,
   base: GroupRecord | null,
@@ -82,7 +82,7 @@ export function highestEpoch(
  * preserve it, because a new era or a rename of the group discards the record of a forced promotion
  * while the data stays the same.
  */
-function borneLineage(state: ReadonlyState, group: ReadonlyGroup): string | undefined {
+function replicaLineage(state: ReadonlyState, group: ReadonlyGroup): string | undefined {
   const borne = group.volumes.flatMap(({ name }) => state.replicas.get(name)?.lineage ?? []);
   return borne.find((lineage) => lineage !== knownCluster(state)?.lineage);
 }
@@ -101,7 +101,7 @@ function describedVolumes(
 }
 
 /** The options for a forced or partial take. */
-export interface Unusual {
+export interface TakeOptions {
   /** The new lineage of the data, for a forced promotion. */
   readonly forced?: string;
   /**
@@ -123,13 +123,13 @@ export function takeChange(
   state: ReadonlyState,
   group: ReadonlyGroup,
   base: GroupRecord | null,
-  { forced, leaves }: Unusual = {},
+  { forced, leaves }: TakeOptions = {},
 ): Change {
   const takes: Takes | undefined = base?.owner ? { ...base.owner, epoch: base.epoch } : undefined;
   const keeps = base !== null && base.owner === null && forced === undefined;
   const described = describedVolumes(state, group, base);
   const isAllGained = described.size === 0 && group.volumes.length > 0;
-  const lineage = forced ?? (isAllGained ? borneLineage(state, group) : base?.lineage);
+  const lineage = forced ?? (isAllGained ? replicaLineage(state, group) : base?.lineage);
   const baseVersion = base?.version ?? emptyVersion(state);
   // An adopted group keeps the target of a move that was requested during the restart, so that it
   // can then move cleanly.
@@ -137,7 +137,7 @@ export function takeChange(
     (base.wanted === state.self.node || isAdoptable(group));
   const draft = (): Draft => {
     const volumes: Record<string, VolumeRecord> = {};
-    const mints: Mint[] = [];
+    const mints: PendingGeneration[] = [];
     // Replicas may have a higher epoch than the record, from an earlier era or from records that
     // were lost.
     const epoch = nextEpoch(state, highestEpoch(state, group, base));
@@ -162,7 +162,7 @@ export function takeChange(
         continue;
       }
       if (!own) throw new Error(`a take of ${group.config.name} without a replica of ${name}`);
-      const generation = mintGeneration(state, group, base, name);
+      const generation = deriveGeneration(state, group, base, name);
       volumes[name] = { generation, upToDate: [own] };
       mints.push({ volume: name, generation, epoch });
     }
@@ -233,11 +233,11 @@ export function shrinkChange(
     purpose: "shrink",
     baseVersion: base.version,
     draft: () => {
-      const generation = mints ? mintGeneration(state, group, base, volume) : before.generation;
+      const generation = mints ? deriveGeneration(state, group, base, volume) : before.generation;
       const volumes = { ...base.volumes, [volume]: { generation, upToDate } };
       const minted = mints ? [{ volume, generation }] : [];
-      for (const name of mints ? partedWith(state, base, volume) : []) {
-        const next = mintGeneration(state, group, base, name);
+      for (const name of mints ? volumesShrunkTogether(state, base, volume) : []) {
+        const next = deriveGeneration(state, group, base, name);
         volumes[name] = { generation: next, upToDate: [state.replicas.get(name)!.replicaId] };
         minted.push({ volume: name, generation: next });
       }
@@ -251,7 +251,7 @@ export function shrinkChange(
  * The other volumes whose in-sync sets shrink in the same change. A survivor that decides alone drops its peer
  * from all of them, so that a reunion keeps or overwrites the volumes of a group together.
  */
-function partedWith(state: ReadonlyState, base: GroupRecord, volume: string): string[] {
+function volumesShrunkTogether(state: ReadonlyState, base: GroupRecord, volume: string): string[] {
   if (!decidesApart(state.config) || !decidesAlone(state)) return [];
   return Object.entries(base.volumes).filter(([name, { upToDate }]) => {
     const own = state.replicas.get(name);

@@ -8,13 +8,13 @@
  * @module
  */
 import type { ClusterEffect } from "../../../protocol/events.ts";
-import { serves, twinOf } from "../../ownership/copies.ts";
+import { isRecordedOwner, nodeWithSameReplica } from "../../ownership/copies.ts";
 import { acceptedGroup } from "../../register/own_voter.ts";
 import {
   type ClusterState,
   emit,
   knownGroup,
-  note,
+  logEvent,
   type ReadonlyState,
 } from "../../state/cluster_state.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
@@ -69,17 +69,17 @@ function disownCopies(state: ClusterState, group: Group): ClusterEffect[] {
   return group.volumes.flatMap(({ name }) => {
     const own = replicas.get(name);
     if (own === undefined || own.disk === "Diskless") return [];
-    const twin = twinOf(name, { ...self, replicas: { [name]: own } }, peers, record);
+    const twin = nodeWithSameReplica(name, { ...self, replicas: { [name]: own } }, peers, record);
     if (twin === null) return [];
     const isKnown = peers.some((peer) =>
       peer.node === twin &&
-      (serves(record, peer) || peer.replicas[name]?.bound === true && own.bound !== true)
+      (isRecordedOwner(record, peer) || peer.replicas[name]?.bound === true && own.bound !== true)
     );
     const text = `${self.node} and ${twin} have the same replica ID for volume ${name}. ` +
       (isKnown
         ? `The disk on ${self.node} is a copy and will not be used`
         : "One disk is a copy of the other, and the original cannot be identified");
-    note(state, "error", "copied-replica", text, { replicaId: own.replicaId }, { node: twin });
+    logEvent(state, "error", "copied-replica", text, { replicaId: own.replicaId }, { node: twin });
     return [{ type: "disown", volume: name, node: isKnown ? twin : "" }];
   });
 }

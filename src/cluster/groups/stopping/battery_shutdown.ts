@@ -9,7 +9,7 @@ import { assess, isOnBattery, remember, type UpsMemory } from "../../../protocol
 import type { BatteryEnding } from "../../../protocol/shutdown_plan.ts";
 import {
   type ClusterState,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
@@ -27,10 +27,12 @@ export function handleUps(state: ClusterState, id: string, report: UpsReport): v
   power.ups = new Map(power.ups).set(id, after);
   if ((before.error === undefined) === (after.error === undefined)) return;
   if (after.error === undefined) {
-    return note(state, "info", "ups-readable", `${node} can read UPS ${id} again`, {}, { node });
+    return logEvent(state, "info", "ups-readable", `${node} can read UPS ${id} again`, {}, {
+      node,
+    });
   }
   const text = `${node} cannot read UPS ${id}: ${after.error}`;
-  note(state, "warning", "ups-unreadable", text, {}, { node });
+  logEvent(state, "warning", "ups-unreadable", text, {}, { node });
 }
 
 function peerReading({ membership }: ReadonlyState, id: string): UpsReport["reading"] {
@@ -57,15 +59,15 @@ export function drivePower(state: ClusterState): void {
     power.supply = supply;
     requestHeartbeat(state);
     if (supply === "mains") {
-      note(state, "info", "on-mains", `${node} has mains power again`, {}, { node });
+      logEvent(state, "info", "on-mains", `${node} has mains power again`, {}, { node });
     } else if (supply === "battery") {
-      note(state, "warning", "on-battery", `${node} is running on battery`, {}, { node });
+      logEvent(state, "warning", "on-battery", `${node} is running on battery`, {}, { node });
     }
   }
   if (supply !== "exhausted" || state.shutdown?.plan || !mayBeginShutdown(state)) return;
   const runs = affectedRuns(state);
   const text = `${why}, so these nodes shut down: ${Object.keys(runs).join(", ")}`;
-  note(state, "error", "battery-exhausted", text, {}, { node });
+  logEvent(state, "error", "battery-exhausted", text, {}, { node });
   beginShutdown(state, { runs, action: "battery" });
 }
 

@@ -2,10 +2,10 @@
 import type { Rule } from "../../../journal/rules.ts";
 import type { GroupRecord } from "../../../protocol/messages.ts";
 import { activeNodeText, UNCLEAN_STOP } from "../../../protocol/wording.ts";
-import { type ClusterState, emit, note, requestHeartbeat } from "../../state/cluster_state.ts";
+import { type ClusterState, emit, logEvent, requestHeartbeat } from "../../state/cluster_state.ts";
 import type { Group } from "../../state/group_state.ts";
 import { transition } from "../../state/lifecycle.ts";
-import { sweepLeft } from "../failures/adoption.ts";
+import { requestSweep } from "../failures/adoption.ts";
 import { markFailed } from "../failures/failures.ts";
 import { conflictAt } from "../lease/conflicts.ts";
 import { dropLease, withdrawLease } from "../lease/lease.ts";
@@ -14,7 +14,7 @@ import { dropLease, withdrawLease } from "../lease/lease.ts";
 export function beginStop(state: ClusterState, group: Group, reason: string): void {
   const { name } = group.config;
 
-  sweepLeft(state, group, reason);
+  requestSweep(state, group, reason);
   // A group that never started can be released immediately, unless leftover resources must be
   // stopped first.
   if (group.phase === "taken" && group.leftoverEpoch === null) {
@@ -23,7 +23,7 @@ export function beginStop(state: ClusterState, group: Group, reason: string): vo
   }
   transition(group, { type: "stop" });
   requestHeartbeat(state);
-  note(state, "info", "stop", `Stopping group ${name} on ${state.self.node}: ${reason}`, {
+  logEvent(state, "info", "stop", `Stopping group ${name} on ${state.self.node}: ${reason}`, {
     epoch: group.epoch,
   }, {
     group: name,
@@ -39,7 +39,7 @@ export function depose(state: ClusterState, group: Group, record: GroupRecord): 
     `Group ${name} now has ${activeNodeText(record.owner)}, so ${state.self.node} is stopping ` +
     "its resources by force";
   const known = { epoch: record.epoch, own: group.epoch, version: record.version };
-  note(state, "warning", "deposed", text, known, { group: name });
+  logEvent(state, "warning", "deposed", text, known, { group: name });
   withdrawLease(state, group);
   endByForce(state, group);
 }
@@ -52,7 +52,7 @@ export function yieldToConflict(state: ClusterState, group: Group): void {
   const { name } = group.config;
   const { node } = state.self;
   const text = `${node} cannot keep group ${name}: it ${conflictAt(state, node, name)}`;
-  note(state, "error", "config-differs", text, { epoch: group.epoch }, { group: name });
+  logEvent(state, "error", "config-differs", text, { epoch: group.epoch }, { group: name });
   if (group.phase === "taken" && group.leftoverEpoch === null) beginStop(state, group, text);
   else endByForce(state, group);
 }
@@ -78,7 +78,7 @@ export function endTenure(state: ClusterState, group: Group, rule: Rule, text: s
   transition(group, { type: "end" });
   requestHeartbeat(state);
   dropLease(state, group);
-  note(state, "info", rule, text, { epoch: group.epoch }, { group: group.config.name });
+  logEvent(state, "info", rule, text, { epoch: group.epoch }, { group: group.config.name });
 }
 
 /**

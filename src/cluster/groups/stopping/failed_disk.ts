@@ -3,7 +3,7 @@
  * failure is detected from their reports.
  */
 import type { VolumeConfig } from "../../../config/types.ts";
-import { type ClusterState, note, type ReadonlyState } from "../../state/cluster_state.ts";
+import { type ClusterState, logEvent, type ReadonlyState } from "../../state/cluster_state.ts";
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 import { deferFailure } from "../failures/maintenance.ts";
@@ -32,7 +32,7 @@ export function endWithoutDisk(state: ClusterState, group: Group): void {
     return;
   }
   const known = { epoch: group.epoch, volume: volume.name };
-  note(state, "error", "hand-over", `Stopping group ${name} by force: ${reason}`, known, {
+  logEvent(state, "error", "hand-over", `Stopping group ${name} by force: ${reason}`, known, {
     group: name,
   });
   endByForce(state, group);

@@ -5,7 +5,7 @@
  */
 import { rankReceivers } from "../../ownership/candidates.ts";
 import { whyLessConnected } from "../../ownership/lost_network.ts";
-import { type ClusterState, note, type ReadonlyState } from "../../state/cluster_state.ts";
+import { type ClusterState, logEvent, type ReadonlyState } from "../../state/cluster_state.ts";
 import { type Group, isLeaving, isServing, type ReadonlyGroup } from "../../state/group_state.ts";
 import type { MemberRequest } from "../../state/lifecycle.ts";
 import { recoveryTime } from "../conditions/interface_faults.ts";
@@ -36,7 +36,7 @@ export function endWithoutReplication(state: ClusterState, group: Group): void {
     const { volume } = request;
     const text = `Stopping group ${name} by force: ${target.advantage}, and volume ${volume} ` +
       `cannot be replicated to ${target.node}, which has every acknowledged write`;
-    note(state, "warning", "network-lost", text, { epoch, volume }, { group: name });
+    logEvent(state, "warning", "network-lost", text, { epoch, volume }, { group: name });
     return endByForce(state, group);
   }
 }

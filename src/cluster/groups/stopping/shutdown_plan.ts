@@ -14,7 +14,7 @@ import { type BatteryEnding, type ShutdownPlan, TURN } from "../../../protocol/s
 import {
   type ClusterState,
   enterPhase,
-  note,
+  logEvent,
   type ReadonlyState,
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
@@ -37,7 +37,7 @@ export function beginShutdown(state: ClusterState, plan: ShutdownPlan | null = n
     state.shutdown = { at: state.now, stoppedAt: null, idleAt: null, done: false, plan: null };
     const how = Object.keys(plan?.runs ?? {}).length > 1 ? " with the rest of the cluster" : "";
     const text = `The agent on ${node} is shutting down${how} and stops its groups`;
-    note(state, "info", "shutdown", text, {}, { node });
+    logEvent(state, "info", "shutdown", text, {}, { node });
   }
   state.shutdown.plan ??= plan && { runs: plan.runs, action: plan.action, turn };
   enterPhase(state, "stopping");
@@ -108,7 +108,7 @@ export function isShutDown(
     peers.some(({ heartbeat }) =>
       heartbeat?.phase === "stopping" && Object.hasOwn(heartbeat.asks, config.name)
     );
-  const later = related.map((each) => groups.get(each)!).filter(({ ties }) =>
+  const later = related.map((each) => groups.get(each)!).filter(({ constraints: ties }) =>
     ties.earlier.includes(name)
   );
   const patience = totalStopTime(later) + 2 * FOLLOWS_WITHIN * timing.deadtime;
