@@ -70,7 +70,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
   "src/cluster": [
     "ownership",
     "state",
-    "other_self.ts",
+    "duplicate_node.ts",
     "liveness.ts",
     "register",
     "groups",

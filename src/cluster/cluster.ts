@@ -62,7 +62,7 @@ import { handleCommand } from "./operator/commands.ts";
 import { handlePause } from "./pause.ts";
 import { createAcceptor, handlePrepare } from "./register/acceptor.ts";
 import { requestWriteBack, scheduleAttempt } from "./register/attempts.ts";
-import { listen } from "./register/listening.ts";
+import { listen } from "./register/startup_wait.ts";
 import { acceptedCluster } from "./register/own_voter.ts";
 import {
   handleAccepted,
@@ -102,7 +102,7 @@ import { handleVoteTime } from "./vote_time.ts";
 import { handleFile } from "./voters/config_push.ts";
 import { acceptAndFollowEra } from "./voters/era_change.ts";
 import { handleFenced } from "./voters/fencing.ts";
-import { voterProgress } from "./voters/seen_votes.ts";
+import { voterProgress } from "./voters/restored_voters.ts";
 
 export type { ClusterInit, ClusterState } from "./state/cluster_state.ts";
 export { EffectQueue, type PromptEffect } from "./effect_queue.ts";

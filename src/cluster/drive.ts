@@ -22,7 +22,7 @@ import {
 import { followPush } from "./voters/config_push.ts";
 import { driveFencing } from "./voters/fencing.ts";
 import { drivePair } from "./voters/joint.ts";
-import { refreshPromises } from "./voters/seen_votes.ts";
+import { refreshPromises } from "./voters/restored_voters.ts";
 import { driveRead, driveVoters } from "./voters/voters.ts";
 
 /** Applies the rules of the groups in the scope and, in a full step, those of the whole node. */

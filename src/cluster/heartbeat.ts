@@ -30,7 +30,7 @@ import { recordReportedVersion } from "./register/known.ts";
 import { ownVotersVersion } from "./register/own_voter.ts";
 import { statedReservations } from "./register/reservations.ts";
 import { readRank } from "./register/retry.ts";
-import { logSplitBrain } from "./register/reunion.ts";
+import { logSplitBrain } from "./register/partition_merge.ts";
 import {
   broadcast,
   type ClusterState,
@@ -42,7 +42,7 @@ import {
 } from "./state/cluster_state.ts";
 import type { Peer } from "./state/peer_state.ts";
 import type { ReadonlyRegister } from "./state/register_state.ts";
-import { checkVoterProgress, statedVotes } from "./voters/seen_votes.ts";
+import { checkVoterProgress, statedVotes } from "./voters/restored_voters.ts";
 
 /**
  * The milliseconds between heartbeats that request a hold, so that the restart begins with a nearly

@@ -13,7 +13,7 @@ import {
   forgetSecondMachine,
   logDuplicateSelf,
   rejectSecondMachine,
-} from "./other_self.ts";
+} from "./duplicate_node.ts";
 import { type ClusterState, logEvent, requestHeartbeat } from "./state/cluster_state.ts";
 import {
   createLinks,

@@ -21,7 +21,7 @@ import {
   statedUnready,
 } from "./groups/placement/facts.ts";
 import { nodeReports } from "./groups/placement/group_location.ts";
-import { isUnread, withConstraints } from "./groups/placement/places.ts";
+import { isUnread, withConstraints } from "./groups/placement/colocation.ts";
 import { silenceStep } from "./liveness.ts";
 import { rankCandidates, type RankedCandidate } from "./ownership/candidates.ts";
 import { decideFromGroupFacts } from "./ownership/decide.ts";
@@ -32,7 +32,7 @@ import {
   foreignVoterState,
   formationProblem,
   remedyOf,
-} from "./register/strange_state.ts";
+} from "./register/foreign_voter_state.ts";
 import {
   activeProtocol,
   knownCluster,

@@ -6,7 +6,7 @@ import type { RegisterName } from "../protocol/messages.ts";
 import { ownerLostAt } from "./groups/lease/owner_loss.ts";
 import { WARM_UP_AHEAD } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
-import { hasListened, silenceEnds } from "./register/listening.ts";
+import { hasListened, silenceEnds } from "./register/startup_wait.ts";
 import { refusalEnds } from "./register/windows.ts";
 import { knownGroup, type ReadonlyState } from "./state/cluster_state.ts";
 import type { ReadonlyGroup } from "./state/group_state.ts";

@@ -304,7 +304,7 @@ export interface Heartbeat extends ConfigHints, GroupHints, MigrationHints {
   readonly unfit?: string;
   /** Absent if the node has no UPS. */
   readonly power?: StatedPower;
-  /** This voter's progress when its agent started, and now. See `voters/seen_votes.ts`. */
+  /** This voter's progress when its agent started, and now. See `voters/restored_voters.ts`. */
   readonly votes?: { readonly begun: number; readonly now: number };
   /** The voters that have lost votes, each with the progress that the sender saw earlier. */
   readonly forgot?: Readonly<Record<string, SeenVotes>>;

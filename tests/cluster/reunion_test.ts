@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "../property.ts";
 import { createCluster } from "../../src/cluster/cluster.ts";
 import type { GroupRecord } from "../../src/protocol/messages.ts";
-import { mergeRecords } from "../../src/cluster/register/reunion.ts";
+import { mergeRecords } from "../../src/cluster/register/partition_merge.ts";
 import type { AcceptedValue } from "../../src/cluster/state/register_state.ts";
 import { makeConfig } from "./configs.ts";
 

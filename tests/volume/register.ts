@@ -7,7 +7,7 @@
  * the real cluster.
  */
 
-import { replicaIneligibility } from "../../src/cluster/ownership/replica_fitness.ts";
+import { replicaIneligibility } from "../../src/cluster/ownership/replica_eligibility.ts";
 import { readMetadata } from "../../src/volume/disk/format.ts";
 import type { VolumeMessage } from "../../src/volume/types.ts";
 import { makeConfig } from "../cluster/configs.ts";

@@ -106,7 +106,7 @@ export const LEASE_MUTATIONS: readonly Mutation[] = [
     name: "release-while-running",
     seeds: 50,
     patches: [{
-      file: "src/cluster/groups/stopping/ending.ts",
+      file: "src/cluster/groups/stopping/stop_group.ts",
       before: 'transition(group, { type: "stop" });',
       after: 'transition(group, { type: "stop" }); transition(group, { type: "release" });',
     }],

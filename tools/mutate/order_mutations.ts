@@ -25,7 +25,7 @@ export const ORDER_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
     world: tiedBy("batch:neverWith:web"),
     patches: [{
-      file: "src/cluster/groups/placement/places.ts",
+      file: "src/cluster/groups/placement/colocation.ts",
       before: " || eligibleNodes(input).length === 0",
       after: "",
     }],

@@ -247,7 +247,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
       before: "  if (owner === undefined || owner === node ||",
       after: "  if (owner !== null || owner === node ||",
     }, {
-      file: "src/cluster/ownership/copies.ts",
+      file: "src/cluster/ownership/copied_disks.ts",
       before: "  return twin === undefined || isOriginal ? null : twin.node;",
       after: "  return twin === undefined || isOriginal || own.epoch >= 0 ? null : twin.node;",
     }],
@@ -258,7 +258,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     seeds: 100,
     world: RESTORED_VOTER,
     patches: [{
-      file: "src/cluster/voters/seen_votes.ts",
+      file: "src/cluster/voters/restored_voters.ts",
       before: "    isFurther(before, votes.begun, era);",
       after: "    votes.begun < 0;",
     }],
@@ -291,7 +291,7 @@ export const OWN_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
     world: RESTORED_DISK,
     patches: [{
-      file: "src/cluster/ownership/replica_fitness.ts",
+      file: "src/cluster/ownership/replica_eligibility.ts",
       before: "other.mark - replica.mark > 1;",
       after: "other.mark < 0;",
     }],

@@ -51,7 +51,7 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
   [
     "a-move-outranks-the-score",
     CHECKS,
-    "groups/placement/places.ts",
+    "groups/placement/colocation.ts",
     "isBest ? claim",
     "true ? claim",
   ],

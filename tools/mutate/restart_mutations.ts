@@ -163,7 +163,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     name: "release-despite-leftovers",
     ...STORIES,
     patches: [{
-      file: "src/cluster/groups/stopping/ending.ts",
+      file: "src/cluster/groups/stopping/stop_group.ts",
       before: " && group.leftoverEpoch === null) {",
       after: ") {",
     }],

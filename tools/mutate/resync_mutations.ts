@@ -112,7 +112,7 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
       ],
     },
     patches: [{
-      file: "src/cluster/ownership/replica_fitness.ts",
+      file: "src/cluster/ownership/replica_eligibility.ts",
       before: "  if (!replica.unclean || members.upToDate.length === 1) return null;",
       after: "  if (members.upToDate.length > 0) return null;",
     }],
@@ -216,13 +216,13 @@ export const RESYNC_MUTATIONS: readonly Mutation[] = [
     name: "in-sync-set-by-node-name",
     seeds: 300,
     patches: [{
-      file: "src/cluster/ownership/replica_fitness.ts",
+      file: "src/cluster/ownership/replica_eligibility.ts",
       before:
         "  if (!members.upToDate.includes(replica.replicaId)) {\n    return `has no up-to-date replica of volume ${name}`;\n  }\n",
       after:
         '  if (!members.upToDate.some((id) => id.split("-")[1] === facts.node)) {\n    return `has no up-to-date replica of volume ${name}`;\n  }\n',
     }, {
-      file: "src/cluster/ownership/replica_fitness.ts",
+      file: "src/cluster/ownership/replica_eligibility.ts",
       before:
         "  if (replica.generation !== members.generation) {\n    return `has a different data generation of volume ${name}`;\n  }\n",
       after: "",

@@ -167,12 +167,12 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     name: "promote-a-non-member",
     seeds: 100,
     patches: [{
-      file: "src/cluster/ownership/replica_fitness.ts",
+      file: "src/cluster/ownership/replica_eligibility.ts",
       before:
         "  if (!members.upToDate.includes(replica.replicaId)) {\n    return `has no up-to-date replica of volume ${name}`;\n  }\n",
       after: "",
     }, {
-      file: "src/cluster/ownership/replica_fitness.ts",
+      file: "src/cluster/ownership/replica_eligibility.ts",
       before:
         "  if (replica.generation !== members.generation) {\n    return `has a different data generation of volume ${name}`;\n  }\n",
       after: "",
@@ -262,7 +262,7 @@ export const VOLUME_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
     world: RELEASE_UNANSWERED,
     patches: [{
-      file: "src/cluster/groups/stopping/ending.ts",
+      file: "src/cluster/groups/stopping/stop_group.ts",
       before: `  transition(group, { type: "release" });
   dropLease(state, group);
 }`,

@@ -1,6 +1,6 @@
 /**
  * Stores how far the other voters had progressed when this node last saw them (see
- * `cluster/voters/seen_votes.ts`). No decision waits for this file. If it is out of date, a voter
+ * `cluster/voters/restored_voters.ts`). No decision waits for this file. If it is out of date, a voter
  * that was restored from a backup is only less likely to be detected.
  *
  * @module

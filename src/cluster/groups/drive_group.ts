@@ -29,7 +29,7 @@ import { orderReplicas } from "./record/replica_orders.ts";
 import { startAsSoleReplica } from "./sole_start.ts";
 import { forgetLastOwner } from "./start_announcement.ts";
 import { leave } from "./stop_order.ts";
-import { yieldToConflict } from "./stopping/ending.ts";
+import { yieldToConflict } from "./stopping/stop_group.ts";
 import { endWithoutDisk } from "./stopping/failed_disk.ts";
 import { endWithoutReplication } from "./stopping/lost_replication.ts";
 import { isShutDown } from "./stopping/shutdown_plan.ts";

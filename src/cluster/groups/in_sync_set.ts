@@ -10,7 +10,7 @@
 import { formatSeconds } from "../../base/format.ts";
 import type { ClusterEvent } from "../../protocol/events.ts";
 import type { GroupRecord, Heartbeat } from "../../protocol/messages.ts";
-import { isOldCopyOf } from "../ownership/replica_fitness.ts";
+import { isOldCopyOf } from "../ownership/replica_eligibility.ts";
 import { type ClusterState, logEvent, type ReadonlyState } from "../state/cluster_state.ts";
 import { type Group, isServing, type ReadonlyGroup } from "../state/group_state.ts";
 import type { MemberRequest } from "../state/lifecycle.ts";

@@ -28,7 +28,7 @@ import { setAwaitingRead, yieldLease } from "./lease/suspension.ts";
 import { abandonedMove } from "./migration/migration_source.ts";
 import { releaseChange, takeChange } from "./record/record_changes.ts";
 import { leave } from "./stop_order.ts";
-import { endByForce } from "./stopping/ending.ts";
+import { endByForce } from "./stopping/stop_group.ts";
 import { followRecord, isPromoted } from "./tenure.ts";
 import { warmUp } from "./warm_up.ts";
 

@@ -30,7 +30,7 @@ import { evictIfLost } from "./eviction.ts";
 import { handlePrerequisiteRestored, markFailed } from "./failures/failures.ts";
 import { holdsLease } from "./lease/lease.ts";
 import { nodeReports } from "./placement/group_location.ts";
-import { endByForce } from "./stopping/ending.ts";
+import { endByForce } from "./stopping/stop_group.ts";
 
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
 export function driveSharedVolumes(

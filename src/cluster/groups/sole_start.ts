@@ -16,7 +16,7 @@ import { adoptLeftovers, requestSweep } from "./failures/adoption.ts";
 import { hasGainedResource } from "./lease/conflicts.ts";
 import { updateLease } from "./lease/lease.ts";
 import { groupsNamed } from "./placement/group_location.ts";
-import { hasRivalHere } from "./placement/places.ts";
+import { hasRivalHere } from "./placement/colocation.ts";
 
 /**
  * Starts the group without a quorum, in the epoch of its `sole` marks, and returns whether it did.

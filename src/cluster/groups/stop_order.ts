@@ -9,7 +9,7 @@ import { transition } from "../state/lifecycle.ts";
 import { withMigration } from "./migration/migration_source.ts";
 import { decideWithConstraints } from "./placement/constrained_decision.ts";
 import { setDecision } from "./placement/current_decision.ts";
-import { beginStop } from "./stopping/ending.ts";
+import { beginStop } from "./stopping/stop_group.ts";
 
 /**
  * Begins or queues a planned stop. It is never cancelled, because other groups and nodes react to

@@ -22,10 +22,10 @@ import { markFailed } from "./failures/failures.ts";
 import { deferFailure, takeDeferredFailure } from "./failures/maintenance.ts";
 import { clearVotes } from "./lease/lease.ts";
 import { admitStart } from "./migration/migration_target.ts";
-import { hasRivalHere, isPlaced } from "./placement/places.ts";
+import { hasRivalHere, isPlaced } from "./placement/colocation.ts";
 import { logOutOfOrderStart } from "./placement/start_order.ts";
 import { noteRunning, watchArrival } from "./start_announcement.ts";
-import { beginStop, depose, endTenure, handleStopped } from "./stopping/ending.ts";
+import { beginStop, depose, endTenure, handleStopped } from "./stopping/stop_group.ts";
 
 /** Begins, continues or ends this node's ownership as the known-chosen record requires. */
 export function followRecord(state: ClusterState, group: Group): void {

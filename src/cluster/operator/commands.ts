@@ -11,7 +11,7 @@ import { forgetGroupFailures } from "../groups/failures/failures.ts";
 import { migrationError } from "../groups/migration/migration_hints.ts";
 import { OFFER_TIMEOUT_MS } from "../groups/migration/migration_source.ts";
 import { gatherFacts, runsAt } from "../groups/placement/facts.ts";
-import { withConstraints } from "../groups/placement/places.ts";
+import { withConstraints } from "../groups/placement/colocation.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
 import { rankCandidates } from "../ownership/candidates.ts";
 import { electorateFor } from "../register/electorate.ts";

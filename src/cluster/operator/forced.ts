@@ -11,7 +11,7 @@ import { liftBan } from "../groups/failures/failures.ts";
 import { awaitingFence, epochsOf, markFenced } from "../groups/lease/required_fence.ts";
 import { ownReplicas } from "../groups/placement/facts.ts";
 import { takeChange } from "../groups/record/record_changes.ts";
-import { endByForce } from "../groups/stopping/ending.ts";
+import { endByForce } from "../groups/stopping/stop_group.ts";
 import { isEraSuperseded, ownEra } from "../register/era.ts";
 import { acceptedCluster, isListed } from "../register/own_voter.ts";
 import { hasQuorum } from "../register/quorum.ts";

@@ -10,7 +10,7 @@ import {
   failingLeader,
   isPlaced,
   violatedConstraint,
-} from "../groups/placement/places.ts";
+} from "../groups/placement/colocation.ts";
 import { plainChange } from "../groups/record/record_changes.ts";
 import { factsOf, JOINING, type RankedCandidate, rankReceivers } from "../ownership/candidates.ts";
 import { whyLessConnected } from "../ownership/lost_network.ts";

@@ -23,7 +23,7 @@ import { firstTake } from "./first_take.ts";
 import type { GroupFacts, NodeFacts, OwnershipInput } from "./input.ts";
 import { ownerLives } from "./record_volumes.ts";
 import { leaveBattery } from "./battery.ts";
-import { reachableReplica } from "./replica_fitness.ts";
+import { reachableReplica } from "./replica_eligibility.ts";
 import { decideAsResyncSource, type ResyncPlan, resyncPlans } from "./resync_first.ts";
 import { followStop, staysStopped } from "./stopped.ts";
 import { FLAWLESS, scoreOf } from "../../config/constraints/check_results.ts";

@@ -4,7 +4,7 @@
  */
 import type { VolumeConfig } from "../../config/types.ts";
 import type { ReplicaHealth } from "../../protocol/messages.ts";
-import { nodeWithSameReplica } from "./copies.ts";
+import { nodeWithSameReplica } from "./copied_disks.ts";
 import type { OwnershipInput } from "./input.ts";
 
 /**

@@ -12,7 +12,7 @@ import type { VolumeUse } from "../../protocol/group_hints.ts";
 import type { GroupRecord } from "../../protocol/messages.ts";
 import { gainedVolumeIneligibility } from "./gained_volume.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
-import { replicaIneligibility } from "./replica_fitness.ts";
+import { replicaIneligibility } from "./replica_eligibility.ts";
 
 /**
  * Returns the reason why the group's volumes rule out a node, or null. The text is meant to follow

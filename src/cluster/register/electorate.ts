@@ -4,7 +4,7 @@ import { knownCluster, type ReadonlyState } from "../state/cluster_state.ts";
 import { isMutuallyReachable, isVoting, type ReadonlyPeer } from "../state/peer_state.ts";
 import { fencesForQuorum } from "../state/quorum_policy.ts";
 import type { Electorate } from "../state/register_state.ts";
-import { hasListened } from "./listening.ts";
+import { hasListened } from "./startup_wait.ts";
 import { acceptedCluster } from "./own_voter.ts";
 import { decidesAlone, lostItsState, otherVoter } from "./pair_quorum.ts";
 import { majorityIn } from "./quorum.ts";

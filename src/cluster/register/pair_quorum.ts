@@ -21,7 +21,7 @@ import type { ReadonlyGroup } from "../state/group_state.ts";
 import { isAlive, isMutuallyReachable, type ReadonlyPeer } from "../state/peer_state.ts";
 import { decidesApart, fencesForQuorum, needsMajority } from "../state/quorum_policy.ts";
 import { isContested } from "./claims.ts";
-import { hasListened } from "./listening.ts";
+import { hasListened } from "./startup_wait.ts";
 import { acceptedCluster, isListed } from "./own_voter.ts";
 
 /**

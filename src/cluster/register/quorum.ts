@@ -9,7 +9,7 @@ import { isAlive, isMutuallyReachable } from "../state/peer_state.ts";
 import type { Attempt, Electorate } from "../state/register_state.ts";
 import { isEraSuperseded, ownEra } from "./era.ts";
 import { decidesAlone } from "./pair_quorum.ts";
-import { foreignVoterState } from "./strange_state.ts";
+import { foreignVoterState } from "./foreign_voter_state.ts";
 
 /** Returns the number of votes that form a majority. */
 export function majorityOf(voters: number): number {

@@ -15,7 +15,7 @@ import { isAcceptedBy, isFromOtherCluster, voteOf } from "./quorum.ts";
 import { changesVoters, recipients } from "./recipients.ts";
 import type { PromiseResult, Strategy } from "./register.ts";
 import { countedPromises } from "./retry.ts";
-import { awaitsClaims, mergeRecords } from "./reunion.ts";
+import { awaitsClaims, mergeRecords } from "./partition_merge.ts";
 import { formerVoters, newestOf, votersAfter } from "./voter_swap.ts";
 
 /** Returns the quorum rules for the running operation on a register. */

@@ -89,7 +89,7 @@ export interface ClusterState {
   readonly speaks: ProtocolRange;
   readonly timing: Timing;
   readonly startedAt: number;
-  /** Milliseconds spent listening for peers after the start, see `register/listening.ts`. */
+  /** Milliseconds spent listening for peers after the start, see `register/startup_wait.ts`. */
   listenedFor: number;
   /** Time of the last step. */
   now: number;

@@ -39,7 +39,7 @@ import { isAlive } from "../state/peer_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import type { Change, ReadonlyRegister, Register } from "../state/register_state.ts";
 import { raiseProtocol } from "./protocol_upgrade.ts";
-import { rememberFilled } from "./seen_votes.ts";
+import { rememberFilled } from "./restored_voters.ts";
 import { changeOfVoters } from "./voter_change.ts";
 
 /** The amount by which `repairLaggard` raises the ballot number above the highest known one. */

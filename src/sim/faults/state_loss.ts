@@ -4,7 +4,7 @@
  */
 import type { ClusterRecord } from "../../protocol/messages.ts";
 import { createAcceptor } from "../../cluster/register/acceptor.ts";
-import { voterProgress } from "../../cluster/voters/seen_votes.ts";
+import { voterProgress } from "../../cluster/voters/restored_voters.ts";
 import { newestSuperblock } from "../../volume/disk/superblock.ts";
 import { isRetired } from "../checks/health.ts";
 import { truncatedLog } from "../hardware/damaged_logs.ts";

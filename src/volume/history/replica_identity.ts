@@ -5,7 +5,7 @@
  *
  * Replicas from older versions record no node and belong to the first node that opens them. If two
  * nodes then have the same replica, the cluster decides which keeps it
- * (`cluster/ownership/copies.ts`).
+ * (`cluster/ownership/copied_disks.ts`).
  */
 
 import type { VolumeContext } from "../context.ts";

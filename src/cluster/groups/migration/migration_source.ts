@@ -27,7 +27,7 @@ import type { Change } from "../../state/register_state.ts";
 import { setDecision } from "../placement/current_decision.ts";
 import { gatherGroupFacts, MAX_REASON_LENGTH } from "../placement/facts.ts";
 import { plainChange } from "../record/record_changes.ts";
-import { beginStop } from "../stopping/ending.ts";
+import { beginStop } from "../stopping/stop_group.ts";
 import { describeDeparture, hintsOf, requestsFor } from "./migration_hints.ts";
 
 /** Moves that are not worth a reboot of the guest. Any other move stops it if the migration fails. */

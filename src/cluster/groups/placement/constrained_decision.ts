@@ -23,7 +23,7 @@ import {
   occupiedBy,
   violatedConstraint,
   withConstraints,
-} from "./places.ts";
+} from "./colocation.ts";
 import { awaitEarlier, endWaitForEarlier } from "./start_order.ts";
 
 /**

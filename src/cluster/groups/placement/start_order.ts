@@ -29,7 +29,7 @@ import {
   isHeardByOthers,
   nodeReports,
 } from "./group_location.ts";
-import { isUnread, occupiedBy, withConstraints } from "./places.ts";
+import { isUnread, occupiedBy, withConstraints } from "./colocation.ts";
 
 /**
  * Whether a group is fully running and not about to stop. An owner that only other nodes can reach

@@ -8,7 +8,7 @@
  * @module
  */
 import type { ClusterEffect } from "../../../protocol/events.ts";
-import { isRecordedOwner, nodeWithSameReplica } from "../../ownership/copies.ts";
+import { isRecordedOwner, nodeWithSameReplica } from "../../ownership/copied_disks.ts";
 import { acceptedGroup } from "../../register/own_voter.ts";
 import {
   type ClusterState,

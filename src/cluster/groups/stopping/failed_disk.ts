@@ -7,7 +7,7 @@ import { type ClusterState, logEvent, type ReadonlyState } from "../../state/clu
 import type { Group, ReadonlyGroup } from "../../state/group_state.ts";
 import { isAlive } from "../../state/peer_state.ts";
 import { deferFailure } from "../failures/maintenance.ts";
-import { endByForce } from "./ending.ts";
+import { endByForce } from "./stop_group.ts";
 
 /**
  * Stops the group by force if it has lost a volume, because a clean stop would wait for that

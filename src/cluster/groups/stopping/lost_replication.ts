@@ -11,7 +11,7 @@ import type { MemberRequest } from "../../state/lifecycle.ts";
 import { recoveryTime } from "../conditions/interface_faults.ts";
 import { mayBeCutOff } from "../conditions/network_facts.ts";
 import { gatherFacts } from "../placement/facts.ts";
-import { endByForce } from "./ending.ts";
+import { endByForce } from "./stop_group.ts";
 
 /** Whether a SHRINK must wait, because the group may be about to move to the replica's node. */
 export function delaysShrink(

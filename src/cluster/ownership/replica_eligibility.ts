@@ -4,7 +4,7 @@
  */
 import type { GroupRecord, ReplicaHealth } from "../../protocol/messages.ts";
 import type { VolumeConfig } from "../../config/types.ts";
-import { nodeWithSameReplica } from "./copies.ts";
+import { nodeWithSameReplica } from "./copied_disks.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Makes a newly started agent listen before it decides alone. Its voter log may come from a backup
  * and wrongly show it as `solo` or as the only voter of an era. A live peer reports this
- * (`voters/seen_votes.ts`).
+ * (`voters/restored_voters.ts`).
  */
 import type { ClusterState, ReadonlyState } from "../state/cluster_state.ts";
 import { isAlive, type ReadonlyPeer } from "../state/peer_state.ts";
