@@ -390,17 +390,12 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
 
   note(note: LogEvent): void;
   note(level: LogEvent["level"], rule: LogEvent["rule"], text: string, peer?: string): void;
-  note(
-    noteOrLevel: LogEvent | LogEvent["level"],
-    rule?: LogEvent["rule"],
-    text = "",
-    peer = "",
-  ): void {
-    if (typeof noteOrLevel === "object") return this.#post({ type: "note", note: noteOrLevel });
+  note(first: LogEvent | LogEvent["level"], rule?: LogEvent["rule"], text = "", peer = ""): void {
+    if (typeof first === "object") return this.#post({ type: "note", note: first });
     const { node, volume } = this.#init;
     const known = peer === "" ? { volume } : { volume, peer };
     const said = { rule: rule!, node, text: `volume ${volume}: ${text}`, known };
-    this.#post({ type: "note", note: { level: noteOrLevel, ...said } });
+    this.#post({ type: "note", note: { level: first, ...said } });
   }
 
   // The methods below implement `ExportHost`.
