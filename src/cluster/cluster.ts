@@ -6,9 +6,8 @@
  * event and carries out the returned effects in order. The core reads no clock and no disk, so the
  * same events always produce the same effects and a failure can be replayed from its seed.
  *
- * Each folder imports only from the folders listed before it:
- * - `protocol/`: messages, records, ballots and protocol versions.
- * - `power/`: the supply of a node, computed from the readings of its UPSes.
+ * `src/protocol` defines the messages, records, events and effects. Within the core, each folder
+ * imports only from the folders listed before it:
  * - `ownership/`: which node should own a group, and why, computed from facts alone.
  * - `state/`: the data that is kept between steps.
  * - `register/`: one CASPaxos register per group and one for the cluster, with the acceptor, the
@@ -20,7 +19,8 @@
  * `liveness.ts` tracks which nodes are reachable, and `heartbeat.ts` builds and reads heartbeats.
  * `drive.ts` applies the rules, and `scope.ts` selects the groups for that.
  * `effect_queue.ts` holds effects back while a vote is being written, `wake.ts` computes the next
- * deadline, and `view.ts` presents the state as plain data.
+ * deadline, and `view.ts` presents the state as plain data. `queries.ts` is the read-only
+ * interface for code outside the core.
  *
  * The core maintains four invariants:
  * - Only a record that is known to be chosen changes what a node may do.
