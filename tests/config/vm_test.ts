@@ -6,11 +6,11 @@ import { checkDisks, flawsOf } from "../../src/resource/vm/flaws.ts";
 import { readDefinition } from "../../src/resource/vm/definition.ts";
 import { blocksOf } from "../docs/pages.ts";
 import { diffLines } from "./diff_lines.ts";
+import { configurationsOf } from "../guides/configurations.ts";
 
-const BLOCKS = blocksOf("docs/guides/virtual-machines.md");
-const [TOML, XML] = ["toml", "xml"].map((it) =>
-  BLOCKS.find(({ language }) => language === it)!.text
-);
+const [TOML] = configurationsOf("virtual-machines");
+const XML = blocksOf("docs/guides/virtual-machines.md").find(({ language }) => language === "xml")
+  ?.text;
 
 const { signal } = new AbortController();
 const STATE = 'state = "volume:firmware"';
