@@ -26,7 +26,9 @@ function reserveBlock(): Deno.Listener | undefined {
   return undefined;
 }
 
-/** It is opened before the first test, so the resource sanitizer does not count it as a leak. */
+/**
+ * The block is reserved before the first test, so the resource sanitizer does not report a leak.
+ */
 const reservation = reserveBlock();
 let count = 0;
 

@@ -43,7 +43,7 @@ const OWN_MOUNTS = ["unshare", "--mount", "--propagation", "private"];
 const CAN_UNSHARE =
   new Deno.Command("sh", { args: ["-c", '"$@" true', "sh", ...OWN_MOUNTS] }).outputSync().success;
 
-/** What the jobs of one run share. */
+/** The state shared by all jobs of a test run. */
 interface Run {
   readonly report: Report;
   /** The path of the file for the complete output. */

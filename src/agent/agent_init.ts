@@ -1,4 +1,4 @@
-/** What the daemon gives to an agent at its start. */
+/** The parameters that the daemon passes to an agent at startup. */
 import type { Config, NodeConfig } from "../config/types.ts";
 import type { ClusterKeys } from "../config/secrets/key_file.ts";
 import type { VoterStoreOpening } from "./state/voter_store.ts";

@@ -8,7 +8,10 @@ import { isInstance } from "../config/constraints/instances.ts";
 /** The instances that use a volume, during one epoch of its Primary. Times are in milliseconds. */
 export class Presence {
   readonly #limit: number;
-  /** When each was last heard. Infinity: it has not been attached since it last had no owner. */
+  /**
+   * The time of each instance's last message, or Infinity if the instance has not attached since it
+   * was last without an owner.
+   */
   readonly #heardAt = new Map<string, number>();
 
   /** An instance is missing after `limit` without a message. */

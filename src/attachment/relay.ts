@@ -235,7 +235,7 @@ export class Relay {
     }
     if (this.#link !== "up" || now < this.#pingAt || ticket !== null && !this.#hasLease) return;
     this.#pingAt = now + this.#settings.pingInterval;
-    // It follows the resent requests, so its arrival proves that the path carries those too.
+    // The PING follows the resent requests, so its arrival proves that the path carries those too.
     this.#io.sendControl({ type: "PING", session: this.#attached === null ? 0 : ATTACHED_SESSION });
   }
 

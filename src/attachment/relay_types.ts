@@ -21,7 +21,7 @@ export type RelayCommand =
   /** Stop serving clients. Unless it is `forced`, their requests are completed first. */
   | { readonly type: "close"; readonly id: number; readonly forced: boolean };
 
-/** What a relay tells the main thread. */
+/** The messages from a relay to the main thread. */
 export type RelayNews =
   | { readonly type: "opened"; readonly id: number; readonly continuity: string }
   | { readonly type: "refused"; readonly id: number; readonly fault: AttachmentFault }

@@ -3,7 +3,7 @@ import { type BackupHead, Manifest } from "./manifest.ts";
 import { ObjectSet } from "./objects.ts";
 import type { Storage } from "./storage/storage.ts";
 
-/** What was learned from the manifests. It stays valid while no backup is deleted. */
+/** A cache of the backup manifests. It stays valid until a backup is deleted. */
 export class Catalog {
   /** The objects of all manifests that have been read. */
   readonly needed = new ObjectSet();

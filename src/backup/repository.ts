@@ -124,7 +124,7 @@ export class Repository extends Session {
     return { sum, bytes: patch.length };
   }
 
-  /** Combines all patches but the first `kept` into one. Null: one of them is damaged. */
+  /** Merges all patches except the first `kept` into one. Returns null if a patch is damaged. */
   async merge(patches: readonly Reference[], kept: number): Promise<Reference | null> {
     const sums = patches.map(({ sum }) => sum);
     if (this.#key === undefined) return await this.call("MERGE", { sums, kept });

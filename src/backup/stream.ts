@@ -30,7 +30,7 @@ export class MessageReader {
   readonly #timeoutMs: number | undefined;
   #rest: Uint8Array = new Uint8Array(0);
 
-  /** With `timeoutMs`, a read rejects if no byte arrives for so many milliseconds. */
+  /** If `timeoutMs` is set, a read rejects when no data arrives within that time. */
   constructor(stream: ReadableStream<Uint8Array>, timeoutMs?: number) {
     this.#timeoutMs = timeoutMs;
     this.#reader = stream.getReader();

@@ -44,6 +44,6 @@ export interface InstanceCheck extends CheckBase {
 /** One entry in the `checks` of a group. */
 export interface CheckUse {
   readonly name: string;
-  /** The points that a node loses while the check fails. Absent: the check is required. */
+  /** The points that a node loses while the check fails. A check without a weight is required. */
   readonly weight?: number;
 }

@@ -2,9 +2,9 @@
 
 /** The settings in `[notify]`. */
 export interface NotifyConfig {
-  /** How long a problem must last before it is reported. Absent: derived from `deadtime`. */
+  /** How long a problem must last before it is reported. The default is derived from `deadtime`. */
   readonly delay?: number;
-  /** The interval between reminders, or Infinity for none. Absent: one day. */
+  /** The interval between reminders, or Infinity for none. The default is one day. */
   readonly reminder?: number;
   readonly channels: readonly ChannelConfig[];
 }
@@ -17,7 +17,7 @@ export interface CommonChannel {
   readonly name: string;
   /** Less severe messages are not sent on this channel. */
   readonly minSeverity: "info" | "warning" | "critical";
-  /** The nodes that may send. Absent: all nodes. */
+  /** The nodes that may send on this channel. By default, all nodes may. */
   readonly nodes?: readonly string[];
   readonly timeout: number;
 }

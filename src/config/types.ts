@@ -385,7 +385,7 @@ export interface SnapshotSettings {
   readonly size?: number;
   readonly freeze: boolean;
   readonly beforeResync: boolean;
-  /** Milliseconds between scheduled snapshots. Absent: there is no schedule. */
+  /** Milliseconds between scheduled snapshots. If absent, no snapshots are scheduled. */
   readonly every?: number;
   readonly keep: number;
   readonly before?: BoundedCommand;
@@ -436,9 +436,9 @@ export interface GroupConfig {
    * absent, the node is instead banned until a cleanup.
    */
   readonly onStopFailure?: "self-fence";
-  /** The reaction to the loss of a client network. Absent: the group moves. */
+  /** The reaction to the loss of a client network. By default, the group moves. */
   readonly onNetworkLoss?: "report" | "ignore";
-  /** It fails over only after its last owner has been fenced. Absent, never false. */
+  /** Set if the group fails over only after its last owner has been fenced. It is never false. */
   readonly requiresFence?: true;
   /**
    * The ping targets that measure a node's connectivity. The default is the list in `[cluster]`.

@@ -96,7 +96,7 @@ export class SharedLoop {
     }
   }
 
-  /** Gives a turn to each volume that needs one. Returns the time of the next round. */
+  /** Runs each volume that is due. Returns the time of the next round. */
   #round(): number {
     const now = boottimeMs();
     let next = Infinity;

@@ -17,7 +17,7 @@ import type { DiskFiles } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/settings.ts";
 import type { AttachmentServer } from "./attachments/server.ts";
 
-/** What this node stores about a replica outside its disk. */
+/** Returns a replica's state file and change detector, which keep their data outside its disk. */
 export function recordsOf(init: WorkerInit): [ReplicaStateFile, ChangeDetector] {
   return [new ReplicaStateFile(init.state, init, init.peers.length > 0), new ChangeDetector(init)];
 }

@@ -40,7 +40,9 @@ export interface FoundSuperblock {
   readonly sequence: number;
 }
 
-/** What the volume is told when it is opened; see `VolumeInit`. */
+/**
+ * The result of change detection, which is passed to the volume when it opens; see `VolumeInit`.
+ */
 export interface Verdict {
   readonly changed?: string;
   readonly watch?: string;

@@ -45,7 +45,9 @@ export interface LockedReplica {
   readonly size: number;
 }
 
-/** What remains to be done with a disk after its volume has ended. It may wait for the disk. */
+/**
+ * The data needed to release a disk after its volume has closed. The release may block on the disk.
+ */
 export interface DiskRelease {
   /** The descriptors to close. */
   readonly fds: readonly number[];

@@ -130,7 +130,7 @@ const PASSWORD =
 
 function translate(files: readonly SourceFile[], draft: Draft): { draft: Draft; roots: Item[] } {
   const included = new Set(files.flatMap((file) => withIncluded([file]).slice(1)));
-  // Of files that include each other, the first one counts as the main file.
+  // If all files include each other, the first one counts as the main file.
   const isMain = (file: SourceFile) => !included.has(file);
   const mains = files.some(isMain) ? files.filter(isMain) : files.slice(0, 1);
   const full = mains.filter((file) => !isEmpty(file));

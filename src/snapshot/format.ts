@@ -58,7 +58,7 @@ export interface FoundHeader {
   readonly copy: number;
 }
 
-/** The number of pages in a table of so many slots. */
+/** The number of pages in a table with the given number of slots. */
 export function tablePages(slots: number): number {
   return Math.ceil(slots / PAGE_SLOTS);
 }

@@ -6,7 +6,7 @@
 import type { Keeper } from "./keeper.ts";
 import { BEFORE_DISCARD, BEFORE_REPAIR, BEFORE_RESYNC } from "./names.ts";
 
-/** The resync waits for the snapshot for at most so many milliseconds. */
+/** The maximum time for which a resync waits for the snapshot. */
 const TIMEOUT_MS = 10_000;
 
 interface Waiting {

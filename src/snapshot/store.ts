@@ -201,7 +201,7 @@ export class Store {
     yield this.medium.opened();
     if (io.unusable !== null) return this.fail(io.unusable);
     const header = slotsIn(io.bytes) > 0 ? yield* this.medium.readHeader() : null;
-    // Anything else may be somebody's data, and is never overwritten.
+    // Never overwrite a store without this volume's header, because it may contain other data.
     if (header?.volume !== volume) {
       const why = header === null
         ? "the store is not initialized, or its header is damaged"

@@ -7,7 +7,7 @@ import { CHUNK_BYTES, PAGE_BYTES } from "./format.ts";
 export const BATCH_CHUNKS = 128;
 /** The most chunks that are read from snapshots at once. Their memory comes next. */
 export const READ_CHUNKS = 16;
-/** The last page of the memory receives data that nobody uses. */
+/** The offset of the last page of the memory, a scratch buffer for data that is discarded. */
 export const SCRATCH_AT = (BATCH_CHUNKS + READ_CHUNKS) * CHUNK_BYTES;
 /** The size of {@linkcode StoreIo.memory}. */
 export const MEMORY_BYTES = SCRATCH_AT + PAGE_BYTES;

@@ -57,7 +57,7 @@ export interface StatusDocument {
   readonly scheduling?: "real-time" | "ordinary";
   /** Absent if the reporting node has no watchdog or is not a candidate for any group. */
   readonly watchdog?: WatchdogStatus;
-  /** The fence devices of the other nodes; absent: there are none, or this node is a witness. */
+  /** The fence devices of the other nodes. Absent if there are none, or this node is a witness. */
   readonly fenceDevices?: readonly FenceDeviceStatus[];
   /** Set if heartbeats for this cluster arrive with a key that the reporting node does not have. */
   readonly otherKey?: true;
@@ -65,16 +65,16 @@ export interface StatusDocument {
   readonly otherKeyFrom?: readonly string[];
   /** The ids of the keys that each agent has loaded, for the nodes that have reported them. */
   readonly keys?: Readonly<Record<string, readonly number[]>>;
-  /** Nodes that use a key which was removed from the key file of the answering node; absent: none. */
+  /** The nodes, if any, that use a key which was removed from the reporting node's key file. */
   readonly removedKeys?: readonly RemovedKey[];
   readonly files?: readonly FileStatus[];
   /** The nodes, if any, that report that the reporting node is not in their configuration. */
   readonly unknownTo?: readonly string[];
   /** The problem with the state directory and its fix, if there is one. */
   readonly stateDirectory?: string;
-  /** How often the agent on this node has crashed in the last 24 hours; absent: never. */
+  /** The number of crashes of this node's agent in the last 24 hours. Absent if there were none. */
   readonly crashes?: number;
-  /** The notification channels on which no node can deliver; absent: none. */
+  /** The notification channels, if any, on which no node can deliver. */
   readonly failedChannels?: readonly { name: string; nodes: readonly string[] }[];
   readonly hooks?: readonly HookStatus[];
   /**
@@ -169,7 +169,7 @@ export interface NodeStatus {
   readonly reach?: Readonly<Record<string, boolean>>;
   /** The interfaces of virtual IP addresses that do not work. Absent, never empty. */
   readonly interfaceFaults?: readonly InterfaceFault[];
-  /** By named check: whether it passes on that node. Absent: the node has no results. */
+  /** Whether each named check passes on the node. Absent if the node has no results. */
   readonly checks?: Readonly<Record<string, boolean>>;
   /** The range of cluster protocol versions that the node supports, or null if unknown. */
   readonly speaks?: { readonly least: number; readonly newest: number } | null;
@@ -228,7 +228,7 @@ export interface GroupStatus {
   /** The latest decision about the group, as one sentence. */
   readonly reason?: string;
   readonly epoch?: number;
-  /** It fails over only after its active node has been fenced. */
+  /** Set if the group fails over only after its active node has been fenced. */
   readonly requiresFence?: true;
   /** For each banned node, the failure that caused the ban. */
   readonly failed?: Readonly<Record<string, string>>;
@@ -236,9 +236,9 @@ export interface GroupStatus {
   readonly failures?: Readonly<Record<string, GroupFailure>>;
   /** The nodes, if any, that cannot take the group because they missed a push that changed it. */
   readonly oldFile?: readonly string[];
-  /** Nodes whose search for stray copies delays starts of the group on this node; absent: none. */
+  /** The nodes, if any, whose search for stray copies delays starts of the group on this node. */
   readonly searching?: readonly string[];
-  /** Stray copies on this node that could not be stopped, each with the reason; absent: none. */
+  /** The stray copies, if any, that could not be stopped on this node, each with the reason. */
   readonly strays?: readonly string[];
   /** The missing prerequisites by node, if any. Such a node would still try to start the group. */
   readonly unready?: Readonly<Record<string, string>>;
@@ -281,7 +281,7 @@ export interface CandidateStatus {
    */
   readonly reaches: number | null;
   readonly of: number;
-  /** The sum of the weights of the group's checks that fail on it; absent: 0. */
+  /** The sum of the weights of the group's checks that fail on the node. Absent if it is 0. */
   readonly penalty?: number;
 }
 

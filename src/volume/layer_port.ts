@@ -1,4 +1,4 @@
-/** Gives the snapshot layer its narrow view of a volume. */
+/** Implements the interface through which the snapshot layer accesses a volume. */
 import type { VolumeContext } from "./context.ts";
 import type { LayerPort } from "./layer_types.ts";
 import type { ReportedParts } from "./report.ts";

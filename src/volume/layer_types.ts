@@ -21,7 +21,7 @@ export interface DataHistory {
   readonly clean: boolean;
 }
 
-/** What the volume calls in the layer. */
+/** The methods of the snapshot layer that the volume calls. */
 export interface LayerHooks {
   /** Called once, before any I/O. */
   bind(port: LayerPort): void;
@@ -35,7 +35,9 @@ export interface LayerHooks {
   peerMayHaveSnapshots(): boolean;
 }
 
-/** What the layer calls in the volume. A callback is never called if the disk fails. */
+/**
+ * The volume's methods that the snapshot layer calls. Their callbacks never run if the disk fails.
+ */
 export interface LayerPort {
   /** Whether the recovery after the start has finished. */
   isOpen(): boolean;

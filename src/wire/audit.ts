@@ -1,6 +1,7 @@
 /**
- * What the verifications of a volume have found. Both replicas store it. It divides the life of the
- * volume into numbered *periods*, so that snapshots and backups can be related to it without a clock.
+ * The record of a volume's verification results, which both replicas store. It divides the life of
+ * the volume into numbered *periods*, so that snapshots and backups can be related to the results
+ * without a clock.
  */
 import { count, flag, list, object } from "./shape.ts";
 

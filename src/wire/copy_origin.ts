@@ -9,7 +9,7 @@ import type { SnapshotLabel } from "./snapshot_frames.ts";
 
 /** What a replica knows about the past of its data. */
 export interface History {
-  /** It changes with a reinstallation or a forced promotion. */
+  /** The lineage changes with a reinstallation or a forced promotion. */
   readonly lineage?: string;
   /** The present generation, and the known generations from which the data descends. */
   readonly ancestry?: readonly string[];

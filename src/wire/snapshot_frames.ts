@@ -41,7 +41,10 @@ export interface StoreReport {
   readonly sets?: boolean;
 }
 
-/** What one replica can ask the other to do with a snapshot. A kind creates one of that kind. */
+/**
+ * The snapshot operations that a replica can request from its peer. `backup` and `offsite` create a
+ * snapshot of that kind.
+ */
 export type SnapshotAction = "create" | "backup" | "offsite" | "delete";
 
 /** These messages are sent only by a replica for which a store is configured. */

@@ -25,7 +25,7 @@ const device = (parameters: FenceAgent["parameters"], more = {}): FenceAgent => 
   monitorInterval: 60_000,
   ...more,
 });
-/** It stays on, whatever it is told. */
+/** A fence device that ignores all commands and stays on. */
 const stuck = device({ type: "fail", plug: "1", power_timeout: "1" });
 
 function test(name: string, body: (folder: string) => Promise<void>): void {

@@ -1,4 +1,4 @@
-/** What an agent remembers of configuration files from one run to the next. */
+/** Tests the record of known configuration files that an agent keeps across restarts. */
 import assert from "node:assert/strict";
 import { KnownFiles } from "../../src/agent/state/known_files.ts";
 import { withDirectory } from "../status/fixtures.ts";

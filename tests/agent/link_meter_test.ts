@@ -42,7 +42,7 @@ class Pair {
     }
   }
 
-  /** What an end reports about both links. */
+  /** The quality of both links, as measured at one end. */
   seenBy(end: End): [LinkQuality, LinkQuality] {
     const { node } = end === this.node1 ? this.node2 : this.node1;
     const of = (link: number) => end.meter.quality(node, link, this.#now + end.offset);

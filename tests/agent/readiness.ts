@@ -6,7 +6,10 @@ import { configOf, edited } from "../config/sample.ts";
 /** This group always lacks something, so its report marks the end of a round. */
 const LAST = '[groups.zz]\nresources = [{ kind = "process", name = "zz", command = ["/none"] }]';
 
-/** What node a lacks for each group of the sample, with further groups and keys of its volume. */
+/**
+ * Returns the missing prerequisites of each group on node a. `groups` and the keys in `volume` are
+ * added to the sample configuration.
+ */
 export async function lacksOf(groups: string, volume = ""): Promise<Record<string, string>> {
   const sample = edited(
     ['"ip:192.0.2.3/24"', '{ kind = "process", name = "p", command = ["true"] }'],

@@ -1,4 +1,4 @@
-/** What an agent reports about the groups that it could not start. */
+/** Tests how an agent reports the groups that it would be unable to start. */
 import assert from "node:assert/strict";
 import { sh, testWhere } from "../shell.ts";
 import { lacksOf } from "./readiness.ts";

@@ -61,7 +61,7 @@ function attached(): Bench {
   return bench;
 }
 
-Deno.test("the records of an earlier Primary epoch admit nobody", () => {
+Deno.test("no client is admitted on the basis of records from an earlier Primary epoch", () => {
   const bench = new Bench();
   bench.owns("a", 1, 3);
   bench.attach("a", 1);
@@ -93,7 +93,7 @@ Deno.test("a node that connects again is admitted when its earlier requests have
   assert.equal(bench.buffers, 0);
 });
 
-Deno.test("a candidate without a ticket displaces nobody and can only read", () => {
+Deno.test("a candidate without a ticket can only read, and does not evict the attached client", () => {
   const bench = attached();
   for (const link of ["b", "c"]) bench.attach(link, 0);
   bench.expect("b ATTACHED");

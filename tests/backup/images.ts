@@ -36,7 +36,7 @@ export function labelOf({ length }: Uint8Array, id = "1"): SnapshotLabel {
   return { id, name: "a", at: 0, kind: "backup", frozen: true, size: length };
 }
 
-/** A transport that fails after so many requests. */
+/** A transport that fails after the given number of requests. */
 export function cutAfter(requests: number, inner: Transport): Transport {
   return {
     ...inner,

@@ -1,7 +1,7 @@
 /** A proxy in front of an S3 server, which disturbs the requests that a test selects. */
 import { Buffer } from "node:buffer";
 
-/** What can happen to a request. */
+/** The faults that the proxy can inject into a request. */
 export type Fault =
   | "throttle"
   | "full"

@@ -13,7 +13,10 @@ import { labelOf, sourceOf, test } from "./images.ts";
 
 const GROUP = ["data", "wal"];
 
-/** Fills both copies with a byte. All sessions fail after so many requests in total. */
+/**
+ * Fills both copies with a byte. All sessions fail once they have sent `requests` requests in
+ * total.
+ */
 async function update(root: string, byte: number, requests = Infinity): Promise<void> {
   await using sessions = new AsyncDisposableStack();
   const [bytes, updates] = [new Uint8Array(4096).fill(byte), [] as [OffsiteSender, SentUpdate][]];

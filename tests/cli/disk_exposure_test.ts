@@ -1,4 +1,7 @@
-/** What `check --host` and `volume create` report about other ways to a backing disk. */
+/**
+ * Tests the warnings of `check --host` and `volume create` about other access paths to a backing
+ * disk.
+ */
 import assert from "node:assert/strict";
 import { parseFstab, refersTo } from "../../src/cli/check/fstab.ts";
 import { MAIN_MODULE, must, run } from "../dataplane/fixtures.ts";

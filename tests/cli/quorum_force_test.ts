@@ -1,4 +1,4 @@
-/** What an operator is told about `bascule quorum force`. */
+/** Tests the messages about `bascule quorum force`. */
 import assert from "node:assert/strict";
 import { checkCommand } from "../../src/api/commands.ts";
 import { forcedQuorumRisk } from "../../src/cli/operate/quorum_force.ts";

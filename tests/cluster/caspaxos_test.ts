@@ -35,7 +35,7 @@ const MAJORITY: Strategy = {
 class Register {
   readonly random: SeededRandom;
   readonly voters: { promised: Ballot | null; accepted: AcceptedValue }[];
-  /** What a majority accepted at one ballot, by version. */
+  /** The values that a majority accepted in a single ballot, by version. */
   readonly chosen = new Map<number, string>();
   readonly #by = new Map<string, Set<number>>();
   #n = 0;

@@ -14,7 +14,7 @@ function serving(onIoError: "detach" | "hand-over"): World {
   return started({ ...config, volumes: config.volumes.map((each) => ({ ...each, onIoError })) });
 }
 
-/** Lets the disk of a node fail after so many operations. */
+/** Makes the disk of a node fail after the given number of operations. */
 function failAfter(world: World, node: string, operations: number): void {
   const { disk } = world.node(node);
   const errnoOf = disk.errnoOf.bind(disk);

@@ -83,7 +83,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
 };
 
-/** The world in which an operation has run for so many milliseconds, and when it began. */
+/** Runs an operation for `time` milliseconds. Returns the world and the operation's start time. */
 function play(config: Config, operation: Operation, time: number, each?: (world: World) => void) {
   const world = started(config);
   for (const earlier of operation.before ?? []) assert.equal(execute(world, "a", earlier), null);
@@ -118,7 +118,7 @@ function stepsOf(config: Config, operation: Operation): number[] {
 
 type Loss = "loses power" | "is stopped";
 
-/** Whether the manual promises that a node can go on without the other server. */
+/** Whether the manual promises that a node can keep serving without the other server. */
 function mayGoOn(world: World, node: string, victim: string, loss: Loss): boolean {
   const { state, notes } = world.node(node);
   if (state === null || state.shutdown !== null) return false;

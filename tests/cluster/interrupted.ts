@@ -123,7 +123,7 @@ export class Trial {
   }
 }
 
-/** What changes with each step of an operation. */
+/** Returns a fingerprint of the cluster's state that changes with each step of an operation. */
 function progressOf({ nodes }: World): string {
   return [...nodes.values()].map(({ voterLog, state, plane }) => [
     voterLog.filter(({ kind }) => kind === "accept").length,

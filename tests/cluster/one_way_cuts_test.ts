@@ -110,7 +110,7 @@ const HOLDS: Readonly<Record<string, OperatorCommand>> = {
 
 for (const mode of ["fencing", "survivor"] as const) {
   for (const [name, command] of Object.entries(HOLDS)) {
-    Deno.test(`${mode}: the owner goes on under every set of one-way cuts while ${name}`, () => {
+    Deno.test(`${mode}: the owner keeps serving under every combination of one-way link failures while ${name}`, () => {
       const prepare = (world: World) => assert.equal(execute(world, "b", command), null);
       assert.deepEqual(failingCuts(makeConfig(MODES[mode]), prepare), []);
     });
@@ -119,7 +119,9 @@ for (const mode of ["fencing", "survivor"] as const) {
 
 const TARGET = "192.0.2.254";
 
-/** What can be wrong with one node of a pair, so that the other one must win the race to fence. */
+/**
+ * Faults of one node in a two-node cluster, after which the other node must win the fencing race.
+ */
 const HANDICAPS: Readonly<Record<string, (world: World, node: string) => void>> = {
   "its disk": (world, node) => {
     world.node(node).disk.failing = EIO;

@@ -1,4 +1,4 @@
-/** What an operator does to a simulated cluster, and what they can observe. */
+/** Helpers that operate and observe a simulated cluster as an administrator would. */
 import type { OperatorCommand } from "../../src/protocol/operator_command.ts";
 import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import type { Config, GroupConfig, QuorumMode } from "../../src/config/types.ts";

@@ -80,8 +80,9 @@ const FAILURES: Readonly<Record<string, (pair: PartitionedPair) => void>> = {
 const REACHED = new Error("the step is reached");
 
 /**
- * Heals the link and runs until the reunion has made so many steps; false: it ended earlier. A step is a
- * change of what a voter has promised or accepted, of a group's phase, or of a replica's epoch or role.
+ * Restores the link and runs the partition merge for `step` steps. Returns false if the merge ends
+ * earlier. A step is a change of what a voter has promised or accepted, of a group's phase, or of a
+ * replica's epoch or role.
  */
 function healUntilStep(pair: PartitionedPair, step: number): boolean {
   const { world } = pair;
@@ -247,7 +248,7 @@ Deno.test("reunion: if both wrote, the node that finished starting serves and no
   }
 });
 
-Deno.test("reunion: if nobody wrote, an owner that has dropped its peer keeps the group from one that never ran", () => {
+Deno.test("reunion: if neither node wrote, the group stays on the owner that dropped its peer, not the node that never ran it", () => {
   const during = ({ world }: PartitionedPair) => world.run(3 * DEADTIME);
   const partition = { volumes: ["data"], b: "starts", during, owner: "a" } as const;
   const pair = parted(partition);

@@ -119,7 +119,9 @@ function* steps(
   }
 }
 
-/** The shortest way to a state that is wrong; null: there is none. */
+/**
+ * Returns the shortest sequence of steps that leads to an invalid state, or null if there is none.
+ */
 function shortestWay<S>(
   start: S,
   stepsFrom: (state: S) => Iterable<readonly [string, S]>,
@@ -164,7 +166,7 @@ interface TwoSteps {
   readonly list: Readonly<Record<Other, number>>;
   /** Ticks of refusal left: after a grant under list 0, or at v after it joined. */
   readonly refuses: Readonly<Record<Other, number>>;
-  /** The list under which it accepted b's take; -1: it has not. */
+  /** For each voter, the voter list under which it accepted b as the owner, or -1 if it has not. */
   readonly takes: Readonly<Record<Other, number>>;
   /** Ticks since list 1 was chosen, up to one window. */
   readonly age: number;
@@ -213,7 +215,9 @@ Deno.test("an addition and a removal make two owners only if the removal does no
   assert.notEqual(toTwoOwnersInTwoSteps(false), null);
 });
 
-/** What a voter holds of one register. A `filled` voter holds nothing, and says so by a promise. */
+/**
+ * A voter's copy of one register. A `filled` voter has no value, and confirms that with a promise.
+ */
 type Held = "blank" | "filled" | "older" | "newest";
 
 /** Voters are interchangeable, so the sorted list stands for any number of steps. */

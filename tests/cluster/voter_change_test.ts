@@ -133,7 +133,7 @@ function stepsOf({ begin, target }: Kind): { steps: number; nodes: string[] } {
   return { steps: acceptedValues(world) - before, nodes: running(world) };
 }
 
-/** Lets the victim die after so many steps. Returns whether the quorum had to be forced. */
+/** Crashes the victim after `step` steps. Returns whether the quorum had to be forced. */
 function failAt({ begin }: Kind, step: number, victim: string): boolean {
   const world = begin();
   const due = acceptedValues(world) + step;

@@ -2,7 +2,6 @@
 import { whyNot } from "../needs.ts";
 import { systemdMissing } from "../resource/with_systemd.ts";
 
-/** The engines that are tested. */
 export const ENGINES = ["docker", "podman"] as const;
 
 /** Why an engine cannot be tested on this machine, if it cannot. */

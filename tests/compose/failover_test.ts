@@ -1,6 +1,7 @@
 /**
- * Real agents, each beside a systemd and a container engine of its own. All containers append to one
- * file, so no clock is needed to see whether two copies ran. These tests need BASCULE_FULL=1.
+ * Tests failovers of a Compose project with real agents. Each node has its own systemd and
+ * container engine. All containers append to one file, so no clock is needed to see whether two
+ * copies ran. These tests need BASCULE_FULL=1.
  */
 import assert from "node:assert/strict";
 import { must, run } from "../e2e/network.ts";
@@ -40,7 +41,7 @@ resources = [
 ]
 `;
 
-/** A node, which ends with all its processes on disposal. */
+/** Boots a node. Disposing of the result terminates all of the node's processes. */
 async function boot(name: string, engine: string, folder: string) {
   const command = ["sh", `${import.meta.dirname}/node.sh`, engine, folder];
   const options = { stdin: "piped", stdout: "piped" } as const;

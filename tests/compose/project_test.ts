@@ -40,7 +40,7 @@ function step(started: Record<string, Partial<Member>>, now = 5_000, count = 1):
   return pending.length === 0 ? "done" : start.map(({ name }) => name).join() || "wait";
 }
 
-Deno.test("the override turns off every restart and pull", () => {
+Deno.test("the override file disables restart policies and image pulls", () => {
   // Breaks when an engine could start a container after the guard has killed it.
   const { db, web, side } = JSON.parse(PROJECT.override).services;
   assert.deepEqual([db, side], [{ restart: "no" }, {}]);
@@ -102,7 +102,7 @@ Deno.test("Compose files are copied to the nodes, and must not be on the group's
   assert.match(problems('"compose:/opt/shop"'), /not a valid name for a Compose project/);
 });
 
-Deno.test("only a group that provides the engine hides the images from the forecast", () => {
+Deno.test("a group provides the container engine if it starts Docker, but not if it starts another service", () => {
   const provides = (it: string) => providesEngine(configOf(withResources(it)).groups[0]!.resources);
   assert.deepEqual(['"systemd:docker"', '"systemd:nginx"'].map(provides), [true, false]);
 });
@@ -122,8 +122,8 @@ withDirectory("recreated containers do not fill the guard's plan", (dir) => {
   return Promise.resolve();
 });
 
-Deno.test("output that is data is read to its end", async () => {
-  // Breaks when a busy agent takes the beginning of a project for all of it.
+Deno.test("runCommand with awaitsOutput collects output that arrives after the command has exited", async () => {
+  // Breaks when a busy agent mistakes truncated Compose output for the complete project.
   const lines: string[] = [];
   const command = ["sh", "-c", "(sleep 0.3; echo late) &"];
   const onLine = (line: string) => void lines.push(line);

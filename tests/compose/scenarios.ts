@@ -63,14 +63,16 @@ async function loseLease(group: GuardedGroup): Promise<void> {
   await until("the containers have ended", () => !all.some(lives));
 }
 
-/** Stands for a request that the engine carries out after the guard has exited. */
+/** Asserts that a start fails if the engine carries it out after the guard has exited. */
 async function assertLateStartFails(): Promise<void> {
   await until("the engine knows", async () => await sh(`${engine} ps -q`) === "");
   assert.notEqual((await run([engine, "start", ...await inspect(".ID")])).code, 0);
   assert.deepEqual(await pids(), []);
 }
 
-/** As after a reboot, nothing in /run blocks a start, and the engine applies the restart policies. */
+/**
+ * Simulates a reboot: removes the start blocks in /run, and lets the engine apply restart policies.
+ */
 async function bootEngine(): Promise<void> {
   await sh("rm -rf /run/systemd/system/*.scope.d");
   await sh(

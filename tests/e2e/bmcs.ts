@@ -33,7 +33,7 @@ export class Bmcs {
     }
   }
 
-  /** What the BMC reports, whatever runs on the node. */
+  /** Sets the power state that the BMC reports, without affecting the node's processes. */
   setPower(node: string, on: boolean): void {
     Deno.writeTextFileSync(`${this.#folder}/${node}.power`, on ? "1" : "0");
   }

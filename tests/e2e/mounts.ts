@@ -49,7 +49,9 @@ export function mounted(node: Node, prepare: string, work: string): string[] {
   return ["sh", "-c", script, "sh", node.directory, uri(node)];
 }
 
-/** What this machine lacks for mounting a file system, in the form that `e2eTest` accepts. */
+/**
+ * Lists the missing prerequisites for mounting a file system, in the form that `e2eTest` accepts.
+ */
 export async function mountMissing(type: string): Promise<string[]> {
   if (Deno.uid() !== 0) return ["root"];
   if (whyNot([`mkfs.${type}`]) !== undefined) return [`mkfs.${type}`];

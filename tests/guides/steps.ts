@@ -26,7 +26,7 @@ import assert from "node:assert/strict";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { textOf } from "../../tools/source_tree.ts";
 
-/** What a person does to a machine without a shell. */
+/** A physical action on a machine, which has no shell command. */
 export type Action = "Cut the power of" | "Power" | "Disconnect" | "Reconnect";
 
 /** One numbered item of a guide. */

@@ -1,4 +1,4 @@
-/** What the guides require beside the nodes: web servers and BMCs. They run on the client. */
+/** Provides the web servers and BMCs that the guides require. They run on the client machine. */
 import { sleep } from "../../src/os/process/timers.ts";
 import { mustRun, type Site } from "./runner.ts";
 

@@ -80,7 +80,10 @@ export class Switch {
     return tap;
   }
 
-  /** Gives the switch an address. Returns the words that run a server of this machine behind it. */
+  /**
+   * Assigns an address to the switch. Returns the command prefix that runs a local server at that
+   * address.
+   */
   async host(address: string): Promise<string[]> {
     await this.#namespace.ip("link set lo up");
     await this.#namespace.ip(`address replace ${address} dev ${this.#bridge}`);

@@ -21,7 +21,7 @@ while :; do echo $kind $node >>$folder/log; read -t 0.05 <>/run/never; done
 END
 done
 
-# unit KIND LINE
+# unit KIND LINE: writes KIND.service, with LINE in its [Unit] section.
 unit() {
   printf '%s\n' '[Unit]' "$2" '[Service]' "ExecStart=$services/$1/service run" \
     ExecReload=/bin/true ExecStop=/bin/true Restart=always RestartSec=0 >"$units/$1.service"

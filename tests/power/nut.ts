@@ -2,9 +2,9 @@
 import { until as poll } from "../wait.ts";
 
 const [UPSD, DRIVER] = ["/lib/nut/upsd", "/lib/nut/dummy-ups"];
-/** What a test with a {@linkcode Nut} needs. */
+/** The prerequisites of a test that uses {@linkcode Nut}. */
 export const NUT = ["root", UPSD, DRIVER];
-/** It has every character that the protocol treats specially. */
+/** A password with every character that the protocol treats specially. */
 export const PASSWORD = 'se#cret "with\\ = quotes';
 
 /** A server with one UPS, `rack`, and one user, `bascule`. */
@@ -53,7 +53,7 @@ export class Nut {
     try {
       child?.kill("SIGKILL");
     } catch {
-      // It has already exited.
+      // The process has already exited.
     }
     await child?.status;
   }

@@ -1,4 +1,7 @@
-/** What follows a shutdown, under a systemd that is PID 1 of a namespace and can end only that. */
+/**
+ * Tests the actions that follow a planned shutdown. systemd runs as PID 1 of a namespace, so a
+ * power-off ends only that namespace.
+ */
 import assert from "node:assert/strict";
 import { basculeExecutable } from "../executable.ts";
 import { testUnless } from "../needs.ts";

@@ -11,7 +11,9 @@ export interface LoopDevice {
   readonly directory: string;
 }
 
-/** What is missing on this machine for mounts of a file system. */
+/**
+ * Returns the reason why this machine cannot mount a file system of this type, or null if it can.
+ */
 async function missing(type: string): Promise<string | null> {
   const reason = whyNot(["root", "losetup", "mount", "find", "blkid", `mkfs.${type}`]);
   if (reason !== undefined) return reason;

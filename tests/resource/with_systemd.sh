@@ -84,7 +84,7 @@ inside)
   printf '[Journal]\nStorage=volatile\n' >/run/systemd/journald.conf.d/test.conf
   printf '[Unit]\nDefaultDependencies=no\n[Service]\nType=notify\nExecStart=%s\n' \
     /lib/systemd/systemd-journald >/usr/lib/systemd/system/systemd-journald.service
-  # Logins as on a server. logind runs only in the tests that start it.
+  # Set up D-Bus and logind as on a server. logind runs only in the tests that start it.
   cd /usr/lib/systemd/system
   printf '[Unit]\nDefaultDependencies=no\n[Socket]\nListenStream=/run/dbus/system_bus_socket\n' >dbus.socket
   printf '[Unit]\nDefaultDependencies=no\nRequires=dbus.socket\n[Service]\nExecStart=%s\n' \

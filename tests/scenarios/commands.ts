@@ -257,7 +257,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     const machine = stage.machine(node);
     machine.onMain(() => machine.agent!.groups.get(group)!.services[0]!.die());
   },
-  /** What `bascule status` shows on a node. */
+  /** Prints the output of `bascule status` on each given node. */
   status: (stage, words) => words.forEach((word) => status(stage, stage.machine(word))),
   /** Shows the chosen record of each register, regardless of which nodes know it. */
   records: (stage) => {

@@ -1,4 +1,4 @@
-/** What the users of a shared volume experience in particular failures. */
+/** Tests how specific failures affect the clients of a shared volume. */
 import assert from "node:assert/strict";
 import type { Fault } from "../../src/sim/faults/faults.ts";
 import { LAYOUTS, SharedWorld } from "./shared_world.ts";
@@ -27,7 +27,7 @@ Deno.test("a mount that outlives a power failure of both replicas is restarted",
   assert.deepEqual(shared.interrupted, ["n3"]);
 });
 
-Deno.test("an outage of the whole network or a restart in place evicts nobody", () => {
+Deno.test("neither a complete network outage nor a restart in place evicts a client", () => {
   const restarts = ["n1", "n3"].map((node): Fault => ({ fault: "restart", node, down: 2000 }));
   for (const fault of [{ fault: "cut", routes: ["*-*"], for: 8000 } as const, ...restarts]) {
     const shared = after(LAYOUTS.everywhere, 2000, fault);

@@ -26,7 +26,9 @@ function watchLeases({ machines }: World, report: (text: string) => void): void 
   }
 }
 
-/** What went wrong with a deadtime of one second and votes that take up to `most` milliseconds. */
+/**
+ * Lists the failures of a run with a deadtime of one second and votes that take up to `most` ms.
+ */
 function troubleWithSlowVotes(seed: number, most: number): string[] {
   const found: string[] = [];
   const timing = { keepalive: 200, deadtime: 1000, duration: END };

@@ -1,4 +1,4 @@
-/** What `health` and the commands report about the newest copies of a volume. */
+/** Tests how `health` and the commands report on the newest copies of a volume. */
 import assert from "node:assert/strict";
 import { type CopyFacts, CopyVerdicts } from "../../src/agent/snapshots/copy_verdicts.ts";
 import { serviceName } from "../../src/cli/snapshot/group.ts";

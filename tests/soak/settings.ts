@@ -30,7 +30,6 @@ export interface Finding {
   readonly text: string;
 }
 
-/** What the test of one cluster has done. */
 export interface Result {
   readonly lastRound: number;
   readonly findings: readonly Finding[];

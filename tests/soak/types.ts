@@ -22,9 +22,9 @@ export type Undo = () => unknown;
 
 /** A fault or a command. */
 export interface Action {
-  /** It restarts an agent, so `--keep-agents` excludes it. */
+  /** The action restarts an agent, so `--keep-agents` excludes it. */
   readonly endsAgent?: true;
-  /** It can make a running node appear dead. */
+  /** The action can make a running node appear dead. */
   readonly partitions?: true;
   /** The manual states that the forecast cannot know of it. */
   readonly unforeseeable?: true;

@@ -111,7 +111,7 @@ testWhere(
   },
 );
 
-/** What a terminal shows of bascule.toml(5). Fails if groff prints a warning. */
+/** Renders bascule.toml(5) as plain text. Fails if groff prints a warning. */
 async function rendered(dir: string, markdown: string): Promise<string> {
   await Deno.writeTextFile(`${dir}/page`, configurationPage(markdown, "1", date));
   assert.equal(await sh(dir, "groff -man -Tutf8 -ww -z page 2>&1"), "");

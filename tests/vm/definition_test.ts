@@ -15,7 +15,7 @@ const textOf = (devices: string, more = "") =>
   `<!-- é 😀 -->\r\n<domain><name>g</name>${more}\r\n<devices>${devices}</devices></domain>`;
 const domainOf = (devices: string, more = "") => parseRoot(textOf(devices, more));
 
-Deno.test("vm: an unknown state or reason for a pause is not taken for a known one", () => {
+Deno.test("vm: unrecognized domain states and pause reasons are classified as unknown", () => {
   assert.deepEqual(
     ["running (crashed)", "crashed (panicked)", "paused (unknown)", "paused (new)", "new"].map(
       conditionOf,
@@ -48,7 +48,7 @@ Deno.test("vm: the UEFI variables are found in each notation", async () => {
   }
 });
 
-Deno.test("vm: the host of an adoption joins the existing metadata", async () => {
+Deno.test("vm: the adoption mark is added to existing metadata and replaces an earlier mark", async () => {
   for (const metadata of ["", "<metadata/>", "<metadata><x/></metadata>"]) {
     const domain = await parseRoot(
       await withOrigin(await withOrigin(textOf("", metadata), "a"), "b"),
@@ -57,7 +57,7 @@ Deno.test("vm: the host of an adoption joins the existing metadata", async () =>
   }
 });
 
-Deno.test("vm: attached and detached disks are differences, but another CD is not", async () => {
+Deno.test("vm: the comparison with the XML file reports attached and detached disks, but ignores CDs", async () => {
   const disk = (target: string, device = "disk") =>
     `<disk device='${device}'><source file='/d'/><target dev='${target}'/></disk>`;
   const running = await domainOf(disk("vda") + disk("vdb") + disk("sda", "cdrom"));

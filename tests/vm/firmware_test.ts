@@ -30,7 +30,10 @@ class Volume {
     }));
 }
 
-/** The nodes take turns at one path. `file` is the content on each, and null means that it is missing. */
+/**
+ * Simulates two nodes that use the same path in turn. `file` holds a node's version of the file, or
+ * null if the file is missing on that node.
+ */
 function nodesOf(volume?: Volume) {
   const directory = Deno.makeTempDirSync();
   const path = `${directory}/tpm`;

@@ -10,7 +10,10 @@ import type { Node } from "../e2e/node.ts";
 export const NEEDS = ["libvirtd", "virsh", "qemu-system-x86_64", "ping", "/usr/bin/python3"];
 export const GUEST_ADDRESS = "10.88.0.50";
 
-/** `ip netns exec` has created a mount namespace. Without cgroups, libvirt leaves the machine's alone. */
+/**
+ * Mounts a host's private directories in the mount namespace that `ip netns exec` has created. No
+ * cgroups are mounted there, so libvirt cannot change those of the machine.
+ */
 const ENTER = `top=$(dirname "$0"); own=$top/$1; shift
 mount --bind $own/root/run /run
 for each in lib log cache; do mount --bind $own/root/$each /var/$each; done
@@ -87,7 +90,9 @@ export class Hosts {
     this.#directory = cluster.network.directory;
   }
 
-  /** Replaces the address of group `web` with the guest, which has these further keys. */
+  /**
+   * Replaces the virtual IP of group `web` with the guest, and adds `keys` to its configuration.
+   */
   async prepare(keys: string): Promise<void> {
     const [cluster, directory] = [this.#cluster, this.#directory];
     await buildGuest(`${directory}/kernel`);
@@ -167,7 +172,7 @@ export class Hosts {
     return undefined;
   }
 
-  /** The numbers that the guest has reported with a word, on any host. */
+  /** The numbers that the guest has printed after `word` on its console, on any host. */
   reported(word: string): number[] {
     const text = Deno.readTextFileSync(`${this.#directory}/console`);
     return [...text.matchAll(new RegExp(`${word} (\\d+)\n`, "g"))].map((found) => Number(found[1]));
@@ -187,7 +192,10 @@ export class Hosts {
     assert.deepEqual([this.reported("stale"), this.reported("error")], [[], []]);
   }
 
-  /** No record was acknowledged twice, and the node's replica has them all. Returns their number. */
+  /**
+   * Asserts that no record was acknowledged twice and that the node's replica has them all. Returns
+   * the number of records.
+   */
   assertRecords(node: Node): number {
     const records = this.reported("record");
     const words = new Uint32Array(Deno.readFileSync(node.disk).buffer);

@@ -1,4 +1,6 @@
-/** The state with which a guest boots after its copies have diverged, or before they exist. */
+/**
+ * Tests which firmware state a guest boots with when its copies have diverged or do not exist yet.
+ */
 import assert from "node:assert/strict";
 import type { VmResource } from "../../src/config/types.ts";
 import { pause } from "../../src/os/process/timers.ts";
@@ -14,7 +16,7 @@ import { parseRoot } from "../../src/resource/vm/xml.ts";
 
 const { signal } = new AbortController();
 
-/** Each node that runs the guest appends its name to the state. */
+/** A simulated guest. Each node that runs it appends its name to the firmware state. */
 class Guest {
   readonly directory = Deno.makeTempDirSync();
   readonly path = `${this.directory}/tpm`;

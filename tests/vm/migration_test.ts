@@ -43,7 +43,7 @@ async function interrupted(
     add rule ip slow out tcp dport 49152-49215 tcp sport > 32767 meta length > 1000 counter drop'`,
   );
   const move = cluster.witness.bascule("move", "web");
-  // The counter alone also sees the retransmissions of earlier, closed connections.
+  // Also require an open connection, because the counter includes retransmissions of closed ones.
   const progress =
     "ss -Htn state established 'dport >= 49152 and dport <= 49215'; nft list table ip slow";
   await cluster.until(

@@ -60,7 +60,9 @@ export class FakeNode {
   get sizes(): { size: number; internalMetadata: boolean } {
     return { size: this.wanted, internalMetadata: this.disk.internal };
   }
-  /** What the agent finds out about the disk at a start. A change is reported once. */
+  /**
+   * Returns the results of the agent's disk inspection at startup. A change is reported only once.
+   */
   takeFindings(): { cacheLost: boolean; changed?: string } {
     const { cacheLost, changed } = this;
     this.changed = null;

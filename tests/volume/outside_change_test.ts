@@ -1,4 +1,4 @@
-/** What the replicas do after the agent has found that another program used a disk. */
+/** Tests how replicas recover after the agent has found that another program used a disk. */
 
 import assert from "node:assert/strict";
 import { SUPERBLOCK_OFFSETS } from "../../src/volume/disk/layout.ts";

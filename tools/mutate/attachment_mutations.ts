@@ -2,7 +2,7 @@
 import type { TimedFault } from "../../src/sim/faults/faults.ts";
 import type { Mutation } from "./mutation.ts";
 
-/** What has to detect a mutation. */
+/** The simulation or test that must detect a mutation. */
 type Finder = Pick<Mutation, "seeds" | "world" | "test">;
 
 const [SINGLE, EVERYWHERE] = ["web@n3=data,job1", "web@*=data,job1"];

@@ -2,7 +2,7 @@
 
 import type { Mutation } from "./mutation.ts";
 
-/** What has to detect a mutation. */
+/** The simulation or test that must detect a mutation. */
 type Finder = Pick<Mutation, "seeds" | "theme" | "test">;
 
 const CHECK_WORLDS: Finder = { seeds: 300, theme: "checks" };

@@ -63,7 +63,7 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
   ["changes-lost-in-restart", "snapshot/slot_table.ts", "[slot] = ALL_BLOCKS", "[slot] = 0"],
 ];
 
-/** What has to detect a mutation. */
+/** The simulation or test that must detect a mutation. */
 type Finder = Pick<Mutation, "seeds" | "theme" | "world" | "test">;
 
 const ON_N2 = { at: 2000, node: "n2", volume: "data", for: null } as const;

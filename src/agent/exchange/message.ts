@@ -18,7 +18,10 @@ const message = object({
   step: integer,
   /** `sent` of the newest message from the recipient, and how long ago that message arrived. */
   echo: optional(object({ sent: count, held: count }, "drop")),
-  /** The newest event of the recipient that the sender has. Absent: it wants no events yet. */
+  /**
+   * The position of the newest event that the sender has received from the recipient. It is absent
+   * if the sender does not want events yet.
+   */
   have: optional(position),
   /** Events of the sender that follow the position `after`. */
   batch: optional(object({ after: position, events: list(timedEvent) }, "drop")),

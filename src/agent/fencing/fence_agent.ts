@@ -28,7 +28,7 @@ export interface AgentCall {
   readonly onLine?: (line: string) => void;
 }
 
-/** What a device reports. `on`: it also stands for a responding device that cannot report a state. */
+/** The state of a fence device. A device that responds but cannot report a state counts as `on`. */
 export type DeviceState = "on" | "off" | "failed";
 
 /** The exit code of the action `status` for a node that is powered off. */

@@ -6,7 +6,7 @@ import { replicaWait } from "../../config/constraints/resource_times.ts";
 import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 import { takenExport } from "../network/taken_ports.ts";
 
-/** What the volumes of the agent offer to groups. */
+/** The volume operations that the agent provides to groups. */
 export interface VolumePorts {
   /**
    * Makes a volume Primary in the epoch of this record. On failure, the promise rejects with the

@@ -13,7 +13,7 @@ import { LinkMeter } from "./link_meter.ts";
 import { UnconfiguredNodes } from "./unconfigured_nodes.ts";
 import { RefusedFrames } from "./refused_frames.ts";
 
-/** What this program can receive, beyond what every version can. */
+/** The optional message formats that this version can receive, but older versions may not. */
 const ABILITIES = { exchange: EXCHANGE_VERSION, inflates: true } as const;
 
 /** The notifier's use of the heartbeats. */

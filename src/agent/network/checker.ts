@@ -9,7 +9,7 @@ import { pause } from "../../os/process/timers.ts";
 import { runCommand } from "../../resource/process/child.ts";
 import { instanceName } from "../../config/constraints/instances.ts";
 
-/** What a checker reports, and what it needs to know. */
+/** The callbacks through which a checker reports results and queries the state of groups. */
 export interface CheckerEvents {
   /** All results so far. It is called on changes only. */
   results(results: Results): void;

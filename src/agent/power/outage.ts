@@ -1,6 +1,6 @@
 /**
- * What the agent's process does about a power outage while no agent runs in it: before the first
- * start after a boot, and after a shutdown because of a low battery.
+ * Handles a power outage while the daemon is not running an agent: before the first start after a
+ * boot, and after a shutdown because of a low battery.
  *
  * @module
  */

@@ -9,7 +9,9 @@ import {
 import { sleep } from "../../os/process/timers.ts";
 
 const SIGUSR2 = 12;
-/** After each signal, a run is checked so many times, so many milliseconds apart. */
+/**
+ * How often to check whether a command has exited after a signal, and the interval in milliseconds.
+ */
 const [CHECKS, INTERVAL] = [60, 50];
 
 /** A running command. `since` is the time since boot. */

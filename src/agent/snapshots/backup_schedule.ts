@@ -31,7 +31,9 @@ const RULES = {
   offsite: { done: "offsite-done", error: "offsite-error" },
 } as const;
 
-/** What is copied, how often, and at which age it is overdue. Times are milliseconds. */
+/**
+ * The schedule of a backup or off-site copy, and the age at which it is overdue, in milliseconds.
+ */
 export interface Timing {
   readonly kind: CopyKind;
   readonly every: number;

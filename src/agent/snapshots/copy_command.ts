@@ -19,7 +19,7 @@ export interface CopyOrder {
   readonly kind: CopyKind;
   /** Another subcommand than `run`, with its arguments. */
   readonly words?: readonly string[];
-  /** The command counts as hung after so many milliseconds without a line of output. */
+  /** The command counts as hung after this many milliseconds without a line of output. */
   readonly patience: number;
 }
 

@@ -87,7 +87,7 @@ export async function rollBackTogether(
     await orderAll(volumes, members, order);
 }
 
-/** Gives an order to all members at once. Resolves to the first error, or null. */
+/** Sends a command to all member volumes concurrently. Resolves to the first error, or null. */
 export async function orderAll(
   volumes: SnapshotVolumes,
   members: readonly string[],

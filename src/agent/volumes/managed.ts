@@ -1,4 +1,4 @@
-/** What the main thread keeps about one local replica. */
+/** The main thread's state for one local replica. */
 import { aboutVolume } from "../../base/phrases.ts";
 import type { VolumeConfig } from "../../config/types.ts";
 import type { ReplicaCommand, VolumeReport } from "../../volume/types.ts";

@@ -16,7 +16,7 @@ const GREETING_BYTES = 18;
 const FIXED_NEWSTYLE_WITHOUT_ZEROES = 3;
 const OPTION_EXPORT_NAME = 1;
 const MSG_WAITALL = 0x100;
-/** A device can be busy without being connected. So many of them are tried. */
+/** The number of NBD devices to try, because a device can be busy without being connected. */
 const ATTEMPTS = 8;
 
 /** The device of one snapshot on this node. */

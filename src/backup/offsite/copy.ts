@@ -152,7 +152,10 @@ export class OffsiteCopy implements Disposable {
     this.#begun.isPrepared = true;
   }
 
-  /** Completes an update that consists of so many patches. `compared`: it has covered every range. */
+  /**
+   * Commits an update with the given number of patches. `compared` is true if the update has
+   * compared every range of the image.
+   */
   commit(patches: number, compared: boolean, group?: readonly string[]): void {
     const change = this.#completed(patches, compared);
     this.#update = null;

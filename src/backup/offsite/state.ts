@@ -14,7 +14,10 @@ const stateShape = object({
   format: oneOf("bascule offsite 1"),
   /** Null if any sender is accepted. */
   origin: orNull(originShape),
-  /** What the image holds once the journal is applied. Null if the copy is incomplete. */
+  /**
+   * The snapshot that the image holds once the journal is applied, or null if the copy is
+   * incomplete.
+   */
   snapshot: orNull(labelShape),
   /** The number of committed records in the journal that may not have reached the image. */
   pending: count,

@@ -47,7 +47,7 @@ export class Directory implements Storage {
     const temporary = `${TEMPORARY}.${this.#written++}`;
     try {
       const folder = dirname(this.#at(path));
-      // It is not recursive, so that nothing is created below the mount point of a lost medium.
+      // Do not create parent directories, which could be below the mount point of a lost medium.
       if (!exists(folder)) Deno.mkdirSync(folder);
       // Only the holder of the repository's lock may use temporary files. A pin needs none.
       if (bytes.length === 0) return await writeDurably(this.#at(path), bytes);

@@ -30,7 +30,7 @@ export interface S3Entry {
   readonly modifiedAt: number;
 }
 
-/** It runs before each attempt, and throws if the request must no longer be sent. */
+/** A callback that runs before each attempt, and throws if the request must no longer be sent. */
 type Guard = () => void;
 
 interface S3Request {

@@ -1,7 +1,7 @@
 /** Parses a file with the credentials for S3. It uses the names of the AWS command line tools. */
 import { BackupError } from "../patch.ts";
 
-/** What a client needs besides the URL. */
+/** The credentials and connection settings of an S3 client. */
 export interface S3Credentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;

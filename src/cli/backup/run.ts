@@ -32,7 +32,9 @@ import { allowCancel, isRecent, mayExpire } from "./scheduled.ts";
 import { type CopyPlan, type SnapshotSource, withNewSnapshots } from "./source.ts";
 import { expireBackups } from "./expiry.ts";
 
-/** One backup in so many reads the whole volume, so that no undetected difference lasts. */
+/**
+ * One in this many backups reads the whole volume, so that an undetected difference cannot persist.
+ */
 const FULL_EVERY = 30;
 
 type RunOptions = PlaceOptions & Readonly<Record<"ifDue" | "full" | "group", boolean>>;

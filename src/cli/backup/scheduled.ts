@@ -12,7 +12,7 @@ import { type GlobalOptions, openConfig } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
 import type { Subject } from "../snapshot/inventory.ts";
 
-/** The agent is asked every `interval` milliseconds, and may stay silent for so many `rounds`. */
+/** The interval for polling the agent, in milliseconds, and the limit on unanswered polls. */
 const WATCH = { interval: 5000, rounds: 6 } as const;
 
 /** Runs a command that makes a copy. The agent's own runs use its configuration, not the file. */

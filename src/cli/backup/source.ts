@@ -13,7 +13,7 @@ import { printError, printLine } from "../base/output.ts";
 import { namesOf, takeTogether, volumesText } from "../snapshot/group.ts";
 import { inventoryOf, localSnapshot, type Subject, tell } from "../snapshot/inventory.ts";
 
-/** The changes of so many bytes are requested at once. */
+/** The size of the range that one request for changed blocks covers. */
 const WINDOW_BYTES = 16 * RANGE_BYTES;
 
 /** An open snapshot. */

@@ -9,7 +9,7 @@ export interface FstabEntry {
   readonly target: string;
 }
 
-/** What blkid(8) reports of a device, by the names that udev uses. */
+/** The identifiers that blkid(8) reports for a device, keyed by their udev names. */
 export type Identifiers = Readonly<Record<string, string>>;
 
 /** For each tag of fstab: the identifier that it names, and its directory of links in `/dev/disk`. */

@@ -9,7 +9,7 @@ import type { Config, VolumeConfig } from "../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../status/types.ts";
 import { CommandError } from "../base/exit.ts";
 
-/** Every file system has something other than zeroes within so many bytes. */
+/** Every file system has nonzero data within this many bytes of the start of its device. */
 const BEGINNING = 1 << 20;
 
 /**

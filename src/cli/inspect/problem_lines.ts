@@ -76,7 +76,7 @@ function stepLines({ node, text, command }: Step, number: string): string[] {
   return [start, ...lines.join(" \\\n").split("\n")];
 }
 
-/** Says why a group cannot fail over, and which failures would stop it. */
+/** Returns lines that explain why a group cannot fail over, and which failures would stop it. */
 export function forecastLines({ group, reason, stoppedBy, without }: Readiness): string[] {
   const losses = without === undefined
     ? []

@@ -35,7 +35,7 @@ export async function runQuorumForce(
   return EXIT.done;
 }
 
-/** What the operator must know before the quorum is forced, line by line. */
+/** Returns the lines of the warning that is shown before quorum is forced. */
 export function forcedQuorumRisk(status: StatusDocument, groups: readonly GroupConfig[]): string[] {
   const { node, nodes, quorum: { votes, expected } } = status;
   const unreachable = nodes.filter(({ state }) => state === "offline").map(({ name }) => name);

@@ -1,6 +1,6 @@
 /**
- * The decisions of a rolling update: which node is next, and whether it is safe to go on. They are
- * pure functions of the status document.
+ * Decides which node a rolling update handles next, and whether it is safe to continue. The
+ * decisions are pure functions of the status document.
  *
  * @module
  */
@@ -38,7 +38,7 @@ export function remainingNodes(status: StatusDocument, done: readonly string[]):
 export function obstacles(status: StatusDocument, excused: string | null): Problem[] {
   return reportedHealth(status).problems.filter(({ code, severity, subject, stops }) => {
     if (severity === "info" || code === "group-stopped") return false;
-    // It appears in the middle of an upgrade, and its fix requires the new version on all nodes.
+    // This problem appears during an upgrade, and its fix requires the new version on all nodes.
     if (code === "guest-state-local") return false;
     return stops !== undefined || subject.kind !== "node" || subject.name !== excused;
   });

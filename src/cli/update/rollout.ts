@@ -17,7 +17,7 @@ const FIGURES = /\b\d+/g;
 /** The update has stopped and has ended the standby mode of a node, because a group needs it. */
 export class NodeNeeded extends CommandError {}
 
-/** What an update acts on. */
+/** The cluster operations that a rolling update uses. */
 export interface RolloutPorts {
   /** The status on the local node; null while its agent does not answer. */
   status(): Promise<StatusDocument | null>;

@@ -41,7 +41,7 @@ export interface VolumeLocation {
   readonly upToDate: readonly string[];
 }
 
-/** What a command does with the device. */
+/** The operation that a command performs on the volume's device. */
 export type Work = (device: string, stillOurs: () => Promise<void>) => Promise<void>;
 
 /**

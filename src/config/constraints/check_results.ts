@@ -26,7 +26,7 @@ export function splitResults(results: Results): { reach: Results; checks?: Resul
   };
 }
 
-/** What the checks of a group show about a node. */
+/** The combined results of a group's checks on one node. */
 export interface Rating {
   /** The sum of the weights of the checks that fail. */
   readonly penalty: number;

@@ -31,7 +31,7 @@ const MAX_TIMEOUT_MS = 3_600_000;
 /** The time for a failover after a timeout has expired, in milliseconds. */
 const MARGIN = 10_000;
 
-/** What the table is checked against. */
+/** The context for validating the OCFS2 settings. */
 export interface Ocfs2Context {
   readonly nodes: NodeSet;
   readonly volumes: readonly VolumeConfig[];

@@ -6,7 +6,7 @@
 
 /** An unsafe owner or mode of a file or directory, with the fix, in one line. */
 export interface PermissionProblem {
-  /** It is an error if every local user can modify the path. */
+  /** The severity is `error` if every local user can modify the path. */
   readonly severity: "error" | "warning";
   readonly text: string;
 }

@@ -25,7 +25,9 @@ import { verifyInterval } from "./resync.ts";
 /** Completes the message about an invalid location. */
 export const LOCATION_FORMS = 'an absolute path or "ssh://USER@HOST/PATH"';
 
-/** Splits a location into the destination for ssh, if any, and the directory. Null: it is invalid. */
+/**
+ * Splits a location into its SSH destination, if any, and directory. Returns null if it is invalid.
+ */
 export function parseLocation(location: string): { host: string | undefined; path: string } | null {
   const form = /^(ssh:\/\/(?:\w[\w.-]*@)?(?:\w[\w.-]*|\[[\da-fA-F:]+\])(?::\d+)?)?(\/.*)$/;
   const [, host, path] = form.exec(location) ?? [];

@@ -13,7 +13,7 @@ const ATTACH_TIMEOUT = { default: 10_000, least: 4000, deadtimes: 4 } as const;
 /** Where the Primary of a shared volume runs. */
 export type PrimaryPlacement = Pick<GroupConfig, "candidates" | "prefer" | "failback">;
 
-/** What the keys are checked against. A value is undefined if `[cluster]` has errors. */
+/** The context for validating a shared volume. A value is undefined if `[cluster]` has errors. */
 export interface SharingContext {
   readonly problems: Problems;
   readonly deadtime: number | undefined;

@@ -1,6 +1,6 @@
 /**
- * What the metadata of the standard fence agents does not tell. It was read from the sources of
- * the agents in Debian 12 and 13.
+ * Properties of the standard fence agents that their metadata omits. They were taken from the
+ * agents' source code in Debian 12 and 13.
  */
 import { basename } from "node:path";
 import type { FenceAgent, FenceMethod } from "../types.ts";
@@ -23,7 +23,7 @@ export function standardName({ agent }: FenceAgent): string {
   return /^fence_(.+)$/.exec(basename(agent))?.[1] ?? "";
 }
 
-/** What the agent with this standard name does instead of stopping a node, if it is such an agent. */
+/** If the named fence agent does not stop a node, returns a description of what it does instead. */
 export function insteadOfIsolation(name: string): string | undefined {
   return NO_ISOLATION.find(([names]) => names.test(name))?.[1];
 }

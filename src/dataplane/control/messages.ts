@@ -229,7 +229,7 @@ export interface SharedStart {
   readonly event: number;
 }
 
-/** What a shared thread posts about one of its volumes. The last message includes `release`. */
+/** A message from a shared thread about one of its volumes. The last one includes `release`. */
 export interface SharedMessage {
   readonly id: number;
   readonly message: WorkerMessage;

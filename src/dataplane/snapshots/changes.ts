@@ -12,7 +12,7 @@ import type { SnapshotLayer } from "../../snapshot/layer.ts";
 import { CHANGED_CONTEXT } from "../../snapshot/names.ts";
 import { BLOCK_BYTES } from "../../volume/disk/layout.ts";
 
-/** A reply covers at most so many bytes, which bounds the time that it takes. */
+/** A reply covers at most this many bytes, which limits the time needed to compute it. */
 const MAX_RANGE = 2 ** 27;
 
 /** Returns one chunk of the reply for each requested context. The flag 1 marks a changed extent. */

@@ -140,7 +140,7 @@ function reasonsFor({ name, parent }: Item): readonly Reason[] {
   return name === "instance_attributes" ? [...PARAMETERS, ...META] : ELEMENTS;
 }
 
-/** Gives a reason to every known item of the tree that is still unclaimed. */
+/** Attaches an explanation to every recognized CIB item that the import has not used. */
 export function explainCib(parent: Item): void {
   explain(parent.children, reasonsFor(parent));
   parent.children.forEach(explainCib);

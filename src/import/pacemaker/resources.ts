@@ -23,7 +23,7 @@ export interface Primitive {
   readonly top: Item;
 }
 
-/** What an ID in a constraint refers to. */
+/** The resources to which an ID in a constraint refers. */
 export interface Reference {
   /** The primitives in their start order. The list is empty if none becomes a resource. */
   readonly primitives: readonly Primitive[];

@@ -178,7 +178,8 @@ export function inspectDriver(
   read = readSysfs,
 ): { readonly unusable: string | null; readonly stays: boolean } {
   if (identity === IPMI.identity) {
-    // It reports no options, although it keeps running when the device is closed without "V".
+    // The IPMI driver reports no options, although its timer keeps running when the device is
+    // closed without "V".
     const isIdle = read(`${IPMI.parameters}/action`) === "none";
     return {
       unusable: isIdle

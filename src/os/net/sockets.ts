@@ -197,7 +197,10 @@ export function listenTcp(
   return bindTcp(host, port, foreign, backlog);
 }
 
-/** Whether `listenTcp` would find the port in use. The probe never listens, so it blocks nobody. */
+/**
+ * Whether `listenTcp` would find the port in use. The probe never listens, so it cannot block a
+ * server.
+ */
 export function isTcpPortTaken(host: string, port: number): boolean {
   try {
     closeQuietly(bindTcp(host, port, true, null));

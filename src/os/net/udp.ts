@@ -24,7 +24,6 @@ const buffer = new Uint8Array(65_536);
 const sender = new Uint8Array(28);
 const senderLength = new Uint32Array(1);
 
-/** What a socket reports. */
 export interface UdpEvents {
   /** A datagram has arrived from this address. */
   received(datagram: Uint8Array, host: string, port: number): void;

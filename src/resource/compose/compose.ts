@@ -31,17 +31,17 @@ import { stopProject } from "./stop.ts";
 
 /** The pause between two queries during a start, in milliseconds. */
 const ASK_INTERVAL = 250;
-/** The share of `monitor_timeout` after which a health check does without the engine. */
+/** The fraction of `monitor_timeout` after which a health check stops waiting for the engine. */
 const ENGINE_SHARE = 0.7;
 
-/** `"compose:NAME"`. */
+/** Implements the resource `"compose:NAME"`. */
 export class ComposeKind implements ResourceKind {
   readonly #config: ComposeResource;
   readonly #context: ResourceContext;
   readonly #watch: ExitWatch;
   readonly #record: StartRecord;
   readonly #overridePath: string;
-  /** In milliseconds of CLOCK_BOOTTIME. */
+  /** The time at which the last start completed, in milliseconds of CLOCK_BOOTTIME. */
   #startedAt = Infinity;
 
   constructor(config: ComposeResource, context: ResourceContext) {
@@ -108,7 +108,8 @@ export class ComposeKind implements ResourceKind {
   }
 
   async leftover(signal: AbortSignal): Promise<Health> {
-    // If the engine is down, the forecast reports that, and later any container that it starts.
+    // An unavailable engine is ignored here. `preflight` reports it, and also reports any container
+    // that the engine starts later.
     const containers = await listContainers(this.#config, signal).catch(() => []);
     if (containers.some(({ status }) => status !== "down")) return { state: "running" };
     const restarting = containers.find(({ restart }) => restart !== "");
@@ -175,7 +176,10 @@ export class ComposeKind implements ResourceKind {
     }
   }
 
-  /** Starts containers. Resolves to the engine's refusal or null, and rejects without an answer. */
+  /**
+   * Starts containers. Resolves to null on success, or to the engine's error message. Rejects if
+   * the command is interrupted, because its outcome is then unknown.
+   */
   async #request(containers: readonly Container[], signal: AbortSignal): Promise<string | null> {
     const { services, command } = this.#record.value!;
     const names = new Set(containers.map(({ service }) => service));
@@ -194,7 +198,9 @@ export class ComposeKind implements ResourceKind {
     return code === 0 ? null : text;
   }
 
-  /** Keeps the guard and the record up to date. */
+  /**
+   * Registers the current containers and their processes with the guard and in the start record.
+   */
   #track(containers: readonly Container[]): void {
     const [{ guard }, { id }] = [this.#context, this.#config];
     const before = this.#record.value?.guarded ?? [];
@@ -207,7 +213,7 @@ export class ComposeKind implements ResourceKind {
       process ? [{ ...process, service }] : []
     );
     this.#record.update({ guarded, processes });
-    // Without this, regular "compose run" commands would fill the guard's plan.
+    // Release removed containers, or repeated "compose run" commands would fill the guard's plan.
     const gone = before.filter((each) => !guarded.some(({ id }) => id === each.id));
     for (const each of gone) guard?.release(id, each.id);
     releaseScopes(gone);
@@ -232,7 +238,9 @@ export class ComposeKind implements ResourceKind {
     return { state: "running", ...(doubt !== undefined && { caveat: { doubt } }) };
   }
 
-  /** The engine's health checks fail while the guard has frozen a container. */
+  /**
+   * Whether the guard may have frozen the container recently, which makes its health checks fail.
+   */
   #wasFrozen({ checkPeriod }: Container): boolean {
     const since = Math.max(this.#startedAt, boottimeMs() - 2 * checkPeriod);
     return this.#context.guard?.lapsedSince(since) ?? false;
@@ -251,7 +259,10 @@ function lastingProcesses({ services, processes }: Started): Started["processes"
   );
 }
 
-/** Containers survive a hung engine, and with Docker's `live-restore` also its restart. */
+/**
+ * Determines the project's health from its processes when the engine does not respond. Containers
+ * survive a hung engine, and with Docker's `live-restore` they also survive its restart.
+ */
 function healthWithoutEngine({ services, processes }: Started, why: string): Health {
   const ended = services.find(({ name, count, isOneShot }) =>
     !isOneShot && processes.filter((it) => it.service === name && isRunning(it)).length < count

@@ -16,10 +16,10 @@ import type { Member } from "./order.ts";
 
 /** A container of a project. */
 export interface Container extends Member, Placed {
-  /** The policy by which the engine starts it. Empty if it has none. */
+  /** The container's restart policy, or an empty string if it has none. */
   readonly restart: string;
   readonly process: ProcessIdentity | undefined;
-  /** The most milliseconds between two results of its health check. */
+  /** The maximum time between two results of the container's health check, in milliseconds. */
   readonly checkPeriod: number;
 }
 
@@ -73,7 +73,7 @@ export async function listContainers(
   signal: AbortSignal,
 ): Promise<Container[]> {
   const engine = findEngine(config);
-  // An image that Compose has built passes the first label on to any container.
+  // Require both labels, because every container of an image built by Compose inherits the first.
   const filters = [`project=${config.name}`, "project.working_dir"]
     .flatMap((label) => ["--filter", `label=${LABEL}.${label}`]);
   for (let retries = 3;; retries--) {
@@ -114,7 +114,10 @@ function containerOf({ Id, Name, OCIRuntime, State, Config, HostConfig }: Inspec
   };
 }
 
-/** Removes the restart policies of containers. Returns those that keep theirs, as in Podman 4. */
+/**
+ * Removes the restart policies of containers. Returns the containers for which this failed, as it
+ * does in Podman 4.
+ */
 export async function removePolicies(
   config: ComposeResource,
   containers: readonly Container[],

@@ -6,7 +6,7 @@ import type { Service } from "./project.ts";
 export interface Member {
   readonly id: string;
   readonly name: string;
-  /** Empty for a container of `compose run`. */
+  /** The name of the service, or an empty string for a container created by `compose run`. */
   readonly service: string;
   /**
    * `running`, `down`, `lost`, or another word of the engine, such as `paused`. A container is lost
@@ -18,13 +18,13 @@ export interface Member {
   readonly health: string;
 }
 
-/** How often a container has been started in this start of the project, and when last. */
+/** The number of attempts to start a container during this start, and the time of the last one. */
 export interface Attempts {
   readonly count: number;
   readonly at: number;
 }
 
-/** What a start does next. It is complete when nothing is pending. */
+/** The next step in starting a project. The start is complete when `pending` is empty. */
 export interface Step<T> {
   readonly start: readonly T[];
   readonly pending: readonly T[];

@@ -3,7 +3,6 @@
 /** The implementations of Compose: Docker's since version 2, its version 1, and podman-compose. */
 export type Dialect = "docker" | "docker-1" | "podman";
 
-/** One service of a project. */
 export interface Service {
   readonly name: string;
   /** Absent if the Compose program does not resolve it. */
@@ -20,7 +19,6 @@ export interface Service {
   readonly grace: number;
 }
 
-/** A project. */
 export interface Project {
   readonly services: readonly Service[];
   /** A Compose file that turns off all restarts and pulls by the engine. */

@@ -9,7 +9,7 @@ import type { ProcessIdentity } from "../../os/process/process.ts";
 import type { Placed } from "../kinds/container_scopes.ts";
 import type { Service } from "./project.ts";
 
-/** A project from its start until its stop. */
+/** The state that is recorded from the start of a project until it has stopped. */
 export interface Started {
   /** The Compose program, with the options that select the project. */
   readonly command: readonly string[];
@@ -43,7 +43,10 @@ export class StartRecord {
     }
   }
 
-  /** Replaces the record. A full disk must not stop the service, so it only prevents an adoption. */
+  /**
+   * Replaces the record. Write errors are ignored, because a full disk must not stop the service.
+   * They only prevent a restarted agent from adopting the project.
+   */
   set(started: Started | null): void {
     this.#value = started;
     const text = JSON.stringify({ boot: bootId(), started });

@@ -18,7 +18,7 @@ import {
 import { prepareShutdownOrder } from "../systemd/shutdown_order.ts";
 import { hasSystemd, systemctl } from "../systemd/systemctl.ts";
 
-/** What determines the cgroup of a container. */
+/** The properties that determine the cgroup of a container. */
 export interface Placed {
   readonly id: string;
   readonly runtime: "docker" | "libpod";

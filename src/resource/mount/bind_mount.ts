@@ -33,7 +33,7 @@ type Origin = Pick<Mount, "device" | "root">;
 export class BindMountKind implements ResourceKind {
   readonly #config: MountResource;
   readonly #context: ResourceContext;
-  /** What was bound. It identifies the mount even after its source has been unmounted. */
+  /** The origin of the bind mount, which identifies it even after its source has been unmounted. */
   #bound: Origin | null = null;
 
   constructor(config: MountResource, context: ResourceContext) {

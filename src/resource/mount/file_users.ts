@@ -22,7 +22,10 @@ const OTHERS = ["[!0-9]*", "*/task", "*/net", "*/attr", "*/ns", "*/fdinfo"]
 /** For each link, prints the device number of its target and the name of the link. */
 const STAT = ["stat", "-L", "-c", "%d %n"];
 const PRINT_DEVICE = ["-exec", ...STAT, "{}", "+"];
-/** After a blocked search, so many processes are checked at a time, each by so many links at most. */
+/**
+ * Limits for the check that follows a blocked search: the number of processes checked at a time,
+ * and the number of links read per process.
+ */
 const RECHECK = { processes: 16, links: 1000 } as const;
 
 /** A file, or a directory and all its contents. */

@@ -37,6 +37,6 @@ export function isReaper(pid: number): boolean {
   try {
     return Deno.readTextFileSync(`/proc/${pid}/comm`) === "service-reaper\n";
   } catch {
-    return false; // It has exited.
+    return false; // The process has exited.
   }
 }

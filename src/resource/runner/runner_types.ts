@@ -151,7 +151,9 @@ export interface Slot {
    * stop.
    */
   givenUp: boolean;
-  /** It was down when a restarted agent tried to adopt it, and has not been started since. */
+  /**
+   * The resource was down when a restarted agent tried to adopt it, and has not been started since.
+   */
   awaitsAdoption: boolean;
 }
 

@@ -1,6 +1,9 @@
 /** The runtime drop-in that a unit has from its start by the cluster until its stop. */
 
-/** What a drop-in changes. Every drop-in also makes the unit obey the guard's start block. */
+/**
+ * The settings of a systemd drop-in. Every drop-in also makes the unit obey the guard's start
+ * block.
+ */
 export interface DropIn {
   /** The unit's own name, not an alias. */
   readonly unit: string;

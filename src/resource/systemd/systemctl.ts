@@ -7,7 +7,9 @@ import { type CommandResult, runCommand } from "../process/child.ts";
 const QUERY_TIMEOUT_MS = 3_000;
 /** A list of units is one line, and must not be cut. */
 const MAX_LINE_LENGTH = 2 ** 22;
-/** What systemctl reports during a daemon-reexec, on systemd's own socket or through D-Bus. */
+/**
+ * Matches the errors of systemctl during a daemon-reexec, on systemd's own socket or through D-Bus.
+ */
 const DISCONNECTED =
   /Failed to connect to .*bus|Connection reset by peer|endpoint is not connected|Broken pipe|(recipient|peer) disconnected/;
 /** The pause before a command is repeated, in milliseconds. */

@@ -8,14 +8,14 @@ import { fileStore, type Store } from "./firmware/store.ts";
 import { contentText, hostFilesOf } from "./firmware_paths.ts";
 import { adoptionOf, originOf } from "./marks.ts";
 
-/** Stands for the replicated store, which only the active node can read. */
+/** An empty placeholder for the replicated store, which only the active node can read. */
 const OUT_OF_REACH: Store = {
   title: "the replicated state",
   read: () => Promise.resolve(""),
   write: () => Promise.reject(new Error("the group is not running on this node")),
 };
 
-/** The check of one guest on this node. */
+/** Checks whether this node has access to the firmware state of an adopted guest. */
 export class AdoptedState {
   readonly #config: VmResource;
   readonly #context: ResourceContext;
@@ -34,8 +34,9 @@ export class AdoptedState {
   }
 
   /**
-   * Predicts {@linkcode check} without the replicated store. That store has the state once another
-   * node has run the guest, which is remembered for the times when the group is stopped.
+   * Predicts the result of {@linkcode check} without reading the replicated store. The store holds
+   * the state once another node has run the guest. This node records that observation in a file, so
+   * that the prediction also works while the group is stopped.
    */
   async predict(domain: XmlElement, signal: AbortSignal): Promise<void> {
     const [{ state }, adoption] = [this.#config, adoptionOf(domain)];

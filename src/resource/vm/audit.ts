@@ -1,14 +1,16 @@
-/** Compares a running guest with what its next boot would find. */
+/**
+ * Checks whether a running guest would have the same disks and firmware state after its next boot.
+ */
 import type { Caveat } from "../caveat.ts";
 import { readDefinition } from "./definition.ts";
 import { diskDifferences, disksOf, located } from "./disks.ts";
 import { runningDefinition } from "./domain.ts";
 import { type Setting, unreplicatedOf } from "./flaws.ts";
 
-/** What a restart or a failover would lose. */
+/** Describes the data that the guest would lose in a restart or a failover. */
 export type Audit = Pick<Caveat, "risk" | "unreplicated">;
 
-/** Rejects if one of the two definitions cannot be read. */
+/** Compares the running domain with its XML file. Rejects if either definition cannot be read. */
 export async function auditGuest(setting: Setting, signal: AbortSignal): Promise<Audit> {
   const running = await runningDefinition(setting.vm.name);
   const defined = await readDefinition(setting.vm);

@@ -62,7 +62,11 @@ export async function definitionText({ name, xml }: VmResource): Promise<string>
   );
 }
 
-/** libvirt deletes the TPM state of a transient domain by default, and finds it by the UUID. */
+/**
+ * Edits a definition so that its TPM state persists, because libvirt deletes that of a transient
+ * domain by default. Also adds a fixed UUID if there is none, because libvirt finds the state by
+ * UUID.
+ */
 export async function withLastingTpm(text: string): Promise<string> {
   const domain = await parseRoot(text);
   const backend = emulatedTpm(domain);

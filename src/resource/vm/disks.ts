@@ -28,7 +28,7 @@ export interface Disk {
   readonly element: XmlElement;
 }
 
-/** Lists the disks whose writes are meant to last. Drives without a medium are omitted. */
+/** Lists the writable, persistent disks. Drives without a medium are omitted. */
 export function disksOf(domain: XmlElement): Disk[] {
   return select(domain, "devices", "disk").flatMap((element) => {
     const has = (name: string) => select(element, name).length > 0;
@@ -93,7 +93,7 @@ export function sourceText(source: Source): string {
   return isNamed ? `export ${source.exported} of ${source.name}` : source.name;
 }
 
-/** Describes each disk of a running domain that would be another one after the next boot. */
+/** Describes each disk that the next boot would add, remove or read from a different source. */
 export function diskDifferences(running: XmlElement, defined: XmlElement): string[] {
   const texts = (domain: XmlElement) =>
     new Map(disksOf(domain).map(({ target, source }) => [target, sourceText(source)]));

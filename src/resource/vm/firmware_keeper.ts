@@ -33,7 +33,10 @@ export class FirmwareKeeper {
     this.#context = context;
   }
 
-  /** Describes a change that has been without a copy for too long. */
+  /**
+   * A warning if the guest uses blank firmware state, or a change has remained unsaved for too
+   * long.
+   */
   get risk(): string | undefined {
     if (this.#unsaved?.isSubstitute) {
       return "blank firmware state from another node is in use; the next boot restores the original";

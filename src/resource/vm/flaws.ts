@@ -11,7 +11,7 @@ import { attributesOf, select } from "./xml.ts";
 
 const USE = 'Use the volume\'s Unix socket, or its block device with device = "auto"';
 
-/** A virtual machine in its cluster. */
+/** The configuration of a virtual machine, with the resources and storage available to it. */
 export interface Setting {
   readonly vm: VmResource;
   /** The resources that the group starts before the virtual machine. */
@@ -19,7 +19,7 @@ export interface Setting {
   readonly storage: Storage;
 }
 
-/** What {@linkcode checkDisks} compares the disks with. */
+/** The configuration against which {@linkcode checkDisks} validates the disks. */
 export interface DiskRules {
   readonly backingDisks?: readonly string[];
   readonly storage?: Storage;
@@ -57,7 +57,9 @@ function holdsState({ state }: VmResource, volume: VolumeConfig | undefined): bo
   return state !== undefined && "volume" in state && state.volume === volume?.name;
 }
 
-/** Several volumes can share a socket. */
+/**
+ * Finds the volume that a disk uses. The export name matters because volumes can share a socket.
+ */
 function volumeAt(source: Source, { volumes, paths }: Storage): VolumeConfig | undefined {
   return volumes.find(({ name, device, export: { path } }) =>
     source.kind === "socket"

@@ -1,4 +1,4 @@
-/** Finds in advance what libvirt would miss on this host when it creates a domain. */
+/** Checks in advance that this host has everything that libvirt needs to create a domain. */
 import type { XmlElement } from "@rgrove/parse-xml";
 import { type Earlier, mayAppear } from "../preflight.ts";
 import { locateProgram } from "../process/program.ts";
@@ -6,7 +6,7 @@ import { virsh } from "./domain.ts";
 import { emulatedTpm } from "./firmware_paths.ts";
 import { attributesOf, select } from "./xml.ts";
 
-/** The search path of a system service, which the libvirt daemon is. */
+/** The default PATH of system services such as the libvirt daemon. */
 const DAEMON_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** Rejects with the first file, bridge or program that the domain needs and that is missing. */

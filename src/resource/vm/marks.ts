@@ -17,7 +17,7 @@ export function adoptionOf(domain: XmlElement): string | undefined {
   return attributesOf(domain, "metadata", ADOPTED).id;
 }
 
-/** Records what {@linkcode originOf} and {@linkcode adoptionOf} return. */
+/** Marks a definition as adopted on `host`, with an adoption ID that is a hash of `contents`. */
 export function withOrigin(
   text: string,
   host: string,
@@ -34,9 +34,9 @@ export function lineageOf(domain: XmlElement): Lineage | undefined {
   return since === undefined ? undefined : { since: Number(since), wasBlank: blank === "true" };
 }
 
-/** Records what {@linkcode lineageOf} returns. */
+/** Stores the lineage in the metadata of a definition. */
 export function withLineage(text: string, { since, wasBlank }: Lineage): Promise<string> {
-  // The values come from a stored record, which must not be able to add to the definition.
+  // Coerce the values, so that a stored record cannot inject XML into the definition.
   const attributes = `since='${Number(since)}' blank='${wasBlank === true}'`;
   return withMark(text, LINEAGE, `xmlns:bascule-state='urn:bascule:state' ${attributes}`);
 }

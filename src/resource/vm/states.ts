@@ -1,4 +1,4 @@
-/** What each output of `virsh domstate --reason` means for the cluster, as of libvirt 11.3. */
+/** Classifies the domain states that `virsh domstate --reason` prints, as of libvirt 11.3. */
 
 /**
  * - `serving`: the guest executes.

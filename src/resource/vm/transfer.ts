@@ -61,7 +61,10 @@ async function supervise(
   return hasStalled ? new Error(text) : null;
 }
 
-/** libvirt has no time limit for the last phase. Returns false when the signal is aborted. */
+/**
+ * Resolves to true once the migration has kept the guest paused for `PAUSE_LIMIT`, or to false when
+ * the signal is aborted. libvirt itself has no time limit for this last phase.
+ */
 async function staysPaused(name: string, signal: AbortSignal): Promise<boolean> {
   for (let since = Infinity;;) {
     await pause(WATCH_INTERVAL, signal);
@@ -80,7 +83,10 @@ async function abortJob(name: string, over: AbortSignal): Promise<void> {
   }
 }
 
-/** This is the last resort, because only a `virsh` that exits normally reports where the guest is. */
+/**
+ * Kills `virsh` after a grace period. This is the last resort, because only a `virsh` that exits
+ * normally reports where the guest is.
+ */
 async function killLater(name: string, over: AbortController): Promise<void> {
   await pause(CANCEL_PATIENCE, over.signal);
   if (qemuOf(name) === undefined) await pause(CONFIRM_PATIENCE, over.signal);

@@ -33,18 +33,23 @@ import { parseRoot } from "./xml.ts";
 import { runningMs } from "../../os/process/running_time.ts";
 import { type Earlier, mayBringAnything } from "../preflight.ts";
 
-/** A guest that is still booting ignores the power button, so it is pressed again. In milliseconds. */
+/**
+ * Milliseconds between shutdown requests. They are repeated because a booting guest ignores them.
+ */
 const SHUTDOWN_INTERVAL = 5_000;
-/** The time in which a repeated disk request fails again, in milliseconds. */
+/** Milliseconds to wait after a resume, to see whether the repeated disk request fails again. */
 const RETRY_TIME = 300;
-/** QEMU begins to reconnect to an NBD export at the first retry, which therefore still fails. */
+/**
+ * The number of attempts to resume a stalled guest per health check. QEMU only begins to reconnect
+ * to an NBD export at the first attempt, which therefore still fails.
+ */
 const RETRIES = 3;
 /** How long resumes may fail, in milliseconds. QEMU waits up to 16 s between its connections. */
 const STALL_PATIENCE = 30_000;
 /** The time limit of the first resume, which skips the query of the state to keep the pause short. */
 const FIRST_RESUME = 5_000;
 
-/** `"vm:NAME"`. */
+/** Implements the resource `"vm:NAME"`. */
 export class VmKind implements ResourceKind {
   readonly #config: VmResource;
   readonly #context: ResourceContext;
@@ -55,7 +60,7 @@ export class VmKind implements ResourceKind {
   #own: ProcessIdentity | undefined;
   /** Since when every health check has found the guest paused, although it was resumed. */
   #stalledSince: number | null = null;
-  /** libvirt continues to create a domain after `virsh` has been killed. */
+  /** Whether libvirt may still be creating the domain, which continues after `virsh` is killed. */
   #isCreating = false;
   /** QEMU has refused a resume, which libvirt's state does not show. */
   #needsReset = false;
@@ -237,7 +242,7 @@ export class VmKind implements ResourceKind {
     this.#context.guard?.enclosure()?.started(qemu.pid);
   }
 
-  /** The enclosure refuses to run the command after the guard has fired. */
+  /** Resumes the guest. The enclosure refuses to run the command after the guard has fired. */
   async #resume(signal: AbortSignal): Promise<void> {
     await virsh(["resume", this.#config.name], signal, this.#context.guard?.enclosure())
       .catch((error) => {
@@ -266,7 +271,7 @@ export class VmKind implements ResourceKind {
     for (let tries = 0; tries < RETRIES && conditionOf(state) === "stalled"; tries++) {
       if (this.#context.migration?.isLeaving || this.#guest !== guest) break;
       if (tries === 0) this.#context.log("info", `${id} is ${state} and is being resumed`);
-      // A refusal is an answer of libvirt, and the next query shows its result.
+      // Ignore a failed resume, because the next query shows the resulting state.
       await this.#resume(signal).catch(() => {});
       await pause(RETRY_TIME, signal);
       state = await this.#state(signal);
@@ -296,7 +301,9 @@ export class VmKind implements ResourceKind {
   }
 }
 
-/** A guest in these states is left alone, but it is not known to serve. */
+/**
+ * Returns the doubt or failure to report for a domain state that does not yet require a restart.
+ */
 function caveatOf(state: string): Caveat {
   if (state === "") return { doubt: "libvirt does not answer" };
   switch (conditionOf(state)) {

@@ -21,7 +21,7 @@ import type { ScheduleFault } from "./drawn_faults.ts";
 
 const GROUP_NAMES = ["web", "app", "www", "db"];
 
-/** What an edit chooses from. */
+/** The groups and names from which a random configuration edit chooses. */
 interface EditContext {
   readonly random: SeededRandom;
   readonly groups: readonly LaidGroup[];

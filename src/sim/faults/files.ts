@@ -46,9 +46,9 @@ export function restartForFile({ machines, file, options }: World): void {
 }
 
 /**
- * No rule chooses a replica after a forced quorum, or between replicas that differ when their volume enters
- * a group. Returns the node on which an operator then promotes the group, the one with the newest data;
- * undefined: the group needs no promotion.
+ * Returns the node with the newest data, on which an operator would promote the group, or undefined
+ * if no promotion is needed. The cluster does not choose a replica automatically after a forced
+ * quorum, or if the replicas differ when their volume is added to a group.
  */
 export function chooseReplica(world: World, group: GroupConfig): Machine | undefined {
   if (!world.options.lasting) return undefined;

@@ -98,11 +98,14 @@ export interface Options {
    * Whether the agents start without the last group and the constraints, which a push then adds.
    */
   readonly newGroup: boolean;
-  /** The subject of the world (`themes.ts`); empty: it has none. */
+  /** The theme of the world (see `themes.ts`), or an empty string if it has none. */
   readonly theme: string;
   /** The world ends with faults that are not repaired, and the groups must run in spite of them. */
   readonly lasting: boolean;
-  /** The groups of the first file, see `layout.ts`. Empty: they follow from `volumes` and `runners`. */
+  /**
+   * The groups of the initial configuration (see `layout.ts`). If the string is empty, they are
+   * derived from `volumes` and `runners`.
+   */
   readonly layout: string;
   /** How many times an operator edits the layout. */
   readonly edits: number;
@@ -122,7 +125,7 @@ export interface Options {
   readonly clientLink: boolean;
   /** Whether the volumes of the layout are shared. */
   readonly shared: boolean;
-  /** The chunks that fit into each snapshot store. 0: replicas have no stores. */
+  /** The capacity of each snapshot store in chunks, or 0 if the replicas have no stores. */
   readonly storeSlots: number;
   readonly bootAlone: boolean;
   readonly afterSplitBrain: SplitBrainPolicy;

@@ -62,7 +62,7 @@ export interface AgentHost extends GroupHost, PlaneHost {
     readonly random: SeededRandom;
   };
   seenVotes: Readonly<Record<string, SeenVotes>>;
-  /** What its agents remember of configuration files. */
+  /** The record of known configuration files, which survives restarts of the agent. */
   knownFiles: FileMemory;
   keptHold: number;
   /** Whether the voter behaves like that of the first release. */

@@ -85,7 +85,9 @@ export class GroupShell {
    * does not count as up.
    */
   life: "down" | "up" | "stopping" = "down";
-  /** What replaces the resources once those that differ have stopped. */
+  /**
+   * The new configuration and resources, which take effect once the changed resources have stopped.
+   */
   #next: { readonly config: GroupConfig; readonly parts: SimulatedResource[] } | null = null;
   /** The lease is lost, so the guard has frozen the processes or killed them. */
   #frozen = false;

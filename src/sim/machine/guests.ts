@@ -1,9 +1,9 @@
 /**
- * Simulated virtual machines, and the checker of invariant V6: a guest runs on one node at a time, and
- * never continues on a disk that has changed since its memory was copied.
+ * Simulated virtual machines, and the checker of invariant V6: a guest runs on one node at a time,
+ * and never continues on a disk that has changed since its memory was copied.
  *
- * A guest counts its writes both in its memory and on its disk. The disk is ideal shared storage that
- * fences nobody, so that only the cluster core and the guard protect it.
+ * A guest counts its writes both in its memory and on its disk. The disk is ideal shared storage
+ * without fencing, so that only the cluster core and the guard protect it.
  */
 import type { MigrationEffect } from "../../protocol/migration.ts";
 import { Violation } from "../ground/violation.ts";

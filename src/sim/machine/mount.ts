@@ -1,4 +1,4 @@
-/** What uses an attachment on a simulated machine, such as a mounted file system. */
+/** Simulates a user of an attached volume, such as a mounted file system. */
 import type { ClientRequest } from "./client_request.ts";
 
 /** A mount lasts from the start of its group to the stop, even if a later agent adopts it. */

@@ -9,7 +9,7 @@ import type { Host } from "./host.ts";
 import { resultKey } from "../../config/constraints/check_results.ts";
 import { clientInterfaces } from "../ground/client_networks.ts";
 
-/** What is wrong with a machine, beside its disks and services. */
+/** The faults of a machine, other than those of its disks and services. */
 export interface Readings {
   /** How many ping targets do not answer. */
   readonly unreachable: number;

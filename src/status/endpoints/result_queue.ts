@@ -28,7 +28,7 @@ const WITHDRAW_AFTER = 1500;
  */
 export type Vantage = "remote" | "local" | "uncertain" | "disconnected";
 
-/** What the cluster shows about the two ends of a request. */
+/** The state of the requesting node and the active node, used to interpret an endpoint check. */
 export interface Evidence {
   /** When this node's own connection last proved to work. Null if that proof is overdue. */
   readonly connectedAt: number | null;

@@ -8,7 +8,10 @@ export interface Unreachable {
   readonly since: number;
 }
 
-/** Continues the previous observation of the node that serves a group. Null: there is no sign. */
+/**
+ * Updates the observation that a group's active node is unreachable. Returns null if nothing
+ * indicates that it is.
+ */
 export function followReachability(
   state: ReadonlyState,
   group: ReadonlyGroup,

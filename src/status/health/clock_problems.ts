@@ -4,7 +4,7 @@ import type { Problem } from "../health_types.ts";
 import type { StatusDocument } from "../types.ts";
 import { manual, problem, remedy } from "./problem.ts";
 
-/** Clocks that differ by no more than so many milliseconds agree. */
+/** The largest difference between two clocks that is tolerated, in milliseconds. */
 const TOLERANCE = 60_000;
 
 function clocksOf({ node, nodes }: StatusDocument): { name: string; offset: number }[] {

@@ -71,7 +71,7 @@ export function copy(path: string, from: string, to: string): Step {
   return run(from, `Copy the file to ${to}`, shellLine("scp", "-p", path, `root@${to}:${path}`));
 }
 
-/** Whether a problem should wake somebody up. */
+/** Whether a problem should alert an administrator. */
 export function isAlarm({ severity, planned }: Problem): boolean {
   return severity !== "info" && planned !== true;
 }

@@ -1,4 +1,6 @@
-/** Gives each problem its start time, and turns a planned one into an alarm when it lasts too long. */
+/**
+ * Records when each problem began, and turns a planned problem into an alarm if it lasts too long.
+ */
 import { type Code, CODES, LIMITS } from "../../journal/problem_codes.ts";
 import { count } from "../../base/format.ts";
 import type { ClusterHealth, Problem, Remedy } from "../health_types.ts";

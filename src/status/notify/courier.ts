@@ -16,7 +16,7 @@ const CRITICAL_BEATS = 10;
 /** While a delivery takes longer than this, other nodes get the new messages, in milliseconds. */
 const SLOW = 3000;
 
-/** What a courier needs to know for a decision. */
+/** The inputs from which a courier decides whether to send a notification. */
 export interface Surroundings {
   readonly settings: Settings;
   readonly ledger: Ledger;

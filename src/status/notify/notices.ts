@@ -7,7 +7,7 @@ import type { Notice } from "./types.ts";
 /** Limits in characters, because notices travel in heartbeats. */
 const MAX_LENGTH = { summary: 400, details: 1600 } as const;
 
-/** Who writes a notice, and when. */
+/** The node that creates a notice, with the health verdict and the time at that moment. */
 export interface Author {
   readonly cluster: string;
   readonly node: string;

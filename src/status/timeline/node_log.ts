@@ -79,7 +79,7 @@ export class NodeLog {
   }
 }
 
-/** Gives entries of an event log their logged times. Entries without a valid time are dropped. */
+/** Pairs each log entry with its parsed timestamp. Entries without a valid time are dropped. */
 export function asLogged(entries: readonly JournalEntry[]): TimedEvent[] {
   return entries.map((entry) => ({ at: Date.parse(entry.time), entry })).filter(({ at }) =>
     at >= 0

@@ -120,8 +120,8 @@ export interface Superblock {
    */
   readonly node?: string;
   /**
-   * No write was acknowledged since this shared generation, see `own_writes.ts`; absent: one may
-   * have been.
+   * The shared generation since which this replica has acknowledged no write (see `own_writes.ts`).
+   * It is absent if a write may have been acknowledged.
    */
   readonly unwrittenSince?: string | undefined;
   /** Why the disk is believed to have been changed by another program, see `outside_change.ts`. */
@@ -139,7 +139,7 @@ export interface Superblock {
    * lost.
    */
   readonly continuity?: string | undefined;
-  /** What verifications have found, see `differences.ts`. */
+  /** The results of verifications; see `differences.ts`. */
   readonly audit?: Audit | undefined;
   /** The last period in which a resync overwrote a known difference on this replica. */
   readonly overwritten?: number | undefined;

@@ -10,7 +10,7 @@
 import type { VolumeContext } from "../context.ts";
 import { CHANGE_REASON_MAX, type Superblock } from "../disk/superblock.ts";
 
-/** What the superblock must record of a change that the agent found when it opened the disk. */
+/** Returns the superblock fields that record an outside change found when the disk was opened. */
 export function changeFound({ init, hasPeer, superblock }: VolumeContext): Partial<Superblock> {
   // Without a peer, or before the first epoch, no other replica is believed to be identical.
   if (init.changed === undefined || !hasPeer || superblock.value.epoch === 0) return {};

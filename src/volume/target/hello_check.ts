@@ -73,7 +73,7 @@ export function declineReason(
   return hello.size > context.layout.size ? smaller.handleLargerPrimary(hello.size) : null;
 }
 
-/** What WELCOME reports about the permission to overwrite this replica. */
+/** Returns the fields of WELCOME that specify whether this replica may be overwritten. */
 export function consentOf(context: VolumeContext): { discard: boolean; givesWay?: boolean } {
   const givesWay = context.disconnection.givesWay && !wroteAlone(context);
   return { discard: context.superblock.value.discard === true, ...(givesWay && { givesWay }) };

@@ -82,7 +82,7 @@ export class Replicas {
     return request.value;
   }
 
-  /** Gives an order to the Primary's layer, and returns its result. */
+  /** Runs a command in the Primary's snapshot layer, and returns its result. */
   order(order: LayerCommand): string | null {
     const result = this.#stores.order(this.primary, order);
     this.until(order.what, () => result() !== undefined && !this.report().store!.rollingBack);

@@ -14,7 +14,7 @@ export type Report = readonly [Verdict, ...string[]];
 /** One row of the table. */
 export interface Situation {
   readonly name: string;
-  /** It runs only with `BASCULE_FULL=1`. */
+  /** Set if the test runs only with `BASCULE_FULL=1`. */
   readonly long?: true;
   readonly needs?: readonly string[];
   readonly cluster?: ClusterOptions;

@@ -35,7 +35,7 @@ mount -t proc -o ro proc "$root/proc"
 env -u APT_CONFIG unshare --net chroot "$root" sh -c 'apt-get -qq -y --no-install-recommends install /packages/*.deb'
 umount "$root/proc"
 
-# The kernel comes from outside: only its modules are needed.
+# The host supplies the kernel at boot, so the image needs only its modules.
 kernel=$(apt-cache depends linux-image-amd64 | sed -n 's/.*Depends: //p')
 apt-get -qq download "$kernel" user-mode-linux
 dpkg-deb --fsys-tarfile "$kernel"_*.deb | tar -x -C "$root" --keep-directory-symlink \
@@ -43,14 +43,14 @@ dpkg-deb --fsys-tarfile "$kernel"_*.deb | tar -x -C "$root" --keep-directory-sym
 dpkg-deb --extract user-mode-linux_*.deb uml
 mv uml/usr/lib/uml/modules/* "$root/usr/lib/modules/"
 for modules in "$root"/usr/lib/modules/*; do chroot "$root" depmod "${modules##*/}"; done
-# User-mode Linux is a program, and may need a newer C library than the host has. It does not
-# start as an argument of the loader, so the loader's path becomes a relative one of the same length.
+# User-mode Linux may need a newer C library than the host has, and cannot be started through ld.so.
+# The loader's path in the executable is therefore replaced by a relative path of the same length.
 mkdir -p "$output"
 LC_ALL=C sed 's|/lib64/ld-linux-x86-64|./././/ld-linux-x86-64|' uml/usr/bin/linux.uml |
   install /dev/stdin "$output/linux.uml"
 cp "$root"/usr/lib/x86_64-linux-gnu/{ld-linux-x86-64.so.2,libc.so.6} "$output/"
 
-# No service starts at boot: that is the cluster's part, or the trial's.
+# Disable services at boot, because the cluster or the test starts them.
 rm -rf "$root"/etc/systemd/system/*.wants "$root"/etc/rc[2-5S].d/S* "$root"/{packages,var/cache/apt/archives/*} \
   "$root"/etc/{hostname,dpkg/dpkg.cfg.d/lab} "$root/usr/sbin/policy-rc.d"
 cp "$here/commands.sh" "$root/usr/local/lib/"

@@ -37,7 +37,7 @@ export async function prepareSsh(lab: Lab): Promise<void> {
     rmdir /srv/ftp; systemctl start ssh`);
 }
 
-/** What the manual takes for granted: SSH access, and a running nginx. */
+/** Sets up the prerequisites that the manual assumes: SSH access and a running nginx. */
 async function prepare(lab: Lab): Promise<void> {
   await prepareSsh(lab);
   await lab.everywhere(`set -e

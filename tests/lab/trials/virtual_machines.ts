@@ -8,7 +8,10 @@ import { buildUefiGuest, uefiDomain } from "../../vm/uefi_guest.ts";
 import type { Guest } from "../guest.ts";
 import { PUSH } from "./installation.ts";
 
-/** What the guide requires of a host. The machines come from one image, and so share their IDs. */
+/**
+ * A script that prepares a host as the guide requires. The machines come from one image, so they
+ * initially have the same IDs.
+ */
 export const VM_HOST = `cat >/usr/local/lib/bridge.sh <<'END'
 modprobe -a bridge tun
 read -r _ card _ address _ < <(ip -o address show to 10.89.0.0/24)

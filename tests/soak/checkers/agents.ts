@@ -45,7 +45,7 @@ const TOLERANCES = {
   filesMiB: 16,
 };
 
-/** What an agent uses at one moment. */
+/** One sample of an agent's resource usage. */
 export type Usage = Readonly<Record<keyof typeof TOLERANCES, number>>;
 
 /**

@@ -64,7 +64,7 @@ async function runOn(site: Site, machine: Machine, command: string): Promise<Out
   assert.ok(verb === "start" || !site.settings.keepAgents, "the agents must keep running");
   site.report.log(`${machine.name}$ ${command}`);
   if (verb !== "start") await machine.end("stop");
-  // Nobody can run a command on a machine without switching it on.
+  // An administrator would have to power the machine on before running the command.
   if (verb !== "stop") await machine.powerOn().then(() => machine.start());
   return { code: 0, stdout: "", stderr: "" };
 }

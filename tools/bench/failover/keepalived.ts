@@ -64,7 +64,7 @@ vrrp_instance V {
     return Promise.resolve(this.#sandbox.log(standby).includes("Entering BACKUP STATE"));
   }
 
-  /** What `systemctl stop keepalived` does. */
+  /** Sends SIGTERM to the main process, as `systemctl stop keepalived` does. */
   async handOver(active: NodeName): Promise<void> {
     const [parent] = (await this.agents(active)).sort((one, other) => one - other);
     if (parent !== undefined) Deno.kill(parent, "SIGTERM");

@@ -37,7 +37,10 @@ export class Archive {
   readonly #replicated: Store | undefined;
   readonly #adoption: string | undefined;
 
-  /** With `adoption`, a record that does not descend from it is outdated and only goes to the history. */
+  /**
+   * If `adoption` is set, records without that adoption ID are outdated. They are copied to the
+   * history but never restored.
+   */
   constructor(directory: string, replicated?: Store, adoption?: string) {
     this.#adoption = adoption;
     this.#directory = directory;
@@ -60,7 +63,7 @@ export class Archive {
   }
 
   /**
-   * Gives these files their newest content, and returns its lineage.
+   * Restores the newest known content of these files, and returns its lineage.
    *
    * @param isBlank whether libvirt must create some state if only the files `known` exist
    */
@@ -108,7 +111,8 @@ export class Archive {
     const saved = { epoch, time: Date.now(), store: this.#replicated?.title };
     const record = { adoption, lineage, saved, state };
     let next: Memory = { ...memory, ...record, isOverwritten: false };
-    // After a power cut, a file that is older than its copy would be taken for a newer one.
+    // Flush the files first. Otherwise a power failure could leave a file older than its copy, and
+    // the next boot would prefer the file.
     await Promise.all(paths.map(flushFile));
     try {
       if (this.#replicated === undefined) return;
@@ -121,7 +125,7 @@ export class Archive {
     }
   }
 
-  /** Keeps the files, which a migration to this node is about to overwrite or delete. */
+  /** Saves a copy of the files before an incoming migration overwrites or deletes them. */
   async expectMigration(paths: readonly string[], signal: AbortSignal): Promise<void> {
     const [files, local] = [await readState(paths), await this.#recall(signal)];
     const memory = this.#unlessOutdated(local);
@@ -144,7 +148,10 @@ export class Archive {
     return isOther ? { state: {} } : record;
   }
 
-  /** A damaged local record must not prevent a failover while the replicated one is intact. */
+  /**
+   * Reads the local record. Errors are ignored if there is a replicated store, so that a damaged
+   * local record does not prevent a failover.
+   */
   #recall(signal: AbortSignal): Promise<Memory> {
     const record = recordIn(this.#local, signal);
     return this.#replicated ? record.catch(() => ({ state: {} })) : record;

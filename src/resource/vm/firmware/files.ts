@@ -31,7 +31,10 @@ export async function putFile(path: string, bytes: Uint8Array): Promise<void> {
   await flushFile(path);
 }
 
-/** swtpm runs as another user, which must be able to reach its directory under any umask. */
+/**
+ * Creates missing directories with mode 0711 regardless of the umask, because swtpm runs as another
+ * user and must be able to traverse them.
+ */
 async function ensureDirectory(path: string): Promise<Deno.FileInfo> {
   const found = await Deno.stat(path).catch(ifMissing);
   if (found !== undefined) return found;

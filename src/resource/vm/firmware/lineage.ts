@@ -18,7 +18,7 @@ export interface Saved {
   readonly store?: string | undefined;
 }
 
-/** What a record specifies about the past of its state. */
+/** The origin of a recorded firmware state, and when it was last saved. */
 export interface Provenance {
   readonly lineage?: Lineage | undefined;
   /** Absent if the guest has never run with this state. */
@@ -32,9 +32,10 @@ export function isSubstitute(lineage: Lineage | undefined, original: Provenance)
 }
 
 /**
- * Whether the guest has run on this node without `store` since the store's record was written. A
- * store that stayed in use is never outrun, so that it can be rolled back together with the disks.
- * Both orders must agree, because a clock can be wrong and a renamed group has new epochs.
+ * Whether the guest has run on this node without `store` since the store's record was written. The
+ * result is false for a store that stayed in use, so that it can be rolled back together with the
+ * disks. Both the epochs and the times are compared, because a clock can be wrong and a renamed
+ * group has new epochs.
  */
 export function hasOutrun(own: Provenance, record: Provenance, store: string): boolean {
   const { epoch = 0, time = 0 } = record.saved ?? {};

@@ -8,14 +8,14 @@ import type { Provenance } from "./lineage.ts";
 /** The content of one file. */
 export interface Content {
   readonly sha256: string;
-  /** In Base64. A variable store of up to 64 MiB is mostly padding. */
+  /** The compressed content in Base64. A UEFI variable store of up to 64 MiB is mostly padding. */
   readonly gzip: string;
 }
 
 /** The contents of a guest's files, by their paths. */
 export type State = Readonly<Record<string, Content>>;
 
-/** What a node remembers about a guest. */
+/** A node's stored record of a guest's firmware state. */
 export interface Memory extends Provenance {
   /** The files as the node last saw them. */
   readonly state: State;
@@ -27,12 +27,12 @@ export interface Memory extends Provenance {
   readonly isOverwritten?: boolean;
 }
 
-/** A text that is equal for equal states. */
+/** Returns a fingerprint for comparing states, made of the paths and digests of their files. */
 export function versionOf(state: State): string {
   return Object.entries(state).map(([path, { sha256 }]) => `${sha256} ${path}`).sort().join("\n");
 }
 
-/** The newest state that the node itself has. A missing file never wins. */
+/** Returns the node's newest local state. A missing file is taken from the stored record. */
 export function ownState(files: State, memory: Memory): State {
   return memory.isOverwritten ? memory.state : { ...memory.state, ...files };
 }
@@ -54,7 +54,10 @@ export async function readState(paths: readonly string[]): Promise<State> {
   return state;
 }
 
-/** QEMU writes in place, so a single read could combine two versions. */
+/**
+ * Reads a file twice, and rejects if the results differ. QEMU writes in place, so a single read
+ * could combine two versions.
+ */
 async function readSteady(path: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
   const read = () => Deno.readFile(path).catch(ifMissing);
   const [first, second] = [await read(), await read()];

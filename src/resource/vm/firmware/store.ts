@@ -2,13 +2,12 @@
 import { ifMissing, putFile } from "./files.ts";
 import { digestOf } from "./record.ts";
 
-/** Holds one text. A write is atomic and durable. */
+/** Stores a single string. A write is atomic and durable. */
 export interface Store {
-  /** Its name in messages. */
+  /** The name of the store in messages. */
   readonly title: string;
   /** Returns "" if nothing has been written. */
   read(signal: AbortSignal): Promise<string>;
-  /** Replaces the text. */
   write(text: string, signal: AbortSignal): Promise<void>;
 }
 
@@ -20,7 +19,6 @@ export interface Blocks extends Disposable {
   write(offset: number, bytes: Uint8Array): Promise<void>;
 }
 
-/** A store in a file. */
 export function fileStore(path: string): Store {
   return {
     title: path,
@@ -57,7 +55,7 @@ export function volumeStore(name: string, open: (signal: AbortSignal) => Promise
       if (bytes.length > SLOT) throw new Error("the compressed state is larger than 2 MiB");
       using blocks = await open(signal);
       const header = await readHeader(blocks, title);
-      // Otherwise an interrupted first write would look like other content.
+      // Write an empty header first, or an interrupted first write would look like foreign data.
       if (header === undefined) await commit(blocks, 0, new Uint8Array());
       const slot = 1 - (header?.slot ?? 0);
       await blocks.write(BLOCK + slot * SLOT, padded(bytes));
