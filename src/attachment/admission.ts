@@ -64,7 +64,7 @@ export class Admission<Link> {
   #newest: Roster | null = null;
   #mustReview = false;
   #now = 0;
-  /** Since when requests are held, and whether that has been reported. */
+  /** The time since which requests have been held, and whether the pause has been reported. */
   #pause: { readonly since: number; isReported: boolean } | null = null;
 
   constructor(io: AdmissionIo<Link>, settings: AttachmentSettings) {

@@ -40,7 +40,7 @@ interface Entry {
 
 interface Part {
   readonly entry: Entry;
-  /** Its position within the request. */
+  /** The offset of this part within the request. */
   readonly at: number;
   readonly length: number;
 }

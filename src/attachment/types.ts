@@ -15,7 +15,7 @@ import type { ClusterConfig, VolumeConfig } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
 import { FrameKind } from "../wire/link_frames.ts";
 
-/** The most requests and payload bytes that one attachment has in transit. */
+/** The maximum number of requests and of payload bytes that one attachment may have in transit. */
 export const WINDOW = { requests: 128, bytes: 8 << 20 } as const;
 
 /** The error of a write through a read-only attachment. */

@@ -26,8 +26,9 @@ export function lastCompleteSet(
 }
 
 /**
- * Like `judgeBackups`, but a backup without its partners displaces neither the last complete set nor
- * the set of a day, week or month. `isComplete`: the newest set is known to be complete.
+ * Like `judgeBackups`, but a backup from an incomplete set never replaces the last complete set, or
+ * the set retained for a day, week or month. `isComplete` is true if the newest set is known to be
+ * complete.
  */
 export function judgeWithSets(
   backups: readonly Listed[],

@@ -14,7 +14,7 @@ export interface UpsConfig {
 
 /** The settings in `[power]`. */
 export interface PowerConfig {
-  /** By node: one UPS for each power supply. A node that is absent has no UPS. */
+  /** The UPSs of each node, one per power supply. A node without an entry has no UPS. */
   readonly ups: Readonly<Record<string, readonly UpsConfig[]>>;
   /** A user of upsd. Reading needs none. */
   readonly user?: string;

@@ -196,9 +196,9 @@ export interface FenceAgent {
   /** The absolute path of the agent. */
   readonly agent: string;
   readonly parameters: Readonly<Record<string, string>>;
-  /** By parameter: the file that contains its value. */
+  /** Maps the name of a parameter to the file that contains its value. */
   readonly parameterFiles: Readonly<Record<string, string>>;
-  /** `reboot`: the power is switched on again after it was confirmed to be off. */
+  /** With `reboot`, the power is switched on again after it was confirmed to be off. */
   readonly action: "off" | "reboot";
   /** Milliseconds for one run of the agent. */
   readonly timeout: number;

@@ -45,7 +45,8 @@ export class TurnTimer {
   }
 
   /**
-   * Returns the end of a sleep that begins now. `isWaiting`: the caller has a short timeout itself.
+   * Returns the time at which a sleep that begins now must end. `isWaiting` is true if the caller
+   * has a short timeout of its own.
    */
   dueAt(now: number, leaseUntil: number, isWaiting: boolean): number {
     const isIdle = this.#isSettled && !isWaiting && this.requests === 0 &&

@@ -89,8 +89,9 @@ export class ChangeDetector {
   }
 
   /**
-   * Judges the locked disk before the agent writes to it, and starts watching it. `lostCache`: the
-   * disk may have dropped writes of the agent, so its content proves nothing.
+   * Checks the locked disk for outside changes before the agent writes to it, and starts watching
+   * it. If `lostCache` is true, the disk may have dropped the agent's writes, so its content proves
+   * nothing.
    */
   open(found: FoundSuperblock, lostCache: boolean): Verdict {
     const { superblock } = found;

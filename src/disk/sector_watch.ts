@@ -40,7 +40,9 @@ export class SectorWatch {
     return this.#read()[0] === this.#boot;
   }
 
-  /** Whether a sector differs from what the agent left in it. `id`: the superblock's `watch`. */
+  /**
+   * Whether a sector has changed since the agent left it. `id` is the superblock's `watch` field.
+   */
   differs(id: string | undefined): boolean {
     const table = this.#read();
     if (id === undefined || table[0] !== this.#boot || table[1] !== crc32(id)) return false;

@@ -77,7 +77,7 @@ function isHaresources(file: SourceFile, hasHaCf: boolean): boolean {
     (hasHaCf || /haresources/.test(file.name) || lines.some((words) => words.some(isTypical)));
 }
 
-/** Whether it has only comments, as `haresources` does when Pacemaker manages the resources. */
+/** Whether a file has only comments, as `haresources` does when Pacemaker manages the resources. */
 export function isEmpty(file: SourceFile): boolean {
   return codeOf(file).length === 0;
 }

@@ -2,7 +2,7 @@
 
 /** The known problems of a resource, in addition to its state. */
 export interface Caveat {
-  /** Why it does not serve. The first cause is kept until the whole group runs again. */
+  /** Why the resource is not serving. The first cause is kept until the whole group runs again. */
   readonly failure?: string;
   /** Why its last health check could not confirm that it runs. */
   readonly doubt?: string;

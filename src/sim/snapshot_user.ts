@@ -16,7 +16,7 @@ import type { World } from "./world.ts";
 const INTERVAL = 0.05;
 /** A repaired store must work again within this many milliseconds. It is tried every 30 s. */
 const RECOVERY = 40_000;
-/** The most chunks of a snapshot that one action reads. */
+/** The maximum number of snapshot chunks that one action reads. */
 const READ_CHUNKS = 8;
 
 /** Uses the snapshots of all volumes that have stores. */

@@ -78,7 +78,10 @@ export class Rollback {
     };
   }
 
-  /** Calls `begun` when the first write is about to start. `undo`: the present state is kept. */
+  /**
+   * Starts a rollback, and calls `begun` just before the first write. If `undo` is true, the
+   * current state is preserved so that the rollback can be undone.
+   */
   begin(name: string, undo: boolean, begun: Outcome, stage?: RollbackStage): void {
     const { store, node } = this.#keeper;
     const snapshot = store.ready.find(({ label }) => label.name === name);

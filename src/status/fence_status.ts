@@ -7,8 +7,10 @@ export interface FenceDeviceStatus {
   /** The position of its method in the node's `fence`, from 0. */
   readonly method: number;
   readonly device: string;
-  /** `wrong`: it reports that the power is off, but the node is sending heartbeats. */
+  /**
+   * `wrong` means that the device reports the power as off while the node is sending heartbeats.
+   */
   readonly state: "unchecked" | "on" | "off" | "wrong" | "failed";
-  /** Why it has failed; otherwise empty. */
+  /** The reason for the device's failure, or an empty string. */
   readonly detail: string;
 }

@@ -184,7 +184,7 @@ export interface NodeStatus {
   readonly clockOffsetMs?: number;
   /** The node has announced that its agent is shutting down. This remains while it is offline. */
   readonly stopping?: true;
-  /** Its agent has just started and has not yet opened all of its replicas. */
+  /** The node's agent has just started and has not yet opened all of its replicas. */
   readonly opening?: true;
   /** The conditions that only that node can see. Absent for the reporting node and older agents. */
   readonly findings?: readonly Finding[];
@@ -248,9 +248,11 @@ export interface GroupStatus {
   readonly candidates?: readonly CandidateStatus[];
   /** For an instance: the name of its group, which has `everywhere = true`. */
   readonly instanceOf?: string;
-  /** Its named checks. A check without a weight is required. */
+  /** The group's named checks. A check without a weight is required. */
   readonly checks?: readonly { readonly name: string; readonly weight?: number }[];
-  /** Its colocation constraints: the groups that are placed with it, in order of priority. */
+  /**
+   * The colocation constraints: the groups that are placed with this group, in order of priority.
+   */
   readonly ties?: {
     readonly placed: readonly string[];
     readonly partners: readonly string[];
@@ -317,7 +319,7 @@ export interface VolumeStatus {
   readonly failure?: string;
   /** The backing file that the replica has open was deleted or replaced, as a sentence. */
   readonly fileLost?: string;
-  /** By node: why its disk is believed to have been changed outside bascule. */
+  /** For each affected node, why its disk is believed to have been changed outside bascule. */
   readonly changed?: Readonly<Record<string, string>>;
   /** Why the replicas are disconnected and are not trying to reconnect. */
   readonly standAlone?: string;

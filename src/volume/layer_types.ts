@@ -26,7 +26,8 @@ export interface LayerHooks {
   /** Called once, before any I/O. */
   bind(port: LayerPort): void;
   /**
-   * A resync will make the replica Inconsistent after `proceed`. `discards`: after a split brain.
+   * Called before a resync, which makes the replica Inconsistent once `proceed` is called.
+   * `discards` is true if the resync discards the replica's changes after a split brain.
    */
   beforeResync(discards: boolean, proceed: () => void): void;
   /** A resync will overwrite the blocks that a verification found to differ. */

@@ -7,7 +7,7 @@ export interface SnapshotLabel {
   readonly name: string;
   /** Milliseconds since 1970. */
   readonly at: number;
-  /** Why it was taken, such as `manual`. A newer version may add kinds. */
+  /** The reason for the snapshot, such as `manual`. A newer version may add kinds. */
   readonly kind: string;
   /** Whether the file system was frozen. Otherwise the snapshot is crash-consistent. */
   readonly frozen: boolean;

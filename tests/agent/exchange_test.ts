@@ -174,7 +174,7 @@ Deno.test("events that were dropped before they could be copied are reported as 
   assert.match(pair.caveats().join(), /^Events of node2 before .* are incomplete/);
 });
 
-Deno.test("events that a power failure removed from a node's own log are kept beside the new", () => {
+Deno.test("a peer keeps the events that a node lost in a power failure, as well as its new events", () => {
   const pair = new Pair();
   for (const text of ["durable", "lost 1", "lost 2"]) pair.log(pair.b, text);
   pair.run(500);

@@ -13,7 +13,7 @@ class End {
   meter: LinkMeter;
   incarnation = 1;
   sent = 0;
-  /** Whether it runs a version that sends no probes. */
+  /** Whether the node runs a version that sends no probes. */
   old = false;
 
   /** @param offset by how much its clock is ahead */

@@ -66,7 +66,10 @@ export class PartitionedPair {
     this.acknowledged.length = 0;
   }
 
-  /** Cuts the link and waits until `b` has taken the group; `starts`: it waits while `a` has the address. */
+  /**
+   * Cuts the link and waits until `b` has taken the group. With `starts`, the start on `b` remains
+   * blocked while `a` has the address.
+   */
   part(b: "starts" | "runs"): void {
     const { world } = this;
     const agent = world.node("b").agent!;

@@ -46,7 +46,7 @@ for (const [setting, faults] of Object.entries(FAULTS)) {
   });
 }
 
-Deno.test("fencing: what a crashed agent left never runs beside a copy on its peer", () => {
+Deno.test("fencing: resources left by a crashed agent never run at the same time as a copy on the peer", () => {
   const begin = () => {
     const trial = new Trial("fencing", "normal operation");
     trial.world.crash("a");

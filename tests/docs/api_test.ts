@@ -43,7 +43,10 @@ Deno.test("the API reference lists exactly the metrics that exist, with types an
   assert.deepEqual(matches(PAGE, /^\| (`bascule_\w+` \| \w+ \|.*?) \|/gm), described.sort());
 });
 
-/** By section: the interface whose keys are its rows, then those that it describes in the text. */
+/**
+ * For each section of the page, the interface whose keys its table lists, followed by the
+ * interfaces that its text describes.
+ */
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Events": ["JournalEntry"],
   "Events of all nodes": ["MergedLog", "MergedEvent", "LogSource"],

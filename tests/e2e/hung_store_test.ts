@@ -1,4 +1,4 @@
-/** The agent's unit beside a real systemd, while the kernel keeps the agent's process from exiting. */
+/** Tests the agent's unit under a real systemd while the kernel keeps the process from exiting. */
 import assert from "node:assert/strict";
 import { basculeExecutable } from "../executable.ts";
 import { testUnless, whyNot } from "../needs.ts";

@@ -50,7 +50,9 @@ export interface Plan {
    * configures it.
    */
   readonly fresh?: boolean;
-  /** With `fresh`: they have the executable in place of the package, which is slow to build. */
+  /**
+   * With `fresh`, the machines get the executable instead of the package, which is slow to build.
+   */
   readonly unpackaged?: boolean;
   /** A bash script that each server runs before its agent starts. */
   readonly setUp?: string;

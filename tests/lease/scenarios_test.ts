@@ -1,4 +1,4 @@
-/** The guard beside the systemd of this machine and of Debian 13. */
+/** Tests the guard with this machine's systemd and with that of Debian 13. */
 import { systemdTest, SYSTEMS } from "../resource/with_systemd.ts";
 import { FULL } from "../size.ts";
 

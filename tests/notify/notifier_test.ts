@@ -99,7 +99,7 @@ Deno.test("a node whose channel hangs, or has failed, leaves new messages to the
   }
 });
 
-Deno.test("a message that waited says so, and whether its problem still exists", () => {
+Deno.test("a delayed notification mentions the delay and whether its problem still exists", () => {
   const bench = new Bench();
   bench.host("a").skew = -3600_000;
   for (const node of NODES) bench.host(node).channels.mail = "refuses";

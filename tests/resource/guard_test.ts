@@ -267,7 +267,7 @@ for (const [who, change] of Object.entries(LEAVES_DAEMON)) {
 }
 
 guardTest("a program whose main thread has exited is still stopped", async (dir, make) => {
-  // Breaks when it is taken for a zombie, and keeps running beside its copy on another node.
+  // Breaks when the process is mistaken for a zombie, and keeps running after a failover.
   const source = `#include <pthread.h>
     #include <unistd.h>
     static void *serve(void *none) { sleep(100); return none; }

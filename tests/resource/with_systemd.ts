@@ -46,7 +46,9 @@ export async function outputOf(command: Deno.Command): Promise<{ code: number; s
   return { code, said: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
 }
 
-/** A command that runs beside a systemd of its own. Nothing that it starts outlives it. */
+/**
+ * Builds a command that runs with a private systemd instance. Nothing that it starts outlives it.
+ */
 export async function besideSystemd(
   system: System,
   command: readonly string[],
@@ -75,7 +77,10 @@ export function whyNotOn(system: System): string | undefined {
 
 let launcher: Promise<Uint8Array> | undefined;
 
-/** A program of this folder must succeed beside systemd in time. `judge` gets its output. */
+/**
+ * Registers a test that runs a program from this folder with a private systemd instance. The
+ * program must succeed within `seconds`, and `judge` receives its output.
+ */
 export function systemdTest(
   name: string,
   [file = "", ...args]: readonly string[],

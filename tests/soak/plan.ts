@@ -6,7 +6,7 @@ import type { Settings } from "./settings.ts";
 /** One action of a plan. */
 export interface Entry {
   readonly action: string;
-  /** When it begins, in deadtimes after the beginning of the round. */
+  /** The start of the action, in deadtimes after the beginning of the round. */
   readonly at: number;
   /** After how many deadtimes it is undone. A lasting action remains until the repair. */
   readonly duration: number | "lasting";

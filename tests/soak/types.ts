@@ -28,7 +28,7 @@ export interface Action {
   readonly partitions?: true;
   /** The manual states that the forecast cannot know of it. */
   readonly unforeseeable?: true;
-  /** If it lasts, it is not undone, because a printed remedy must do that. */
+  /** If the action is lasting, the test does not undo it, because a printed remedy must do that. */
   readonly needsRemedy?: true;
   /** The action is left out while another action holds one of these names. */
   holds?(turn: Turn): string[];

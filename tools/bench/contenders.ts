@@ -9,7 +9,10 @@ export interface Contender {
   readonly name: string;
   /** The programs that must be installed. */
   readonly needs: readonly string[];
-  /** Whether it counts when bascule is compared with the best other server. The default is true. */
+  /**
+   * Whether the contender counts when bascule is compared with the best other server. The default
+   * is true.
+   */
   readonly rival?: boolean;
   /** Returns the same contender as a variant of bascule. Other products have no variants. */
   vary?(variant: Variant): Contender;

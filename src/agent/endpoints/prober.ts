@@ -31,7 +31,9 @@ export class Prober {
     this.#results.settle(now, evidence);
   }
 
-  /** Begins a request if one is due. `isSteady`: the cluster has no reason to expect an outage. */
+  /**
+   * Begins a request if one is due. `isSteady` is true if the cluster does not expect an outage.
+   */
   tick(now: number, endpoint: EndpointConfig, vantage: Vantage | null, isSteady: boolean): void {
     if (vantage === null) return this.rest();
     this.#disturbedAt = isSteady && !this.#observer.isFailing ? null : this.#disturbedAt ?? now;

@@ -55,11 +55,11 @@ export class KeyRing {
   readonly #removed = new Map<number, Uint8Array>();
   /** The ids of the keys that each peer holds. The first is the key with which it signs. */
   readonly #held = new Map<string, readonly number[]>();
-  /** By node: when its last frame was accepted. */
+  /** The time at which the last frame from each node was accepted. */
   readonly #heardAt = new Map<string, number>();
-  /** By node: the removed key that it may still use. */
+  /** For each node, the removed key that it may still use. */
   readonly #tolerated = new Map<string, number>();
-  /** By node: the removed key for which its last frame was refused. */
+  /** For each node, the removed key that caused its last frame to be rejected. */
   readonly #refused = new Map<string, { readonly key: number; readonly at: number }>();
   /** Null at first, because the file may have changed since the starting agent read it. */
   #taken: string | null = null;

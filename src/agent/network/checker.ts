@@ -133,7 +133,10 @@ function carrierOf(name: string): Attempt {
   }
 }
 
-/** An attempt ends at the timeout even if its command cannot be killed. No second command joins that one. */
+/**
+ * Creates a probe that runs a check's command. An attempt ends at the timeout even if the command
+ * cannot be killed. No second command is started while the first is still running.
+ */
 function commandProbe(
   { name, command, user, timeout }: CommandCheck,
   node: string,

@@ -21,7 +21,10 @@ export class InterfaceWatch {
   #addresses: (Address & { readonly group: string })[] = [];
   /** The local address of each heartbeat link, or null for a serial link. */
   #linkHosts: (string | null)[] = [];
-  /** By address: its last interface, because network managers remove addresses with the carrier. */
+  /**
+   * The interface on which each address was last seen. It is remembered because network managers
+   * remove addresses when the carrier is lost.
+   */
   readonly #lastSeen = new Map<string, string>();
   readonly #carriers = new Carriers();
   #changes: LinkChanges | undefined;

@@ -9,7 +9,7 @@ export function upsesFor(config: PowerConfig | undefined, node: string): Ups[] {
   return config.ups[node]!.map((ups) => new Ups(ups, config));
 }
 
-/** Polls each UPS on its own, so that one that does not reply delays no other. */
+/** Polls each UPS independently, so that an unresponsive UPS does not delay the others. */
 export class UpsWatch {
   readonly #node: string;
   readonly #report: (id: string, report: UpsReport) => void;

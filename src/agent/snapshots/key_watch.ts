@@ -5,7 +5,7 @@ import { EXIT_WRONG_KEY } from "./backup_record.ts";
 import type { ScheduleParts } from "./backup_schedule.ts";
 import { runCopy } from "./copy_command.ts";
 
-/** Milliseconds between two looks at the key file, and that one check may take. */
+/** The polling interval for the key file, and the timeout of one check, in milliseconds. */
 const INTERVAL = 2000;
 const TIMEOUT_MS = 120_000;
 /** The delay between two checks doubles within these bounds while the key is not confirmed. */

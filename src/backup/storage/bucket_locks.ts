@@ -34,7 +34,7 @@ export class BucketLocks {
   readonly #client: S3Client;
   readonly #lease: number;
   readonly #storesLocks: boolean;
-  /** Until when each exclusive lock can be relied on. */
+  /** The time until which each exclusive lock can be relied on. */
   readonly #deadlines = new Map<string, number>();
   /** The same for all processes that can see each other in /proc. */
   readonly #machine = sumOf(encode(

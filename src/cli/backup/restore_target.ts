@@ -57,7 +57,10 @@ function flushContinually(file: Deno.FsFile): () => Promise<void> {
   };
 }
 
-/** Lets the next range be decompressed meanwhile, unless that would cost more than the write. */
+/**
+ * Writes large ranges asynchronously, so that the next range can be decompressed meanwhile. Small
+ * ranges are written synchronously, which is cheaper.
+ */
 async function writeInBackground(
   file: Deno.FsFile,
   offset: number,

@@ -104,7 +104,7 @@ function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Pr
   });
 }
 
-/** Resolves to null if no backup is due. `isWanted`: the backup of another volume is due. */
+/** Resolves to null if no backup is due. `isWanted` is true if another volume's backup is due. */
 async function prepare(
   options: RunOptions,
   repository: Repository,

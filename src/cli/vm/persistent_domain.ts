@@ -11,7 +11,7 @@ export interface Original {
   readonly text: string;
   readonly startsAtBoot: boolean;
   readonly disks: readonly Disk[];
-  /** Whether it has an emulated TPM or UEFI variables, even if it has never run. */
+  /** Whether the domain has an emulated TPM or UEFI variables, even if it has never run. */
   readonly hasFirmware: boolean;
   readonly files: readonly (StateFile & { readonly bytes: Uint8Array })[];
 }

@@ -16,7 +16,7 @@ const FOREVER = 24 * 86_400_000;
 /** The translation of the operations of one primitive. */
 export interface Timing {
   readonly settings: Settings;
-  /** Whether it had a recurring monitor. */
+  /** Whether the Pacemaker resource had a recurring monitor operation. */
   readonly isMonitored: boolean;
   /** The `OCF_CHECK_LEVEL` of that monitor. */
   readonly level: Item | undefined;

@@ -28,7 +28,7 @@ import { addRoute } from "../result/routes.ts";
 /** Each function returns false if the resource needs its resource agent. */
 const BUILT_IN = new Map([["Filesystem", addFilesystem], ["Route", addRouteAgent]]);
 
-/** Whether it becomes a volume. */
+/** Whether the primitive is imported as a volume. */
 export function isVolume({ agent: { type } }: Primitive): boolean {
   return type === "drbd" || type === "drbddisk";
 }

@@ -17,7 +17,7 @@ export interface Primitive {
   readonly sources: readonly Item[];
   readonly agent: { readonly kind: string; readonly provider: string; readonly type: string };
   readonly parameters: Pairs;
-  /** Its own meta attributes, and those that it inherits. */
+  /** The primitive's meta attributes, including inherited ones. */
   readonly meta: Pairs;
   /** The top-level resource that contains it. */
   readonly top: Item;

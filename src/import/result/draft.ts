@@ -48,11 +48,11 @@ export interface NodeDraft {
   isLabel?: boolean;
   /** Whether the old cluster manager lists it, as opposed to DRBD alone. */
   isMember: boolean;
-  /** Its ID in corosync and Pacemaker. */
+  /** The node's ID in corosync and Pacemaker. */
   id?: string;
-  /** Its addresses for heartbeats, one for each network. */
+  /** The node's heartbeat addresses, one for each network. */
   links: string[];
-  /** Its other known addresses, which can become links. */
+  /** The node's other known addresses, which can become links. */
   readonly addresses: Set<string>;
   /** The devices of serial cables to the other node. */
   readonly lines: string[];
@@ -97,7 +97,7 @@ export class GroupDraft {
   failback: string | undefined;
   /** Further keys and their values in TOML. */
   readonly settings = new Map<string, string>();
-  /** Whether it runs on all its nodes at once. */
+  /** Whether the group runs on all its nodes at once. */
   everywhere = false;
   /** The nodes that must not run it. */
   readonly banned = new Set<NodeDraft>();
@@ -139,7 +139,9 @@ export class Draft {
   readonly open = new Set<string>();
   /** The systemd units of the old cluster software. */
   readonly oldUnits = new Set<string>();
-  /** By network: addresses of nodes, where the file does not specify which node has which. */
+  /**
+   * For each network, the node addresses that the imported file does not assign to a specific node.
+   */
   readonly pools = new Map<string, Set<string>>();
   /** The devices of serial cables between the nodes. */
   readonly lines: string[] = [];

@@ -27,7 +27,7 @@ export interface Device extends AgentDraft {
   readonly hosts: ReadonlyMap<string, string>;
   /** The parameter that receives that name, if there is one. */
   readonly hostParameter: string | undefined;
-  /** Whether it switches the same machine, whichever node it is asked to fence. */
+  /** Whether the device always switches the same machine, whichever node it is asked to fence. */
   readonly isFixed: boolean;
 }
 

@@ -54,7 +54,7 @@ export function refuseDepth(place: Place): never {
 export class Item {
   readonly children: Item[] = [];
   parent: Item | undefined;
-  /** Whether it has braces, even if they are empty. */
+  /** Whether the item has braces, even if they are empty. */
   isSection = false;
   /** How reports name the item that this one belongs to, such as a Pacemaker resource. */
   subject: string | undefined;

@@ -25,7 +25,10 @@ import { inTurn } from "../../os/process/turns.ts";
 export interface Surveyed {
   readonly identity: ProcessIdentity;
   readonly parent: number;
-  /** Its variables that begin with `BASCULE_`, as `NAME=value`. Only root sees those of other users. */
+  /**
+   * The process's environment variables that begin with `BASCULE_`, as `NAME=value`. Only root can
+   * read those of other users.
+   */
   readonly marks: string[];
 }
 

@@ -140,7 +140,7 @@ export interface Slot {
   restarts: number[];
   /** The time of the first successful start after the last failure. */
   upSince: number | null;
-  /** Its first failure since all resources of the group last ran. */
+  /** The resource's first failure since all resources of the group were last running. */
   cause: string | null;
   /** The problems that the latest health checks have reported. */
   caveat: Caveat | undefined;
@@ -177,7 +177,7 @@ export function slotOf(config: RunnerResource): Slot {
   };
 }
 
-/** Whether it has started, but has not yet passed `rise` health checks. */
+/** Whether the resource has started, but has not yet passed `rise` health checks. */
 export function isRising(slot: Slot): boolean {
   return slot.state === "running" && slot.awaited > 0;
 }

@@ -111,7 +111,10 @@ export type Fault =
     readonly volume: string;
     readonly for: Duration;
   }
-  /** A snapshot store has a fault. `absent`: the agent is restarted without it, and later with it. */
+  /**
+   * A fault of a snapshot store. For `absent`, the agent is restarted without the store, and later
+   * with it.
+   */
   | {
     readonly fault: "store";
     readonly node: string;

@@ -130,7 +130,7 @@ const failStore: Step = ({ random, node }) => {
   return { fault: "store", node, volume: "data", how, amount: random.next(), for: null };
 };
 
-/** By theme: the failures that end half of its worlds. */
+/** For each theme, the failures with which half of its worlds end. */
 const TYPICAL_FAILURES: Readonly<Record<string, readonly Step[]>> = {
   pair: [killStandby, stopOwner],
   checks: [failChecks],

@@ -2,7 +2,7 @@
 
 /** A period in which no node's requests were served. */
 export interface EndpointOutage {
-  /** When it began, in ISO 8601 format. */
+  /** The start of the outage, in ISO 8601 format. */
   readonly at: string;
   readonly downMs: number;
   readonly ongoing?: true;

@@ -27,7 +27,10 @@ const ABOUT_TO_START = [
   "awaits-fence",
 ];
 
-/** Returns the problems of a group. `isExplained`: another problem says why it is not serving. */
+/**
+ * Returns the problems of a group. `isExplained` is true if another problem already explains why
+ * the group is not serving.
+ */
 export function groupProblems(survey: Survey, group: GroupStatus, isExplained: boolean): Problem[] {
   const state = isExplained || survey.isServing(group) ? [] : stateProblems(survey, group);
   const hasFailed = state[0]?.code === "group-failed" ||

@@ -34,7 +34,7 @@ import {
   type Time,
 } from "./types.ts";
 
-/** A message that has waited this long says so, in milliseconds. */
+/** A message that has been delayed by this many milliseconds mentions the delay. */
 const LATE = 10_000;
 /** The number of problems that a heartbeat lists. */
 const MAX_SEEN = 64;

@@ -6,7 +6,10 @@ import { expectRepair } from "../history/differences.ts";
 /** The announcement of a resync. */
 export type Sync = Extract<ControlMessage, { type: "SYNC" }>;
 
-/** Calls `proceed` unless the connection ends first. `isReady`: the session already carries data. */
+/**
+ * Calls `proceed` unless the connection ends first. `isReady` is true if the session already
+ * carries data.
+ */
 export function prepareSync(
   context: VolumeContext,
   { audit, inconsistent, blocks }: Sync,

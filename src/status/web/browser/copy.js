@@ -1,4 +1,4 @@
-// Makes the buttons beside commands copy them.
+// Implements the buttons that copy a command to the clipboard.
 
 const announcement = /** @type {HTMLElement} */ (document.getElementById("copied"));
 /** @type {ReturnType<typeof setTimeout> | undefined} */
