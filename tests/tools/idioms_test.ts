@@ -17,17 +17,17 @@ Deno.test("a commit hash is accepted only on the upgrade page", () => {
   assert.deepEqual(places("README.md", "1048576 bytes were effaced by 0a1b2c3d."), []);
 });
 
-Deno.test("in the source, messages and module comments are checked, and names are not", () => {
+Deno.test("in the source, messages and comments are checked, and names are not", () => {
   const source = [
     "/** Starts anew. @module */",
     "// It starts anew.",
     'const mend = "mended";',
     "note(`${name} starts anew`);",
   ].join("\n");
-  assert.deepEqual(places("src/a.ts", source), ["src/a.ts:1", "src/a.ts:4"]);
+  assert.deepEqual(places("src/a.ts", source), ["src/a.ts:1", "src/a.ts:2", "src/a.ts:4"]);
 });
 
-Deno.test("the English manual, the samples and the source are checked", () => {
+Deno.test("the English manual, the samples, the source and the tests are checked", () => {
   const paths = [
     "docs/guides/nfs.md",
     "config/bascule.toml",
@@ -35,5 +35,5 @@ Deno.test("the English manual, the samples and the source are checked", () => {
     "docs/fr.md",
     "tests/a.ts",
   ];
-  assert.deepEqual(paths.map(isChecked), [true, true, true, false, false]);
+  assert.deepEqual(paths.map(isChecked), [true, true, true, false, true]);
 });
