@@ -283,7 +283,7 @@ function handleEvent(state: ClusterState, event: ClusterEvent): void {
     case "stopped":
     case "failed":
       return handleRunnerReport(state, event);
-    case "mended":
+    case "prerequisiteRestored":
       return handlePrerequisiteRestored(state, event.group);
     case "attachmentFailed":
     case "primaryReached":

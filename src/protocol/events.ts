@@ -82,7 +82,7 @@ export type ClusterEvent =
   /** A running resource has failed and has used up its restarts. */
   | { readonly type: "failed"; readonly group: string; readonly reason: string }
   /** The missing prerequisite that made the group fail is available again. */
-  | { readonly type: "mended"; readonly group: string }
+  | { readonly type: "prerequisiteRestored"; readonly group: string }
   /**
    * The result of a `fence` effect. `confirmed` means that the node was certainly powered off or
    * power-cycled at some moment after the request.

@@ -157,7 +157,7 @@ Deno.test("a restored prerequisite lifts a ban, with a growing delay if it fails
     world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
     world.run(3 * DEADTIME);
     assert.equal(world.owner(), "b");
-    world.event("a", { type: "mended", group: "web" });
+    world.event("a", { type: "prerequisiteRestored", group: "web" });
     return world.until("a serves", () => world.owner() === "a", 30 * DEADTIME);
   };
   const waits = [fail(), fail(), fail()];
@@ -168,7 +168,7 @@ Deno.test("a restored prerequisite does not lift a ban that requires cleanup", (
   const world = settled();
   world.event("a", { type: "failed", group: "web", reason: "no interface br0" });
   world.until("b serves", () => world.owner() === "b", 2 * DEADTIME);
-  world.event("a", { type: "mended", group: "web" });
+  world.event("a", { type: "prerequisiteRestored", group: "web" });
   world.run(3 * DEADTIME);
   assert.equal(world.view("w").groups[0]?.failures["a"]?.count, 1);
 });

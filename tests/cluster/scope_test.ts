@@ -63,10 +63,10 @@ for (const quorum of ["majority", "fencing", "survivor"] as const) {
     const report = state.replicas.get("data")!;
     assert.deepEqual(readFor({ type: "tick" }), []);
     assert.deepEqual(readFor({ type: "failed", group: "g7", reason: "it has ended" }), ["g7"]);
-    assert.deepEqual(readFor({ type: "mended", group: "g2" }), ["g0", "g1", "g2"]);
+    assert.deepEqual(readFor({ type: "prerequisiteRestored", group: "g2" }), ["g0", "g1", "g2"]);
     assert.deepEqual(readFor({ type: "replica", volume: "data", report }), ["web"]);
     assert.equal(readFor({ type: "reach", targets: {} }).length, 16);
-    assert.equal(readFor({ type: "mended", group: "g9" }, wakeAt(state)).length, 16);
+    assert.equal(readFor({ type: "prerequisiteRestored", group: "g9" }, wakeAt(state)).length, 16);
   });
 }
 
@@ -74,7 +74,7 @@ Deno.test("a stream of events for one group does not delay the end of other grou
   const state = runningWorld().node("a").state!;
   const { until: leaseUntil } = state.groups.get("g9")!.lease;
   const suspends = (now: number) =>
-    step(state, now, { type: "mended", group: "g7" })
+    step(state, now, { type: "prerequisiteRestored", group: "g7" })
       .some((effect) => effect.type === "suspend" && effect.group === "g9");
   for (let now = state.now; now < leaseUntil; now += KEEPALIVE / 100) assert.ok(!suspends(now));
   assert.ok(suspends(leaseUntil));

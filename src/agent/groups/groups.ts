@@ -401,7 +401,7 @@ export class Groups {
         else void this.#ports.selfFence(group, left).then(tell);
       },
       failed: (reason: string) => event({ type: "failed", group, reason }),
-      failureResolved: () => event({ type: "mended", group }),
+      failureResolved: () => event({ type: "prerequisiteRestored", group }),
       note: (said: LogEvent) => note(this.#restarts.count(said)),
     };
   }

@@ -42,7 +42,7 @@ export function harmHost(world: World, machine: Machine, fault: HostFault, undo:
       machine.onMain(() =>
         agent.dispatch({ type: "failed", group, reason: "its service is broken" })
       );
-      const repaired = () => machine.agent?.dispatch({ type: "mended", group });
+      const repaired = () => machine.agent?.dispatch({ type: "prerequisiteRestored", group });
       return undo(fault.for, () => machine.onMain(repaired));
     }
     case "selfFence": {

@@ -329,7 +329,7 @@ export class GroupShell {
       case "replaced":
         this.#use(this.#next!.config, this.#next!.parts);
         this.#next = null;
-        return tell({ type: "mended", group });
+        return tell({ type: "prerequisiteRestored", group });
       case "started":
         machine.world.order.look();
         return tell({ type: "started", group, epoch: this.#startEpoch });
