@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { acceptedGroup } from "../../src/cluster/register/own_voter.ts";
 import fc from "../property.ts";
 import { DEADTIME, makeConfig } from "./configs.ts";
 import { World } from "./world.ts";
@@ -158,4 +159,21 @@ Deno.test("a change stays in doubt if its ACCEPTED replies are lost and its retr
   world.until("w has given up", () => failed() !== undefined, 2 * DEADTIME);
   assert.ok(cleanups(world, "b") > before, "what w proposed was chosen");
   assert.equal(failed()!.known["inDoubt"], true);
+});
+
+Deno.test("a value that only the proposer's voter has accepted does not become its known record", () => {
+  // Breaks when a node trusts its own voter, although the value may never be chosen.
+  let dropsAccepts = false;
+  const world = new World({
+    config: makeConfig({ volume: false }),
+    wire: (frame) => dropsAccepts && frame.body.type === "ACCEPT" ? null : frame,
+  });
+  world.startAll();
+  world.until("a serves", () => world.owner() === "a", 5 * DEADTIME);
+  world.run(DEADTIME);
+  dropsAccepts = true;
+  world.event("w", { type: "command", id: 1, command: { type: "cleanup", group: "web" } });
+  world.run(3 * DEADTIME);
+  assert.equal(acceptedGroup(world.node("w").state!.acceptor, "group:web")?.cleanups, 1);
+  assert.equal(cleanups(world, "w"), 0);
 });
