@@ -154,7 +154,6 @@ function haresourcesHint(line: string): string {
 }
 
 /** `line` is the resource's short form, from which a correction is suggested if no kind is similar. */
-/** `line` is the resource's short form, from which a correction is suggested if no kind is similar. */
 function checkKind(
   word: string,
   at: Place,
