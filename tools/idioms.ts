@@ -17,7 +17,7 @@ const IDIOMS: readonly (readonly [idiom: RegExp, replacement: string])[] = [
   [/\bsay\s+\\?[`"]bascule\b/gi, '"run"'],
   [/\btakeovers?\b(?![`-])(?<!task takeovers)/g, '"failover"'],
 ];
-/** The tests must use these names, because the data of the releases contains them. */
+/** Old node names. Only tests may use them, because the data of the releases contains them. */
 const OLD_NODE_NAMES = [/\b(serveur-[ab]|temoin)\b/g, "node1, node2 or witness"] as const;
 
 /** Seven hexadecimal digits that are neither a number, a word nor a part of a path. */

@@ -23,7 +23,8 @@ type Ending = (world: World, owner: Machine) => void;
 
 const ENDINGS: readonly Ending[] = [dies, dies, isIsolated, isDeaf, losesAllOthers];
 /**
- * A two-node cluster cannot distinguish an isolated node from a dead one, so it has fewer endings.
+ * A two-node cluster cannot distinguish an isolated node from a dead one, so its last fault is
+ * never an isolation or a loss of incoming packets.
  */
 const ENDINGS_OF_PAIRS: readonly Ending[] = [dies, losesAllOthers];
 /** These endings use a separate random stream, so that most existing seeds keep their ending. */

@@ -124,7 +124,7 @@ Deno.test("a passive node's missing prerequisites are reported on all nodes and 
   assert.deepEqual(world.view("b").groups[0]!.unready, {});
 });
 
-Deno.test("the replica of a renamed node is not mistaken for a copied disk", () => {
+Deno.test("a renamed node's replica is reported as outdated, not as a copied disk", () => {
   const world = settled();
   const replica = world.node("b").state!.replicas.get("data")!;
   world.crash("b");

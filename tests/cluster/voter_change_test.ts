@@ -174,7 +174,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
 }
 
 // Breaks when a node keeps asking the two former voters, because it still hears the one that is deaf.
-Deno.test("an era gets its voters back: its first voter stops receiving at any step", () => {
+Deno.test("after a forced quorum, a returning voter uses the accepted voter list even if the forcing node stops receiving", () => {
   const kind = KINDS["an era gets its voters back"]!;
   for (let step = stepsOf(kind).steps; step > 0; step--) {
     const world = kind.begin();

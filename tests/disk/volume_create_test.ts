@@ -287,7 +287,7 @@ Deno.test(
 for (const external of [false, true]) {
   // Breaks when a drill prevents the real recovery, or an outdated size cuts off the only copy.
   Deno.test(
-    `an off-site image is adopted once after each finish (${external ? "meta_disk" : "internal"})`,
+    "an off-site image can become a replica once per update, after offsite finish",
     withDirectory((directory) => {
       const plain = volumeIn(directory, external ? `${directory}/meta` : undefined);
       const replicas = plain.replicas.map((each) => ({ ...each, disk: `${directory}/data.img` }));

@@ -55,7 +55,7 @@ const COMPUTES = /^tests\/(cluster\/|scenarios\/|sim\/|volume\/|wire\/|tools\/mu
  */
 const TOGETHER = [/^tests\/cluster\//, /^tests\/(scenarios|sim)\//];
 const WIDTHS: Readonly<Record<string, number>> = {
-  // The demo has a deadtime of one second, and without root its agents have no real-time priority.
+  // The demo counts as three jobs, because load could exceed its deadtime of one second.
   "tests/demo/demo_test.ts": 3,
   "tests/demo/options_test.ts": 3,
   // Three guests keep two cores busy.

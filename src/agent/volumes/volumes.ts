@@ -130,7 +130,7 @@ export class Volumes {
     return this.#managed.get(volume)?.report ?? null;
   }
 
-  /** Returns the reason why a volume's Worker is not running, or null if it is running. */
+  /** Returns the reason why a volume's Worker is not running, or null if no failure is recorded. */
   failure(volume: string): string | null {
     return this.#managed.get(volume)?.failure ?? null;
   }

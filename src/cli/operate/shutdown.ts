@@ -92,7 +92,7 @@ async function isSameAgent(directory: string, { incarnation }: StatusDocument): 
   return (await statusOf(directory).catch(() => null))?.incarnation === incarnation;
 }
 
-/** Waits while the groups are still serving, so that the wait adds nothing to their downtime. */
+/** Waits for running resyncs before the groups stop, so that the wait adds no downtime. */
 async function awaitResync(directory: string): Promise<void> {
   let [progress, progressAt] = ["", performance.now()];
   for (;; await pause(POLL)) {

@@ -59,7 +59,7 @@ export interface Opening {
 
 /** Observes the snapshot layer from both sides, and therefore assembles it. */
 export interface SnapshotObserver {
-  /** Returns the volume inside its layer. */
+  /** Opens the volume and wraps it in the snapshot layer. */
   open(replica: StoringReplica, opening: Opening): Volume;
 }
 

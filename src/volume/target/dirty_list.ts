@@ -2,7 +2,7 @@
 import { MAX_DIRTY_NUMBERS } from "../../wire/replication.ts";
 import { PEER, type VolumeContext } from "../context.ts";
 
-/** Sends the whole bitmap as DIRTY messages. */
+/** Tells the Primary, in DIRTY messages, which ranges of blocks are dirty. */
 export function sendDirty({ io, bitmap, layout }: VolumeContext, session: number): void {
   let runs: number[] = [];
   let block = bitmap.next(0);
