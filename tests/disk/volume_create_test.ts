@@ -287,7 +287,9 @@ Deno.test(
 for (const external of [false, true]) {
   // Breaks when a drill prevents the real recovery, or an outdated size cuts off the only copy.
   Deno.test(
-    "an off-site image can become a replica once per update, after offsite finish",
+    `a finished off-site image can become a replica once per update (${
+      external ? "meta_disk" : "internal"
+    })`,
     withDirectory((directory) => {
       const plain = volumeIn(directory, external ? `${directory}/meta` : undefined);
       const replicas = plain.replicas.map((each) => ({ ...each, disk: `${directory}/data.img` }));

@@ -55,7 +55,8 @@ const COMPUTES = /^tests\/(cluster\/|scenarios\/|sim\/|volume\/|wire\/|tools\/mu
  */
 const TOGETHER = [/^tests\/cluster\//, /^tests\/(scenarios|sim)\//];
 const WIDTHS: Readonly<Record<string, number>> = {
-  // The demo counts as three jobs, because load could exceed its deadtime of one second.
+  // The demo counts as three jobs, because load could exceed its deadtime of one second. Without
+  // root, its agents have no real-time priority.
   "tests/demo/demo_test.ts": 3,
   "tests/demo/options_test.ts": 3,
   // Three guests keep two cores busy.
