@@ -23,7 +23,7 @@ withApi("200 consecutive status requests all get a response", async ({ dir }) =>
 });
 
 withApi(
-  "a request whose time is over while it connects fails and closes its socket",
+  "a request that times out while it connects fails and closes its socket",
   async ({ dir }) => {
     const { timeout } = AbortSignal;
     AbortSignal.timeout = () => AbortSignal.abort();

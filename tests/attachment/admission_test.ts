@@ -1,4 +1,7 @@
-/** The admission, against relays whose messages the test writes. Each link is named after its node. */
+/**
+ * Tests how the Primary of a shared volume admits attachments. The test plays the relays, and names
+ * each link after its node.
+ */
 import assert from "node:assert/strict";
 import { Admission } from "../../src/attachment/admission.ts";
 import { FIRST_ATTACHED_REQUEST } from "../../src/attachment/admission_types.ts";
@@ -27,7 +30,7 @@ class Bench {
     this.admission.follow(PRIMARY);
   }
 
-  /** Ends the turn, and compares what has happened since the last one. */
+  /** Runs one turn of the admission, and asserts that exactly these events are new. */
   expect(...events: string[]): void {
     this.admission.turn();
     assert.deepEqual(this.#log.splice(0), events);
@@ -70,7 +73,7 @@ Deno.test("no client is admitted on the basis of records from an earlier Primary
   bench.expect("a EVICTED");
 });
 
-Deno.test("a newer ticket waits for its record, which drops the requests of the older one", () => {
+Deno.test("a newer ticket is admitted once the group's record confirms it, which evicts the old client", () => {
   const bench = attached();
   bench.attach("b", 2);
   bench.expect();

@@ -1,4 +1,4 @@
-/** The relay, against a Primary whose messages the test writes. */
+/** Tests the relay that forwards requests for a shared volume. The test plays the Primary. */
 import assert from "node:assert/strict";
 import { Relay } from "../../src/attachment/relay.ts";
 import type { RelayNews } from "../../src/attachment/relay_types.ts";
@@ -24,7 +24,7 @@ class Bench {
     tell: (news) => this.news.push(news),
   }, SETTINGS);
 
-  /** Opens the volume in an epoch, or read-only with 0. */
+  /** Opens the volume in the given epoch. Epoch 0 opens it read-only. */
   constructor(epoch: number, inherited: string | null = null) {
     this.relay.handleCommand({ type: "open", id: 1, epoch, continuity: inherited });
     this.attach("a", epoch);
@@ -83,7 +83,7 @@ Deno.test("an answer of the wrong kind ends the connection and completes nothing
   assert.deepEqual([bench.answers, bench.relay.status?.state], [[], "connecting"]);
 });
 
-Deno.test("a write is not resent under another continuity or in a later epoch", () => {
+Deno.test("a pending write fails instead of being resent if the continuity id or the epoch changes", () => {
   for (const [epoch, continuity] of [[1, "second"], [2, "first"]] as const) {
     const bench = new Bench(1);
     bench.write(1);
@@ -93,7 +93,7 @@ Deno.test("a write is not resent under another continuity or in a later epoch", 
   }
 });
 
-Deno.test("adopted clients continue only under the continuity that they have seen", () => {
+Deno.test("a relay with adopted clients opens only if the volume's continuity id is unchanged", () => {
   assert.equal(new Bench(2, "first").news.at(-1)!.type, "opened");
   assert.equal(new Bench(2, "older").news.at(-1)!.type, "refused");
 });
@@ -108,7 +108,7 @@ Deno.test("a read-only attachment becomes writable without ending its export", (
   assert.deepEqual([bench.sent.length, bench.offers], [1, [64 * MIB]]);
 });
 
-Deno.test("a read-only attachment that has seen a loss cannot become writable", () => {
+Deno.test("a read-only attachment cannot become writable after the volume has lost writes", () => {
   const bench = new Bench(0);
   bench.attach("b", 0, "second");
   bench.relay.handleCommand({ type: "open", id: 2, epoch: 3, continuity: null });

@@ -12,7 +12,7 @@ export const SETTINGS: AttachmentSettings = {
   attachTimeout: 10_000,
 };
 
-/** The ticket of an epoch, in a register in which each version is a take. */
+/** Returns a group's ticket for an epoch. For simplicity, the record's version equals the epoch. */
 export function ticketOf(group: string, epoch: number): Ticket {
   return { group, epoch, incarnation: 1, version: epoch };
 }

@@ -95,11 +95,11 @@ test("a modified object or manifest with a valid checksum is not restored", asyn
 test("an append-only receiver accepts backups, and refuses all that could destroy one", async (root) => {
   const transport = localTransport(new BackupReceiver(root, true));
   await using repository = await Repository.open(transport, "data", "write", KEY);
-  // Two ranges with the same content are in progress at once.
+  // The two ranges are identical, so the same object is uploaded twice concurrently.
   const bytes = new Uint8Array(2 * RANGE_BYTES).fill(3);
   for (const each of [bytes, randomBytes(8192)]) await save(repository, each);
   await expireBackups(repository, { keep: 1 });
-  // Breaks when every backup of version 0.2.0 fails in its last step.
+  // Breaks when the receiver refuses the PRUNE with which version 0.2.0 ends every backup.
   await repository.call("PRUNE", { keep: 1, lineage: (await repository.manifest(1)).head.lineage });
   await repository.pin(2, true);
   const { sum } = await firstObject(repository, root);

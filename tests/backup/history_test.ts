@@ -22,7 +22,7 @@ function backup(id: number, origin: Partial<SnapshotLabel> = {}, lineage = "one"
 }
 
 // Breaks when an upgrade abandons the existing backups, or exempts them from a finding.
-Deno.test("backups that state no origin are continued, and are dated by their neighbours", () => {
+Deno.test("old backups without a generation stay in the series, and their neighbours determine whether they are suspect", () => {
   const audit = { period: 6, checked: 3, differs: false, doubts: [{ from: 3, to: 5 }] };
   const history = { lineage: "one", ancestry: ["g"], audit };
   assert.equal(placeInSeries([backup(1)], history, "x").lineage, "one");
@@ -50,8 +50,9 @@ Deno.test("a generation that was overwritten does not become an ancestor", () =>
   assert.deepEqual(sharedWithPeer(trackedFrom(own, "discarded")).history, ["common"]);
 });
 
-// Breaks when a finding discredits all backups, or only one node knows of it.
-test("only the backups between the previous verification and the repair are named", async (root) => {
+// Breaks when a difference between the replicas makes all backups suspect, or only one node knows
+// of it.
+test("only backups made between the last clean verification and the repair are suspect", async (root) => {
   const { replicas, copies } = new Life(1, root);
   const backUp = () => copies.backUp(replicas.primary, { keep: 9 });
   await backUp();
@@ -68,7 +69,7 @@ test("only the backups between the previous verification and the repair are name
 });
 
 // Breaks when a difference is reported for ever, because the Primary does not know the audit.
-Deno.test("a resync from an older Primary repairs a known difference", () => {
+Deno.test("a resync from a Primary that runs an older version clears a reported difference", () => {
   const replicas = new Replicas(1);
   const { world } = replicas.pair;
   world.onDeliver = (_, message) => Reflect.deleteProperty(message, "audit");

@@ -5,7 +5,9 @@ import { differences, RANGE_BYTES } from "../../src/backup/patch.ts";
 import type { Transport } from "../../src/backup/session.ts";
 import type { SnapshotLabel } from "../../src/wire/snapshot_frames.ts";
 
-/** A whole range and a short one, which both begin with 256 KiB of data. */
+/**
+ * Returns an image of one full range and one short range. Each begins with 256 KiB of random data.
+ */
 export function randomImage(): Uint8Array {
   const bytes = new Uint8Array(RANGE_BYTES + (260 << 10));
   for (const offset of [0, RANGE_BYTES]) randomFillSync(bytes, offset, 256 << 10);
@@ -19,7 +21,9 @@ export function changed(bytes: Uint8Array, ...offsets: number[]): Uint8Array {
   return copy;
 }
 
-/** With `older`, the source knows its changes since that image. */
+/**
+ * Returns a backup source for `bytes`. With `older`, it also reports the changes since that image.
+ */
 export function sourceOf(bytes: Uint8Array, older: Uint8Array | null = null): Source {
   return {
     read: (at, length) => Promise.resolve(bytes.subarray(at, at + length)),

@@ -100,7 +100,8 @@ onMachine(
     const { sh, backUp } = machine;
     await sh(CRASHED).then(backUp);
     assert.match(await sh("backup test data"), /recovering journal[^]*backup 1 passed/);
-    // A process of the check that held the FUSE connection could never exit after the kill.
+    // The check must not inherit the FUSE connection, or it could never exit after the command is
+    // killed.
     assert.doesNotMatch(await sh("backup test data --command 'ls -l /proc/1/fd'"), /fuse/);
     const daemon = 'cp "$BASCULE_MOUNT/file" found; setsid flock lock sh -c "echo >up; sleep 600"';
     await sh(`mkfifo up; $B backup test data --command '${daemon}' $FROM &

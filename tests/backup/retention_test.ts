@@ -37,7 +37,7 @@ Deno.test("the last backup of each day, week and month is kept, also across New 
   );
 });
 
-Deno.test("a backup with a wrong time takes one place, and expires in its turn", () => {
+Deno.test("a wrongly dated backup counts as one daily backup, and expires like any other", () => {
   for (const wrong of ["1970-01-01", "2099-01-01"]) {
     const [times, rules] = [[...days("2026-03-01", 3), Date.parse(wrong)], {
       keep: 1,
@@ -48,7 +48,7 @@ Deno.test("a backup with a wrong time takes one place, and expires in its turn",
   }
 });
 
-Deno.test("a damaged backup does not represent its month", () => {
+Deno.test("a damaged backup does not count as the monthly backup to keep", () => {
   assert.deepEqual(
     survivors(days("2026-03-29", 6), { keep: 1, keepMonthly: 2 }, [3]),
     ["2026-03-30", "2026-03-31", "2026-04-03"],
@@ -138,7 +138,7 @@ test("backups with forged dates do not displace the earlier days of an append-on
   await expectBackup(server, 1, bytes);
 });
 
-test("a backup with its expiry reads an older manifest only twice", async (root) => {
+test("a backup and the following expiry together read an older manifest only twice", async (root) => {
   {
     await using repository = await open(root);
     for (let count = 0; count < 3; count++) await save(repository, randomBytes(8192));

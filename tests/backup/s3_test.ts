@@ -24,7 +24,7 @@ const STEPS: Record<string, (bucket: string) => Promise<void>> = {
     await using repository = await open(at(`${bucket}/a b+c&d=%41é?#`));
     const bytes = randomImage();
     await save(repository, bytes);
-    // These names come before those of the backup's objects.
+    // Fill the first page of the listing with names that sort before the backup's objects.
     const add = (n: number) => storage.write(`objects/00/${`${n}`.padStart(64, "0")}`, NOTHING);
     await inParallel(Array(1000).keys(), add, 16);
     const pages = async () => await Array.fromAsync(storage.list("objects"), (it) => it.length);

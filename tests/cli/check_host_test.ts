@@ -51,7 +51,7 @@ testWhere(
     const main = new URL("../../main.ts", import.meta.url).pathname;
     const checkWith = async (modprobe: string) => {
       await Deno.writeTextFile(`${dir}/modprobe`, `#!/bin/sh\n${modprobe}\n`, { mode: 0o755 });
-      // The test machine may have the module loaded.
+      // Hide /sys/module, because the test machine may have the nbd module loaded.
       const hide = '[ ! -d /sys/module ] || mount -t tmpfs none /sys/module; exec "$@"';
       const [code, , err] = await ran([
         ...[

@@ -48,7 +48,7 @@ Deno.test("the runtime directory of an ordinary file is found without the parser
   assert.equal(evidentRuntime(CLUSTER + paths), "/run/b.1");
 });
 
-Deno.test("the parser decides if a file might name another runtime directory", () => {
+Deno.test("the quick search for the runtime directory leaves ambiguous files to the full parser", () => {
   for (
     const text of [
       'paths.runtime = "/a"',

@@ -80,9 +80,10 @@ Deno.test("the mount of a volume that the group already has needs no restart of 
 
 await deviceTest(
   "ext4",
-  "the mount of a blank volume is refused, and pushed after a format under the running group",
+  "a push that mounts a blank volume is refused until the volume is formatted, which needs no stop",
   async ({ device, directory }) => {
-    // Breaks when format takes the mount in the refused file for one that is mounted.
+    // Breaks when `volume format` assumes that a mount is active although it has not been pushed
+    // yet.
     await must(["dd", "if=/dev/zero", `of=${device}`, "bs=1M", "count=64", "conv=fsync"]);
     const { volume, mount } = files(device);
     await withAgent(directory, { runs: volume, file: mount, device }, async (tell, commands) => {
@@ -98,7 +99,7 @@ await deviceTest(
   },
 );
 
-Deno.test("format claims a file system only if its own node has mounted it", () => {
+Deno.test("a refused format says that a file system exists only if the local node has mounted it", () => {
   const text = files("/dev/sdc").mount;
   const [group, mount] = [runningGroup(text), mountOf(configOf(text).groups, "logs")];
   assert.match(

@@ -8,7 +8,7 @@ import { releasedFile, RELEASES } from "../released/releases.ts";
 
 const commands = await loadCommands();
 
-/** Provided by the parser library, and not by an entry of `commands`. */
+/** Matches the commands that the parser library provides, which have no entry in `commands`. */
 const BUILT_IN = /^(help|completions)( |$)/;
 
 /** Each command as `volume create`, and each of its options as `volume create --force`. */
@@ -22,7 +22,7 @@ function offered(usage: Usage, words: readonly string[] = []): string[] {
   });
 }
 
-/** The same from the synopses in a help text, without the global options. */
+/** Lists the commands and options in the synopses of a help text, except for the global options. */
 function promised(help: string): string[] {
   const globals = offered(globalOptions.usage);
   const synopses = help.matchAll(/^(?:Usage:| {6}) bascule ([a-z].*(?:\n {7}(?!bascule ).*)*)/gm);

@@ -25,7 +25,9 @@ class Model {
   broken = "";
   /** The number of polls after which the group fails on node2. */
   lifetime = Infinity;
-  /** Whether a required check ends that lifetime, instead of a resource. */
+  /**
+   * Whether the failure after `lifetime` polls comes from a required check instead of a resource.
+   */
   failsCheck = false;
   failed: Record<string, string> = {};
   progress: Progress = { began: "", done: [], current: null };
@@ -196,7 +198,7 @@ Deno.test("a group that fails on the updated node returns to the node that is no
   }
 });
 
-Deno.test("an update that was started over is continued without starting over again", () => {
+Deno.test("the advice for continuing an update says to omit --start-over", () => {
   assert.equal(howToContinue("a", false), "run the same command on a to continue");
   assert.match(howToContinue("a", true), /without --start-over/);
 });
@@ -208,7 +210,7 @@ Deno.test("a node that does not come back stops the update", async () => {
   assert.deepEqual(model.log, ORDER.slice(0, 2));
 });
 
-Deno.test("a node that has become active while the update was stopped is emptied again", async () => {
+Deno.test("a resumed update first moves groups off a node that has become active in the meantime", async () => {
   const model = new Model("witness");
   model.progress = { began: "", done: ["witness"], current: { node: "node1", step: "run" } };
   await model.finish();

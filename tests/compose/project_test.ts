@@ -107,20 +107,23 @@ Deno.test("a group provides the container engine if it starts Docker, but not if
   assert.deepEqual(['"systemd:docker"', '"systemd:nginx"'].map(provides), [true, false]);
 });
 
-withDirectory("recreated containers do not fill the guard's plan", (dir) => {
-  const cell = Cell.create(`${dir}/cell`, 1_000);
-  try {
-    cell.claim("compose:other", "unit", "kept");
-    for (let turn = 0; turn < 500; turn++) {
-      cell.release("compose:shop", "");
-      cell.claim("compose:shop", "unit", String(turn).padStart(64, "0"));
+withDirectory(
+  "repeatedly recreating containers leaves no stale entries in the guard's plan",
+  (dir) => {
+    const cell = Cell.create(`${dir}/cell`, 1_000);
+    try {
+      cell.claim("compose:other", "unit", "kept");
+      for (let turn = 0; turn < 500; turn++) {
+        cell.release("compose:shop", "");
+        cell.claim("compose:shop", "unit", String(turn).padStart(64, "0"));
+      }
+      assert.deepEqual(cell.entries("unit"), ["kept", "499".padStart(64, "0")]);
+    } finally {
+      cell.close();
     }
-    assert.deepEqual(cell.entries("unit"), ["kept", "499".padStart(64, "0")]);
-  } finally {
-    cell.close();
-  }
-  return Promise.resolve();
-});
+    return Promise.resolve();
+  },
+);
 
 Deno.test("runCommand with awaitsOutput collects output that arrives after the command has exited", async () => {
   // Breaks when a busy agent mistakes truncated Compose output for the complete project.

@@ -83,7 +83,7 @@ Deno.test("a push remounts OCFS2 for new settings, but cannot renumber a node", 
   );
 });
 
-Deno.test("o2cb watches every node number, and its network timeout is not the shorter one", () => {
+Deno.test("o2cb is configured with all 16 node numbers, and its network timeout is at least its disk timeout", () => {
   // Breaks when a node could mount beside one that its configuration does not list.
   const attributes = attributesOf(settingsOf(), "b");
   const named = (end: string) => [...attributes].filter(([path]) => path.endsWith(end));
@@ -93,7 +93,7 @@ Deno.test("o2cb watches every node number, and its network timeout is not the sh
   assert.equal(attributes.get("idle_timeout_ms"), "60000");
 });
 
-Deno.test("a dead_after that a hung disk would outlast is a warning", () => {
+Deno.test("a dead_after that is too short for disk_timeout causes a warning", () => {
   assert.match(problemsOf(text(setting('dead_after = "30s"'))).join(), /warning: .*disk_timeout/);
   assert.deepEqual(problemsOf(text(setting('dead_after = "40s"'))), []);
 });

@@ -90,7 +90,7 @@ Deno.test("a group must be stopped for the changes that would disconnect its att
   assert.equal(affected(TEXT, `${TEXT}nodes = ["c"]`), "");
 });
 
-Deno.test("the stop of an attachment outlasts the Primary's wait for a silent replica", () => {
+Deno.test("the stop timeout of an attachment exceeds the Primary's wait for a silent replica", () => {
   const { groups, volumes } = configOf(key('timeout = "1m"'));
   assert.equal(stopTimeOf(groups[0]!.resources[0]!, volumes), 240_000);
 });

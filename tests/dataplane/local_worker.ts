@@ -11,7 +11,7 @@ import type { Volume } from "../../src/volume/volume.ts";
 
 const ESHUTDOWN = 108;
 
-/** Fails, and makes the named step of the cleanup fail too. */
+/** Throws an error, after arranging that the named step of the data plane's cleanup throws too. */
 function breakPlane(plane: DataPlane, step: string): never {
   const fail = () => {
     throw new Error(`${step} failed`);

@@ -31,7 +31,10 @@ function inOneThread(module: string, test: (rig: Rig, threads: SharedThreads) =>
   };
 }
 
-/** Fails, and does not hang, if the thread is blocked. */
+/**
+ * Asserts that the replica serves requests. If its thread is blocked, this fails instead of
+ * hanging.
+ */
 async function assertServes(replica: Replica, rounds = 5): Promise<void> {
   assert.equal(replica.ready?.reason, "shared thread");
   let isDone = false;

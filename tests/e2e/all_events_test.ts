@@ -25,7 +25,7 @@ function held({ directory }: Node): Promise<MergedLog> {
   return request(`${directory}/run`, "GET", "/v1/events/all") as Promise<MergedLog>;
 }
 
-/** The order in which the group was started and released, although alpha's clock is ahead. */
+/** Lists the starts and releases of the group, with their nodes, in the order of the merged log. */
 function story(events: readonly MergedEvent[]): string[] {
   return events.filter(({ rule }) => rule === "running" || rule === "released")
     .map(({ rule, node }) => `${rule} ${node}`);

@@ -26,7 +26,10 @@ async function prepare(cluster: Cluster, ...settings: string[]) {
     );
 }
 
-/** The receiver gets the beginning of the data, and then holds the lock until the sender ends. */
+/**
+ * Returns a script that stalls the receiver after 8 KiB, so that it holds its lock until the sender
+ * exits.
+ */
 function stall({ alpha, network: { directory } }: Cluster): string {
   return `{ dd bs=1 count=8192 status=none; cat 3>&1 >/dev/null; } |
     ${alpha.executable} backup receive ${directory}/vault; exit`;
@@ -66,7 +69,7 @@ e2eTest(
       await setFault("exit", "exit");
       await cluster.start();
       await waitForProblem(cluster, "clock-difference");
-      // Breaks when a scheduled backup reads the file.
+      // Breaks when a scheduled backup reads the configuration file, which is made invalid here.
       await Deno.writeTextFile(alpha.file, "[unfinished", { append: true });
       await setFault("exit");
       await waitForLog(cluster, alpha, /created backup 2 .*because the clocks of the nodes differ/);
@@ -133,7 +136,8 @@ if (FULL) {
       await beta.stop();
       await cluster.until("alpha is responsible", async () =>
         Boolean((await alpha.volume())?.backup));
-      // This is longer than the interval between two checks of the schedule.
+      // Wait until the schedule has been checked again, so that a wrongly restarted backup would
+      // show.
       await sleep(15_000);
       assert.deepEqual(await listed(alpha), []);
       for (const node of [alpha, beta]) {

@@ -5,7 +5,7 @@ import { blocks, Ledger } from "./ledger.ts";
 import { e2eTest, must } from "./network.ts";
 import type { Node } from "./node.ts";
 
-/** The ledger's blocks lie behind a file system of 4 MiB. */
+/** The first block that the ledger uses. A file system occupies the 4 MiB before it. */
 const BEHIND = 1024;
 
 /** Does what a line in fstab does at a boot, and writes a file. */

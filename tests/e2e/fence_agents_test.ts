@@ -27,7 +27,7 @@ e2eTest(
     withCluster({ pair: "fencing" }, (cluster) =>
       withBmcs(cluster, async (bmcs) => {
         const { alpha, beta, network } = cluster;
-        // The active node's turn must be long enough for a busy machine.
+        // Lengthen fence_delay, so that the active node fences first even on a busy machine.
         cluster.reconfigure([`fence_delay = "1s"`, `fence_delay = "8s"`]);
         await cluster.start();
         assert.match(
@@ -50,7 +50,8 @@ e2eTest(
           "the dead device is a problem",
           async () => (await codes(alpha)).includes("fence-unavailable"),
         );
-        // On a busy machine, the problem can also be a slow reply of the other device.
+        // Wait for the exact reason, because a slow reply of the other device can cause the same
+        // problem.
         await cluster.until("the dead device prevents a failover", async () => {
           const { ready, reason } = (await alpha.status())?.health?.failover[0] ?? {};
           return ready === false && reason === "beta could not fence alpha";

@@ -11,8 +11,8 @@ e2eTest(
     withCluster({}, async (cluster) => {
       // Breaks when a running agent or its data plane keeps using the keys that it read at startup.
       const { alpha, nodes } = cluster;
-      // Each node ends the link when it reads the file. Both reconnections may have to fit into an
-      // eighth of the timeout, which by default is too short on a busy machine.
+      // Raise the volume's timeout for busy machines. Each node closes the replication link when it
+      // reloads the key file, and both reconnections may have to fit into an eighth of the timeout.
       cluster.reconfigure(["[volumes.data]\n", '[volumes.data]\ntimeout = "30s"\n']);
       await cluster.start();
       await cluster.waitInSync(alpha);

@@ -38,7 +38,10 @@ export class Node {
     Deno.mkdirSync(this.directory);
   }
 
-  /** Makes the agent use epoll, which needs python3. The error is that of io_uring_disabled=2. */
+  /**
+   * Makes io_uring fail as with io_uring_disabled=2, so that the agent uses epoll. Requires
+   * python3.
+   */
   forbidIoUring(): void {
     this.enter = [...this.enter, "python3", `${import.meta.dirname}/../os/no_io_uring.py`];
   }

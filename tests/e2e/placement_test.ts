@@ -96,7 +96,8 @@ e2eTest(
       await untilRunning(cluster, "alpha alpha - -");
       await run("start", "proxy@beta");
       await beta.powerCut();
-      // Until alpha notices, its failing check would start a switchover to the dead node.
+      // Wait until alpha sees that beta is down. Otherwise its failing check would start a
+      // switchover to beta.
       await cluster.until(
         "alpha knows that beta is down",
         async () =>

@@ -109,7 +109,8 @@ async function resourceRestart({ network }: Cluster, prometheus: Prometheus): Pr
 }
 
 async function failover({ alpha, beta }: Cluster, prometheus: Prometheus): Promise<void> {
-  // An interrupted backup would raise a second alert.
+  // Let both copies finish before the power cut, because an interrupted one would raise a second
+  // alert.
   await prometheus.sees(
     "bascule_backup_newest_timestamp_seconds > 0",
     "bascule_offsite_timestamp_seconds > 0",
@@ -142,7 +143,8 @@ async function dashboard(prometheus: Prometheus): Promise<void> {
   assert.deepEqual([...new Set(scraped)].sort(), expected.sort());
   for (const { title, query, legend } of QUERIES) {
     const found = await prometheus.history(query);
-    // Only a split brain has not occurred in this test.
+    // Every query must have had results, except those for a split brain, which this test does not
+    // cause.
     assert.equal(found.length > 0, !query.includes("split_brain"), `${title}: ${query}`);
     const names = found.map(({ metric }) =>
       legend.map((label) => metric[label] ?? assert.fail(`${title} has no label ${label}`)).join()

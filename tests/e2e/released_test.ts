@@ -39,7 +39,7 @@ prefer = ["serveur-a"]
 resources = ["volume:data"]
 `;
 
-/** The same with the snapshot stores, the backup repository and the off-site copy of the archive. */
+/** `CONFIGURATION` plus the snapshot stores, backup repository and off-site copy of the archive. */
 const WITH_COPIES = `${
   CONFIGURATION.replace(/^serveur-(.) = \{/gm, '$& store = "DIRECTORY/$1.store",')
 }
@@ -91,7 +91,10 @@ function keysOf(value: unknown, path = ""): string[] {
   ]);
 }
 
-/** The released status is that of b after a failover from a, so this brings about the same state. */
+/**
+ * Checks that the status still has all released keys. They were recorded on b after a failover from
+ * a, so this first causes that failover.
+ */
 async function checkStatusKeys(a: Node, b: Node, released: unknown): Promise<void> {
   await a.kill();
   await until("b takes over", () => runs(b));

@@ -22,7 +22,8 @@ async function start(cluster: Cluster) {
     await cluster.waitForOwner(node);
     assert.match(await held(node), /^\d+: vmac.*\n10.99.0.0\/16 via 10.88.0.100/);
     assert.equal(await held(cluster.other(node)), "");
-    // The node must ask for the client, and must not reveal its own MAC address by that.
+    // Force the node to look up the client's MAC address. That lookup must not reveal the node's
+    // real one.
     await sh(node.name, "ip neighbour flush dev eth0");
     for (const address of ADDRESSES) {
       const ping = network.on("client", ["ping", "-c1", "-W1", address]);

@@ -50,7 +50,7 @@ e2eTest(
       assert.equal(await digest(beta), older);
       if (!FULL) return;
 
-      // Equal blocks shorten the slow resync.
+      // Give beta mostly the same data as alpha, so that the slow resync has less to copy.
       await fill(beta, 2, "1M 7M");
       await alpha.powerOn();
       await cluster.until("the split brain is found", async () => !!(await alpha.volume())?.split);
@@ -64,7 +64,7 @@ e2eTest(
 
 if (FULL) {
   e2eTest(
-    "a revert to the middle of a restore brings the mark of that restore back",
+    "reverting to data from an unfinished restore marks the volume as partly restored again",
     SNAPSHOT_TOOLS,
     () =>
       withCluster({ sizeMiB: 8 }, async (cluster) => {

@@ -16,7 +16,10 @@ import {
   waitForStores,
 } from "./snapshots.ts";
 
-/** While no replica is open, no node knows of the rollback, so the start is recorded. */
+/**
+ * Requests a start while no replica is open. It is accepted, because no node knows of the
+ * unfinished rollback.
+ */
 async function startUnawares(cluster: Cluster): Promise<void> {
   const { alpha, beta, witness } = cluster;
   await beta.stop();

@@ -17,7 +17,7 @@ testUnless(
       firstRound: 1,
       until: 0,
       deadtime: 3000,
-      // The result must not depend on the load of the machine.
+      // Tolerate long gaps in service, so that the result does not depend on the machine's load.
       delay: 60_000,
       keepAgents: false,
       only: [],

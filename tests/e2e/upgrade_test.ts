@@ -97,7 +97,8 @@ async function withReleasedCluster(
   const [released, program] = [await releasedExecutable(), await basculeExecutable()];
   await withCluster({ sizeMiB: 16, ...options }, async (cluster) => {
     const { alpha, nodes } = cluster;
-    // An agent refuses a restart in place if the new program needs a third of deadtime to start.
+    // Raise deadtime, because a restart in place is refused if the new program needs a third of it
+    // to start.
     if (options.pair === undefined) cluster.reconfigure([`"${DEADTIME}ms"`, `"20s"`]);
     for (const node of nodes) {
       Deno.symlinkSync(released, node.executable = `${node.directory}/bascule`);

@@ -58,7 +58,8 @@ function expectOneMoment([wal = 0, data = 0]: number[]): void {
   assert.ok(data > 0 && [0, 1].includes(wal - data), `wal has ${wal}, and data has ${data}`);
 }
 
-// Breaks when a hint leads to a backup of one volume, or only a backup reveals a wrong key.
+// Breaks when the suggested backup command lacks --group, or a wrong key goes unreported until the
+// next backup.
 async function spoilRepository(cluster: Cluster): Promise<void> {
   const { alpha, network: { directory } } = cluster;
   await Deno.truncate(`${directory}/backups/data/backups/1`, 10);

@@ -14,7 +14,10 @@ import { type Change, mustRun, type Site } from "./runner.ts";
 const BOOT = new URL("machine.sh", import.meta.url).pathname;
 const NUMBERS = { node1: 1, node2: 2, witness: 9, client: 100 };
 
-/** Makes the files of each machine named after it, in the current directory. $0 is the repository. */
+/**
+ * A script that creates, in the current directory, the files of each machine in its arguments. $0
+ * is the repository.
+ */
 const INSTALL = `ssh-keygen -q -t ed25519 -N '' -f id
 mkdir -p base/etc/ssh base/etc/haproxy base/etc/systemd/system base/units/multi-user.target.wants
 cd base
@@ -42,7 +45,7 @@ for name in "$@"; do cp -a base $name; done`;
 class Machines implements Site {
   readonly prefix = "10.88";
   readonly patience = 60_000;
-  /** The test has checked that the programs are installed. */
+  /** Skips `apt install`, because the test has already checked that the programs are installed. */
   readonly changes: readonly Change[] = [["apt install", "true"]];
   readonly #network: Network;
   readonly #executable: string;

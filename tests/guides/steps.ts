@@ -37,7 +37,7 @@ export type Step =
     readonly hosts: readonly string[];
   }
   & ({ readonly action: Action } | {
-    /** For bash. */
+    /** The bash script that carries out the step. */
     readonly script: string;
     readonly waits: boolean;
     /** Whether the script's standard output is what the guide promises. */

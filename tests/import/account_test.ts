@@ -1,4 +1,6 @@
-/** Whatever is added to an old configuration, the result accounts for it. */
+/**
+ * Tests that the importer never silently drops anything that is inserted into an old configuration.
+ */
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
@@ -26,7 +28,8 @@ const atTagEnd = (text: (word: string) => string): Insertion => (line, word) =>
 const after = (text: (word: string) => string): Insertion => (line, word) =>
   `${line}\n${indentOf(line)}${text(word)}`;
 const lastWord: Insertion = (line, word) =>
-  // A word after this heading would be the ID of the set.
+  // Skip the heading "Cluster Properties:", because a word after it would be a valid ID of the
+  // property set.
   /^[^#!{}]*[^\s#!{}\\]$/.test(line) && line !== "Cluster Properties:"
     ? line.replace(/;?$/, ` ${word}$&`)
     : undefined;
@@ -79,7 +82,7 @@ function outcomeOf(
     }
     if (text.replace(/^ *#.*/gm, "").includes(word)) return "translated";
     if (topOf(text).includes(word)) return "reported";
-    // A further argument of a setting that is not needed is not needed either.
+    // An argument that is appended to an unneeded setting also counts as unneeded.
     const isArgument = !changed.includes("\n") && !file.name.endsWith(".xml");
     const isCovered = ({ item }: { item: Item }) =>
       item.isOpaque ? contains(item, word) : isArgument && item.text.includes(word);

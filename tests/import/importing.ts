@@ -35,7 +35,7 @@ export function importedWith(answers: Answers, ...texts: string[]): string {
   );
 }
 
-/** The same without answers. */
+/** Like `importedWith`, but without answers to the importer's questions. */
 export function imported(...texts: string[]): string {
   return importedWith({}, ...texts);
 }

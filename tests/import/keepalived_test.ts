@@ -61,7 +61,7 @@ Deno.test("import: failback follows the node with the highest priority", () => {
   assert.equal(failback("priority 150", ""), "never");
 });
 
-Deno.test("import: instances with one router ID are one group, and a bare address is a host", () => {
+Deno.test("import: instances with one router ID are one group, and an address without a prefix gets /32", () => {
   const text = imported(conf("a", ""), conf("b", "priority 150", "", "W"));
   assert.deepEqual(text.match(/^\[groups.*/gm), ["[groups.V]"]);
   assert.match(text, /prefer = \["b", "a"\]/);
@@ -96,7 +96,7 @@ Deno.test("import: a missing include is listed at the top", () => {
   assert.match(topOf(imported(conf("a", "include parts/*"))), /"include parts\/\*": no such file/);
 });
 
-Deno.test("import: a check keeps its counts", () => {
+Deno.test("import: a check keeps its fall and rise counts", () => {
   const script = "vrrp_script c {\nscript /c\ninterval 2\nfall 3\nrise 2\n}\n";
   const servers = [{ name: "a", addresses: ["10.0.0.1"] }, { name: "b", addresses: ["10.0.0.2"] }];
   const old = script + conf("a", "track_script {; c; }; notify_master /up");

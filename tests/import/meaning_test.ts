@@ -67,7 +67,7 @@ Deno.test("import: instances correspond by router ID even if their names are exc
   assert.doesNotMatch(topOf(text), /differs between|garp_master_refresh/);
 });
 
-Deno.test("import: no shell remains that pgrep could find, and passwords are recognized", () => {
+Deno.test("import: pgrep runs with exec so that it cannot match its own shell, and passwords are reported", () => {
   const script = (command: string) => imported(instance("V", 5, `notify_master "${command}"`));
   assert.match(script("pgrep -f 'nginx: master'"), /"exec pgrep -f 'nginx: master'"/);
   assert.doesNotMatch(script("pgrep nginx || exit 1"), /exec pgrep/);

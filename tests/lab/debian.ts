@@ -14,7 +14,7 @@ export interface Debian {
   readonly postgresql: number;
 }
 
-/** By version number. */
+/** The Debian releases that guests can run, by version number. */
 export const DEBIAN = {
   12: { codename: "bookworm", postgresql: 15 },
   13: { codename: "trixie", postgresql: 17 },

@@ -316,7 +316,7 @@ export class Lab {
     await this.#guardian.status;
   }
 
-  /** The group that has the Primary. */
+  /** Returns the status of the group that determines where the volume is Primary. */
   async #group(guest: Guest): Promise<GroupStatus | undefined> {
     const groups = (await this.status(guest))?.groups ?? [];
     return groups.find(({ name }) => name === "@data") ?? groups[0];
@@ -380,7 +380,8 @@ export class Lab {
     await Deno.mkdir(folder);
     if (this.plan.fresh && !this.plan.unpackaged) {
       const release = { version: VERSION, date: new Date(), architecture: "amd64" } as const;
-      // A guest on a busy host would need minutes to decompress it.
+      // Leave the package uncompressed, because a guest on a busy host would need minutes to
+      // decompress it.
       await writePackage({ ...release, executable }, folder, "none");
     } else await Deno.writeFile(`${folder}/bascule`, executable, { mode: 0o755 });
     const size = Math.ceil(executable.length / MIB * 1.05) + 8;

@@ -70,7 +70,7 @@ function select(names: readonly string[], version?: string): Trial[] {
     if (trial !== undefined) return trial;
     throw new TypeError(`there is no trial ${name}${version ? " on installed systems" : ""}`);
   });
-  // The ledger keeps the results of the releases apart by these names.
+  // Append the Debian codename, so that the ledger keeps separate results for each release.
   return (named.length > 0 ? named : all).map((trial) =>
     trial.plan.installed ? { ...trial, name: `${trial.name} (${debian.codename})` } : trial
   );

@@ -107,7 +107,7 @@ async function failOver(
   const kill = `kill -${signal} $(systemctl show --value -p MainPID bascule@node1)`;
   await must(one.inside(fault === "isolated" ? "ip link set link0 down" : kill));
   const observe = async () => {
-    // In this order, an address that both lists have was on both nodes at the same time.
+    // Query the new node first, so that an address in both lists was really on both nodes at once.
     assert.deepEqual(two.addresses().filter((it) => one.addresses().includes(it)), []);
     const reload = reloads ? "systemctl reload --no-block systemd part lsb-unit || :" : ":";
     await must(one.inside(`${reload}; systemctl show -p Version`), 9_000);

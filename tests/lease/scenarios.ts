@@ -121,7 +121,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const unblock = await blockSystemd();
     Deno.kill(agent, "SIGKILL");
     await eventually("both are dead", () => !pids.some(lives));
-    // Without the guard's request to stop them, only the drop-ins keep the units down.
+    // Kill the guard's `systemctl stop`, to check that the drop-ins alone keep the units down.
     await shell("until pid=$(pgrep -f '^systemctl .* stop'); do sleep 0.02; done; kill -9 $pid");
     await unblock();
     await eventually("both are down", async () => {
@@ -167,7 +167,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
   },
 
   async "all parts of a unit are frozen and stopped, with the processes that they leave"() {
-    // Their names do not fit in a line of the log.
+    // Together, the names of these units are too long for one line of the log.
     const many = [..."abcdefghij"].map((letter) => `many@${letter.repeat(220)}.service`);
     unit("many@", SLEEPS, "[Unit]", "PartOf=web.service");
     unit("bound", SLEEPS, "[Unit]", "BindsTo=web.service", "Wants=nested.service");
@@ -230,7 +230,7 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
     const [main, part] = [await mainPid("web"), await mainPid("part")];
     group.lease(false);
     await eventually("it is frozen", () => standsStill(part));
-    // WatchdogSec= does the same to a frozen service.
+    // Kill the frozen service, as systemd would when its WatchdogSec= expires.
     Deno.kill(part, "SIGKILL");
     await eventually("its restart is refused, or frozen", async () => {
       return /^(dead|condition)$/.test((await showUnit("part", never())).SubState);

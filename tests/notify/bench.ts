@@ -47,7 +47,7 @@ export class Bench {
   /** The messages that have arrived. */
   readonly inbox: (Message & { channel: string; by: string; arrived: number })[] = [];
   attempts = 0;
-  /** Whether a heartbeat is lost. A long one carries entries. */
+  /** Decides whether a heartbeat is lost. `isLong` is true if it carries ledger entries. */
   loses: (from: string, to: string, isLong: boolean) => boolean = () => false;
   /** Whether heartbeats cross, so that all nodes decide before any hears the others' decisions. */
   crossing = true;
@@ -75,7 +75,7 @@ export class Bench {
     host.notifier = new Notifier(host.settings, readStored(host.disk, this.#wall(host)), this.now);
   }
 
-  /** Running deliveries are lost. */
+  /** Crashes a node's notifier, which loses its deliveries in progress. */
   crash(node: string): void {
     Object.assign(this.host(node), { notifier: null, sending: [] });
   }

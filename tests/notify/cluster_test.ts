@@ -6,7 +6,7 @@ import { BEAT, Bench, DEADTIME, DELAY, INITDEAD, move, problem } from "./bench.t
 const NODES = ["a", "b", "w"];
 const SUBSETS = [1, 2, 3, 4, 5, 6, 7].map((bits) => NODES.filter((_, at) => bits & 1 << at));
 const ONCE = ["problem disk", "resolved disk"];
-/** Every heartbeat from the beginning of a problem until its message has been sent. */
+/** The time of each heartbeat from the beginning of a problem until its message has been sent. */
 const MOMENTS = Array.from({ length: 14 }, (_, index) => index * BEAT);
 
 Deno.test("each message is sent once, whichever nodes see the problem and can send", () => {
@@ -70,7 +70,7 @@ Deno.test("no message is lost or repeated when any node dies or restarts at any 
   }
 });
 
-Deno.test("a message outlives the only node that saw the occasion", () => {
+Deno.test("a failover is notified even if the only node that observed it crashes", () => {
   const bench = new Bench();
   bench.host("a").moves.push(move("failover"));
   bench.run(BEAT);
@@ -143,7 +143,7 @@ Deno.test("the loss of every third heartbeat causes no duplicate", () => {
   }
 });
 
-Deno.test("a node that missed more than the ledger holds repeats nothing", () => {
+Deno.test("a node that missed more messages than the ledger holds sends no duplicates when it returns", () => {
   const bench = new Bench();
   bench.see(NODES, problem("disk"));
   bench.run(DELAY + 2 * BEAT);

@@ -34,7 +34,7 @@ function start(recipient: Recipient, kind: WebhookChannel["kind"], ...problems: 
   return { notifications, notes };
 }
 
-Deno.test("a failure is logged once and retried, and so is the recovery", async () => {
+Deno.test("a failed delivery is retried, and the failure and the recovery are each logged once", async () => {
   await using recipient = new Recipient(IN_MEMORY);
   recipient.answer = () => new Response("", { status: recipient.requests.length < 3 ? 503 : 200 });
   const { notifications, notes } = start(recipient, "webhook", problem("disk"));
@@ -45,7 +45,7 @@ Deno.test("a failure is logged once and retried, and so is the recovery", async 
   assert.equal(notes[1]!.text, "Notification channel ops works again on a");
 });
 
-Deno.test("an agent does not wait for a hanging channel, and its successor sends", async () => {
+Deno.test("an agent exits without waiting for a hanging channel, and the next agent sends the message", async () => {
   await using recipient = new Recipient(IN_MEMORY);
   recipient.answer = () => recipient.closing.then(() => new Response());
   const first = start(recipient, "webhook", problem("disk"));
@@ -67,7 +67,7 @@ Deno.test("an open problem is repeated to Alertmanager", async () => {
   assert.equal(recipient.requests[1]!.body, recipient.requests[0]!.body);
 });
 
-Deno.test("entries travel in a copy of the heartbeat, and only while a ledger differs", async () => {
+Deno.test("ledger entries are sent in an extra heartbeat, and only while a peer's ledger differs", async () => {
   await using recipient = new Recipient(IN_MEMORY);
   const { notifications } = start(recipient, "webhook", problem("disk"));
   const heartbeat = (node: string, notices?: unknown) =>

@@ -42,7 +42,7 @@ Deno.test("a reconfigure request contains only the device, its backend and the c
   assert.deepEqual(encode({ fd: 9 }), bytes(device, socket));
 });
 
-// With the module, the device would really be connected.
+// Skip this test if the nbd module is loaded, because it would then connect a real device.
 const hasModule = exists("/sys/module/nbd") ? "needs a kernel without the module nbd" : undefined;
 testUnless(hasModule, "connectNbd fails with ENOENT if the kernel has no nbd module", async () => {
   const connect = { ...DEVICE, fd: 0, size: 4096, blockSize: 512, flags: 1, reconnect: 1 };

@@ -26,7 +26,7 @@ console.log(JSON.stringify({ refused, threads, others: [child, ...data.map(of)] 
 Deno.exit();
 `;
 
-Deno.test("all threads of the runtime have one priority, and children and Workers have none", async () => {
+Deno.test("all threads of the runtime share the real-time priority, but children and Workers do not", async () => {
   // The main thread can spin forever while it waits for a thread with a lower priority.
   const args = ["eval", "--quiet", PROGRAM];
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();

@@ -24,7 +24,7 @@ testWith("root")(
       check(libc.setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, Int32Array.of(1), 4), "setsockopt", "");
       closeQuietly(fd);
       const read = conn.read(new Uint8Array(1));
-      // Linux answers such segments twice a second at most.
+      // Keep sending, because Linux answers at most two such ACKs a second.
       const again = setInterval(() => sendTickleAck(ends), 100);
       await assert.rejects(read, Deno.errors.ConnectionReset).finally(() => clearInterval(again));
     }

@@ -17,8 +17,8 @@ Deno.test("blocking work runs in order, survives an error, and lets timers run",
   assert.ok(order.slice(0, -1).includes("timer"), order.join());
 });
 
-Deno.test("callers share a survey, but never one that began before their call", async () => {
-  // Breaks when a stop misses a process that was created during an earlier survey.
+Deno.test("concurrent callers share one run of a function, but never a run that began before their call", async () => {
+  // Breaks when a stop misses a process that was created during an earlier scan of the processes.
   const [begun, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let count = 0;
   const survey = shared(async () => {

@@ -51,7 +51,8 @@ const READERS: Record<string, (directory: string, path: string) => unknown> = {
     return file.read();
   },
   "self-fences": (directory, path) => {
-    // A second reset rewrites the entry, and counts the first one only if it was understood.
+    // Record a second self-fence. The rewritten count includes the first one only if the released
+    // entry was parsed.
     new SelfFences(directory, "boot1").add("web", "stuck", 2, 1000);
     const [entry] = readJson(path);
     return [{ ...entry, count: entry.count - 1 }];

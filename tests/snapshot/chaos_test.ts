@@ -46,7 +46,8 @@ function lives(first: number, slots: number, faults: boolean, more: Partial<Chao
       stores.world = world;
       act(stores, step);
       if (faults) disturb(stores);
-      // The store needs several operations for each one of the volume.
+      // Complete one extra operation, because the store needs several for each operation of the
+      // volume.
       if (world.pending.length > 0) world.perform(world.random.below(world.pending.length));
     };
     const options = { seed, steps: 2500, power: seed % 2 === 0, open: stores.open, onStep };

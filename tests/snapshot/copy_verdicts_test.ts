@@ -18,7 +18,8 @@ const label = (at: number, kind = "backup") => ({
 });
 
 for (const kind of ["backup", "offsite"] as const) {
-  // Breaks when health is OK while the duty passes from one node to the other after a repair.
+  // Breaks when health is OK after a repair, while the responsibility for copies passes to the
+  // other node.
   Deno.test(`both nodes report ${kind}-suspect from the moment of a repair`, () => {
     const replicas = new Replicas(1);
     const verdicts = [new CopyVerdicts(kind), new CopyVerdicts(kind)];
@@ -40,7 +41,7 @@ for (const kind of ["backup", "offsite"] as const) {
 }
 
 // Breaks when every run of a set raises an alarm, or a single or cancelled backup raises none.
-Deno.test("backups are unmatched from a single backup until a set is complete", () => {
+Deno.test("after a backup of only one volume, a group's backups are unmatched until all are backed up together", () => {
   const facts = (newestAt: number, ...bases: number[]): CopyFacts => ({
     record: { newestAt },
     store: { snapshots: bases.map((at) => label(at)), usedBytes: 0, sizeBytes: 1, droppedTotal: 0 },
@@ -60,7 +61,7 @@ Deno.test("backups are unmatched from a single backup until a set is complete", 
 });
 
 // Breaks when a remedy makes a backup that matches none of the group's other volumes.
-Deno.test("the problems of copies degrade the health, and their remedies make a set", () => {
+Deno.test("suspect or unmatched copies degrade the health, and the remedies copy the whole group", () => {
   const resources = ["data", "wal"].map((
     name,
   ) => ({ id: `volume:${name}`, kind: "volume", state: "running" } as const));
@@ -76,7 +77,7 @@ Deno.test("the problems of copies degrade the health, and their remedies make a 
 });
 
 // Breaks when the remedy for a difference hides that it overwrites one side.
-Deno.test("a difference has a remedy for each side", () => {
+Deno.test("a difference between the replicas has one remedy for keeping each replica", () => {
   const change = volume({ differs: true });
   assert.deepEqual(first(change).remedies.map(({ destroys }) => destroys), ["node2", "node1"]);
   assert.equal(commands(change)[1], "node1: bascule move web node2");

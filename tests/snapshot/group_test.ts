@@ -53,7 +53,7 @@ Deno.test("a write between the cuts of two volumes is in neither snapshot", asyn
 });
 
 // Breaks when a paused main thread blocks writes, or its late cut counts as the same moment.
-Deno.test("a hold ends without the agent, and the cut is then repeated or refused", async () => {
+Deno.test("writes held for a group snapshot resume if the agent stalls, and the snapshot is retried or fails", async () => {
   for (const [pauses, names] of [[2, ["one"]], [3, []]] as const) {
     const group = new Group();
     let left = pauses;

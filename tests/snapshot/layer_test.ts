@@ -12,7 +12,7 @@ import { RequestKind } from "../../src/volume/types.ts";
 import { Story } from "./story.ts";
 
 for (const protocol of ["A", "C"] as const) {
-  Deno.test(`protocol ${protocol}: both replicas cut between the same two writes`, () => {
+  Deno.test(`protocol ${protocol}: both replicas take a snapshot between the same two writes`, () => {
     const story = new Story(16, { protocol });
     story.write(0, 1);
     const before = story.begin(0);
@@ -144,7 +144,7 @@ Deno.test("a silent store is reported as hung before it fails, so that a restart
   assert.deepEqual([report().hung, story.names[1]], [undefined, ["one", "two"]]);
 });
 
-Deno.test("a write bypasses a failed store only after the token is gone", () => {
+Deno.test("a write bypasses a failed store only after the replica's metadata has invalidated that store", () => {
   const story = new Story();
   story.write(1);
   story.snapshot("one");
@@ -273,7 +273,7 @@ Deno.test("foreign data and the store of another volume are never overwritten", 
   }
 });
 
-Deno.test("TRIM is ignored while a snapshot exists, and zeroing is preserved", () => {
+Deno.test("TRIM is ignored while a snapshot exists, and zeroing leaves the snapshot intact", () => {
   const story = new Story();
   story.write(0, 1);
   story.snapshot("one");

@@ -44,7 +44,7 @@ Deno.test("a rollback that would overflow the store is refused, but works withou
   assert.deepEqual(imageOf(story, 1), story.sites[0].images.get("one"));
 });
 
-Deno.test("wherever the Primary dies, a mixture is marked and the survivor can finish", () => {
+Deno.test("if the Primary dies during a rollback, partial data is marked and the survivor can finish", () => {
   let mixtures = 0;
   for (let steps = 0; steps < 80; steps += sized(3, 1)) {
     const story = changed(16, steps);
@@ -83,7 +83,7 @@ Deno.test("a rollback excludes other writers, and stays marked after its store h
 });
 
 // Breaks when a restore can report success although something else has written to the volume.
-Deno.test("only the latest restore reaches a marked volume, and no client even after a failover", () => {
+Deno.test("a volume being restored admits only the latest restore, and no clients even after a failover", () => {
   const story = changed();
   const layer = story.world.nodes[0].volume as SnapshotLayer;
   const begin = () => {

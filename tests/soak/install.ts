@@ -32,7 +32,7 @@ export async function install(site: Site): Promise<void> {
 /** Connects this process to the client network. */
 async function joinNetwork({ directory, cluster: { network } }: Site): Promise<void> {
   assert.deepEqual(Deno.networkInterfaces(), [], "the test needs an empty network namespace");
-  // Without the last line, a write that a client has abandoned could arrive minutes later.
+  // Lower tcp_orphan_retries, or a write that a client has abandoned could arrive minutes later.
   await sh(
     directory,
     `ip link add eth0 type veth peer name observer netns ${network.namespace("switch")}

@@ -44,7 +44,8 @@ export function drawPlan(
   round: number,
 ): Plan {
   const random = SeededRandom.named(seed, `round ${round}`);
-  // With fencing, a partition ends an agent. With "survivor", it suspends most of the checks.
+  // Restrict partitions, because they kill an agent with fencing, and suspend most checks with
+  // "survivor".
   const mayPartition = { majority: true, fencing: !keepAgents, survivor: random.is(0.3) }[mode];
   const names = Object.entries(ACTIONS).filter(([name, { endsAgent, partitions }]) =>
     (only.length === 0 || only.includes(name)) && !(endsAgent && keepAgents) &&

@@ -22,7 +22,7 @@ export class Site {
   readonly servers: readonly Machine[];
   readonly clients: Client[] = [];
   readonly volumes: string[] = [];
-  /** In milliseconds. Sabotage shortens these limits. */
+  /** The checkers' time limits, in milliseconds. Sabotage shortens them. */
   readonly limits: { delay: number; failover: number; repair: number };
   /** A partition with `quorum = "survivor"` suspends the guarantees until it has been repaired. */
   maySplit = false;

@@ -26,11 +26,13 @@ export interface Action {
   readonly endsAgent?: true;
   /** The action can make a running node appear dead. */
   readonly partitions?: true;
-  /** The manual states that the forecast cannot know of it. */
+  /** The failover forecast cannot detect this fault, as the manual documents. */
   readonly unforeseeable?: true;
   /** If the action is lasting, the test does not undo it, because a printed remedy must do that. */
   readonly needsRemedy?: true;
-  /** The action is left out while another action holds one of these names. */
+  /**
+   * Returns the locks that the action needs. It is skipped while another action holds one of them.
+   */
   holds?(turn: Turn): string[];
   begin(turn: Turn): Undo | Promise<Undo | boolean | void> | void;
 }

@@ -78,7 +78,7 @@ Deno.test("one failed request changes no verdict, and the time before the first 
   assert.equal(nodes.run(5, WELL).on("a").downMs, 1000);
 });
 
-Deno.test("a witness that has never succeeded does not count", () => {
+Deno.test("failed requests from a witness that has never reached the endpoint are not an outage", () => {
   // Breaks when a witness counts until another node has contradicted it.
   const { state, blind, downMs } = new Nodes().run(15, { a: "local", w: "down" }).on("a");
   assert.deepEqual([state, blind, downMs], ["up", ["w"], 0]);
@@ -141,7 +141,7 @@ Deno.test("a node that is alone dates its history again when its clock is correc
   }
 });
 
-Deno.test("a peer cannot move a span that is already known", () => {
+Deno.test("a peer's report cannot change the times of an outage that is already recorded", () => {
   const nodes = withOutage();
   const { outages } = nodes.on("a");
   const report = nodes.all.get("b")!.report(nodes.clock("b") + 3_600_000, true);

@@ -146,7 +146,7 @@ Deno.test("each condition is exactly one problem", () => {
   for (const [expected, change] of [...LOCAL, ...SHARED]) assert.equal(ids(change), expected);
 });
 
-Deno.test("the forecast names the state that a guest would leave behind", () => {
+Deno.test("the forecast names the unreplicated guest state that a failover would lose", () => {
   const [forecast] = healthOf({ ...WELL, ...resource({ unreplicated: "TPM state" }) }).failover;
   assert.deepEqual([forecast!.ready, forecast!.without], [true, "the TPM state of process:s"]);
 });
@@ -177,7 +177,7 @@ Deno.test("a replica that is still being opened is not a failed disk", () => {
   assert.equal(ids(failed), "DEGRADED disk-failed:data:node2");
 });
 
-Deno.test("a late node keeps a link problem, but does not cause one by losing all links", () => {
+Deno.test("link-down is reported for a late node with one link down, but not with all links down", () => {
   const late = (...states: boolean[]) =>
     node({
       node1: { links: [LINK, LINK] },
@@ -313,7 +313,7 @@ Deno.test("a replica that a starting agent has not opened yet is not an alarm", 
   assert.equal(alarms({ opening: true }, volume({ failure: "I/O error" })), 1);
 });
 
-Deno.test("a node that has all votes but no quorum yet does not contradict itself", () => {
+Deno.test("a node that reaches all nodes but has no quorum yet reports both facts", () => {
   assert.match(first(quorum({ have: false })).summary, /all nodes, but has not established quorum/);
 });
 

@@ -97,7 +97,7 @@ Deno.test("every event is in exactly one incident, in order", () => {
   }));
 });
 
-Deno.test("a planned shutdown and the next start are not headed by the lack of a node", () => {
+Deno.test("no-candidate is not the heading of a planned shutdown or of the next successful start", () => {
   const stop = ["0 node1 info shutdown", "1 node1 warning no-candidate web"];
   const start = ["100 node1 info agent-started", "101 node1 warning no-candidate web"];
   const rest = ["110 node2 info agent-started", "111 node2 info running web"];

@@ -26,7 +26,7 @@ Deno.test("the arguments of Heartbeat scripts are replaced by a number", () => {
   }
 });
 
-Deno.test("numbers stay the same when the configuration changes", () => {
+Deno.test("the numbers that replace script arguments stay the same when the configuration changes", () => {
   const secrets = new ScriptArguments().learn(withScripts("Db::a")).learn(withScripts("Db::b"));
   const data = { "heartbeat:Db::a": [{ id: "heartbeat:Db::b", since: null, limit: Infinity }] };
   const hidden = secrets.hide(data);

@@ -12,7 +12,8 @@ Deno.test("each lintian override names one file and gives its reason", () => {
   assert.match(text, /^((# .*\n)+bascule: [a-z-]+ [^*\n]*\[[^*\]\n]+\]\n)+$/);
 });
 
-// Packing and checking 100 MB takes about 40 s of processor time.
+// This runs only with BASCULE_FULL=1, because packing and checking 100 MB takes about 40 s of
+// processor time.
 if (FULL) {
   testWhere("which dpkg lintian", "lintian finds no error or warning", async (dir) => {
     const executable = await Deno.readFile(await basculeExecutable());

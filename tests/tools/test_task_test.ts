@@ -93,7 +93,7 @@ Deno.test("a failed test, a crash and an unexplained exit code each fail the run
   }
 });
 
-Deno.test("a test that lacks a hidden program is repeated with its package, and counted once", () => {
+Deno.test("a test that was skipped for a hidden program is rerun with its package visible, and counted once", () => {
   const output = [
     "one ... ok (1ms)",
     "not run here (needs lvm): two ... ignored (0ms)",

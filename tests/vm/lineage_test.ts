@@ -76,7 +76,7 @@ Deno.test("firmware: a store that is used again does not replace newer local sta
   }
 });
 
-Deno.test("firmware: neither a wrong clock nor new epochs make a record outdated", () => {
+Deno.test("firmware: a stored record is not outdated if only its time or only its epoch is lower", () => {
   for (const saved of [{ epoch: 6, time: 1 }, { epoch: 1, time: 6 }]) {
     assert.equal(hasOutrun({ saved: { epoch: 5, time: 5 } }, { saved }, "store"), false);
   }

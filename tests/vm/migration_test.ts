@@ -101,7 +101,7 @@ e2eTest("a guest survives migrations and their failures, and boots after a crash
       await cluster.waitInSync(owner);
       await fail("crash of the target's QEMU", async () => {
         Deno.kill((await hosts.qemu(alpha))!, "SIGKILL");
-        // The source notices the crash only when a packet is refused.
+        // Unblock the traffic, because the source notices the crash only when a packet is refused.
         await hosts.shell(owner, "nft flush table ip slow");
       });
       await fail("crash of the source's libvirt", async () => {

@@ -26,7 +26,7 @@ export interface State {
   readonly parent: State | null;
 }
 
-/** The present situation. */
+/** The actual state of the volume, against which the copies are checked. */
 export interface Truth {
   readonly replicas: Replicas;
   readonly state: State;
@@ -91,7 +91,7 @@ export class Copies {
       await assert.rejects(attempt, /OVERWRITE/, "another history may overwrite the copy");
       this.#checkImage();
       this.#reset();
-      // An interrupted update does not use up the reset.
+      // The reset must still permit an overwrite after this interrupted update.
       await attempt();
     }
     await using sender = connect();
@@ -107,7 +107,7 @@ export class Copies {
     this.#checkImage();
   }
 
-  /** Restores every backup. A wrong one must be named, even without the help of a node. */
+  /** Restores every backup. The repository alone must identify each wrong one as suspect. */
   async restoreAll(): Promise<void> {
     await using repository = await open(this.#root);
     const named = suspectIds(await repository.list());

@@ -1,4 +1,7 @@
-/** The random life of a volume and its copies. */
+/**
+ * Applies a random sequence of events to a volume, and makes backups and off-site copies between
+ * them.
+ */
 import assert from "node:assert/strict";
 import { SeededRandom } from "../../../src/sim/ground/seeded_random.ts";
 import { EXTENT_BLOCKS } from "../../../src/volume/disk/layout.ts";
@@ -21,7 +24,7 @@ export class Life implements Truth {
   /** The names of the steps so far. */
   readonly log: string[] = [];
   readonly #chance: SeededRandom;
-  /** With each snapshot, the nodes that have been repaired since it was taken. */
+  /** For each snapshot, its content and the nodes that have been repaired since it was taken. */
   readonly #snapshots = new Map<string, { state: State; repaired: Set<number> }>();
   #serial = 1;
   #badBlock = -1;
@@ -132,7 +135,7 @@ export class Life implements Truth {
     const differs = () => [0, 1].map((each) => replicas.report(each).differs ?? false);
     this.#snapshot();
     this.isDamaged = true;
-    // A block that has just changed reaches even an incremental copy.
+    // Write the block before damaging it, so that even an incremental copy includes the damage.
     const block = this.#badBlock = this.#someBlock();
     this.#become(this.state.values.with(block, replicas.write(block)));
     replicas.pair.world.nodes[index]!.disk.write(block, 1_000_000, true);

@@ -124,7 +124,7 @@ async function untilReported(cluster: Cluster, nodes: readonly Node[], report: R
     let seen: string[] = [];
     await cluster.until("the report", async () => {
       const { verdict = "no answer", problems = [] } = (await node.status())?.health ?? {};
-      // A busy machine is slow to store votes.
+      // Ignore slow-votes, which a busy test machine can cause at any time.
       seen = [verdict, ...problems.flatMap(({ id, code }) => code === "slow-votes" ? [] : id)];
       return seen.join() === report.join();
     }).catch(() => assert.deepEqual(seen, report, `${node.name} reports ${seen.join(" ")}`));

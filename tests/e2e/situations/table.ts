@@ -48,7 +48,9 @@ const MIB = 1 << 20;
 const SERVICE = `{ kind = "process", name = "serve", command = ["ETC/serve"], restarts = 0, ` +
   `health = ["test", "!", "-e", "ETC/../broken"] }`;
 
-/** Returns manual work that is done only if a step asks for it on this node. */
+/**
+ * Returns a handler that runs `work` if a remedy's manual step is for `node` and matches `text`.
+ */
 function when(
   node: string,
   text: RegExp,
@@ -65,7 +67,9 @@ function plugIn(node: string): NonNullable<Situation["work"]> {
   return when(node, /^Power on/, ({ network }) => network.plug(node, true));
 }
 
-/** The other nodes stay lost until alpha serves without them. */
+/**
+ * Handles manual steps, but refuses to power on the other nodes until alpha serves without them.
+ */
 async function lostUntilAlphaServes({ alpha, network }: Cluster, step: Step): Promise<boolean> {
   if (/is powered off/.test(step.text)) return true;
   if (!/^Power on/.test(step.text) || (await alpha.group())?.state !== "running") return false;
@@ -140,7 +144,10 @@ const SPLIT_BRAIN = {
   destroys: ["alpha", "beta"],
 } as const;
 
-/** The file in the state directory of the witness, which only its agent has mounted. */
+/**
+ * The path of the file that fills the witness's state disk, which is mounted only in its agent's
+ * namespace.
+ */
 function filler({ witness }: Cluster): string {
   return `/proc/${witness.pid}/root${witness.state}/filler`;
 }
@@ -294,7 +301,8 @@ export const SITUATIONS: readonly Situation[] = [{
 }, {
   name: "a program is missing on the passive node",
   cluster: { resources: [SERVICE] },
-  // An agent that has found everything checks again only after a minute.
+  // The program is missing from the start, because an agent would need a minute to notice its
+  // removal.
   async start(cluster) {
     await installService(cluster, cluster.alpha);
     await cluster.start();

@@ -44,12 +44,14 @@ function witnessOn(flavour: string, pageKiB: number): Trial {
       const machine = await lab.witness.must("uname -m; getconf PAGESIZE");
       assert.equal(machine, `aarch64\n${pageKiB * 1024}\n`);
       const failover = await failOver(lab);
-      // A witness that crashes now and then could still have voted.
+      // Check that the witness never crashed, which a successful failover alone does not prove.
       assert.equal(await lab.witness.must("systemctl show -P NRestarts bascule"), "0\n");
       return { failover };
     },
   };
 }
 
-/** Debian's default kernel, and the page size of the Raspberry Pi 5. */
+/**
+ * One trial with Debian's default 4 KiB pages, and one with the 16 KiB pages of the Raspberry Pi 5.
+ */
 export const ARM_WITNESSES: readonly Trial[] = [witnessOn("arm64", 4), witnessOn("arm64-16k", 16)];

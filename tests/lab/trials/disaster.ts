@@ -134,7 +134,7 @@ async function play(lab: Lab): Promise<Figures> {
   // Frequent checkpoints recycle the log, so that a log of another moment would be useless.
   await lab.witness.must(`while :; do ${PSQL} -c checkpoint; sleep 2; done &>/dev/null &`);
   const rows = await committed(lab);
-  // The first of these runs may have begun before those rows were committed.
+  // Wait for two backups, because the first may have begun before those rows were committed.
   await waitForBackups(lab, 2);
   await waitForLoad(lab);
 

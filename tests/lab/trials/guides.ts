@@ -35,7 +35,8 @@ const CHANGES: readonly Change[] = [
   [/bascule move \w+ node1/g, "$& || true"],
   ["bascule config push --copy", PUSH],
   ["update-initramfs -u", "true"],
-  // The image has the packages, and no mirror.
+  // Only check that the packages are present. They are preinstalled, and guests can reach no
+  // mirror.
   ["apt install", "dpkg-query --show"],
 ];
 const PLAIN_DISK: readonly Change[] = [["/dev/vg0/data", "/dev/vdc"]];
@@ -62,7 +63,8 @@ function siteOf(lab: Lab): Site {
     connect: (host, connected) => lab.isolate(guest(host), !connected),
     async power(host, on) {
       if (on) return guest(host).powerOn();
-      // A person is slower than the write-back of the files that the steps have made.
+      // Sync the files from the earlier steps. At a person's pace, they would have reached the disk
+      // by now.
       await guest(host).must("sync -f /etc");
       await guest(host).powerCut();
     },
@@ -161,7 +163,7 @@ export const guidesOn = (debian: Debian): Trial[] => [
     (site) =>
       follow(site, guideText("active-active"), [
         ...PLAIN_DISK,
-        // The wait of OCFS2 for a dead node grows with the deadtime.
+        // Keep the deadtime moderate, because OCFS2's wait for a dead node grows with it.
         ['deadtime = "3s"', 'deadtime = "15s"'],
       ]),
   ),

@@ -66,7 +66,7 @@ class Writer {
         this.#hasFailed = !await this.files.writeOne(this.guest)
       );
       this.longest = Math.max(this.longest, seconds);
-      // Verifying hundreds of files would take most of a round.
+      // Slow down after 15 files, because verifying hundreds of them would take most of a round.
       await this.lab.sleep(this.files.count < 15 ? 0.1 : 3);
     }
   }
@@ -186,7 +186,8 @@ async function administer(lab: Lab): Promise<void> {
   assert.match(foreign.stderr, /is complete, but group web has not started again/);
   await a.must("echo y | bascule volume fsck data -- tunefs.ocfs2 --update-cluster-stack");
   await waitForMounts(lab);
-  // A killed mount leaves such a reference, which keeps the heartbeat running after the unmount.
+  // Leak a reference to the OCFS2 heartbeat, as a killed mount does. It keeps the heartbeat running
+  // after the unmount.
   await b.must("ocfs2_hb_ctl -S -d /run/bascule/data.dev ocfs2");
   await checkOffline(lab);
 }
@@ -213,7 +214,7 @@ export const OCFS2: readonly Trial[] = [
   {
     name: "ocfs2-restarts",
     about: "an agent restarts in place while both servers write: no error",
-    // The program must start within a third of the deadtime.
+    // The deadtime is long, because the restarted agent must start within a third of it.
     plan: { ...PLAN, deadtime: 40 },
     rounds: [2, 8],
     play: (lab, round) =>

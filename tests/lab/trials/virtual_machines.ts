@@ -54,7 +54,7 @@ const TINY: readonly Change[] = [
 async function install(lab: Lab, name: string, build: (path: string) => Promise<void>) {
   const kernel = await Deno.makeTempFile();
   await build(kernel);
-  // The terminal of User-mode Linux stops reading after a command of more than 4 KiB.
+  // Send the file in pieces, because the terminal of User-mode Linux hangs on commands over 4 KiB.
   const pieces = Deno.readFileSync(kernel).toBase64().match(/.{1,2000}/g)!;
   await Deno.remove(kernel);
   for (const host of [lab.a, lab.b]) {
@@ -139,7 +139,8 @@ async function keepsFirmware(site: Site, lab: Lab): Promise<void> {
   );
   await boots(a, 1);
   await increment(a, 2);
-  // The group last ran on node2, whose refusal to boot with a blank TPM must need no cleanup.
+  // The group last ran on node2, which refuses to boot it with a blank TPM. The cluster must become
+  // healthy without `bascule cleanup`.
   await succeeds(lab, a, IS_HEALTHY);
   await a.run("bascule move guest node2");
   await succeeds(lab, b, "virsh domstate guest | grep running");

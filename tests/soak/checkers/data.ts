@@ -39,11 +39,12 @@ function imageJudge(site: Site, kind: string, find: (text: string) => void) {
   const seen = new Map<string, number>();
   return (title: string, { id, at, name, size }: SnapshotLabel, image: Uint8Array) => {
     const writer = dataWriter(site);
-    // A replica takes these snapshots because it is out of date.
+    // A "before-" snapshot may lack acknowledged writes, because an outdated replica takes it.
     const least = name.startsWith("before-") ? 0 : writer.acknowledged(at);
     if (site.maySplit || at <= writer.validSince) return;
     if (image.length !== size) return find(`${title} has ${image.length} of ${size} bytes`);
-    // The label is dated just before the snapshot, and the client waits if the agent is delayed.
+    // Allow a few later writes, because the label is dated just before the snapshot is taken. There
+    // cannot be many, because a delayed agent also delays the client.
     const most = writer.acknowledged(at) + site.settings.delay / 1000;
     const flaw = flawOf(image, seen.get(id) ?? least, seen.get(id) ?? most);
     if (flaw !== undefined) find(`${title}: ${flaw}`);

@@ -21,12 +21,13 @@ const MANUAL_WORK: readonly (readonly [RegExp, Work])[] = [
   [/power on/i, (machine) => machine.powerOn().then(() => true)],
   [/^Replace the disk/, replaceDisk],
   [/snapshot delete data NAME/, deleteSnapshots],
-  // The end of the faults has done this work.
+  // These steps need no action, because the test has already undone its faults.
   [/^(Check|Fix|Free|Remove the cause|Reconnect|Repair)/, () => true],
 ];
 
 async function replaceDisk({ node, disk }: Machine, _site: Site, volume: string): Promise<boolean> {
-  // The agent may have opened the old disk again during the previous step.
+  // Replace only a disk that is still failed. The agent may have reopened it during the previous
+  // step.
   const replica = (await node.status())?.volumes.find(({ name }) => name === volume);
   if (replica?.failure === undefined) return false;
   await Deno.remove(`${disk}/${volume}.img`).catch(() => {});
@@ -122,7 +123,8 @@ export async function followRemedies(site: Site): Promise<boolean> {
   const isRepaired = await becomes(site.limits.repair, async () => {
     const since = Date.now();
     for (const machine of machines) await attendTo(site, machine, triedAt);
-    // The last fault may take a deadtime to show.
+    // The cluster must stay healthy for a deadtime, because the last fault may take that long to
+    // show.
     return await becomes(1500, () => isHealthy(site, since)) &&
       !await becomes(deadtime, () => !isHealthy(site, since));
   });

@@ -21,7 +21,7 @@ export const copies: CheckerFactory = (site, find) => {
           if (earlier.includes(copy) && !site.maySplit) {
             find(`${group} ran twice, as the processes ${copy} and ${earlier[0]}`);
           }
-          // Only a few are remembered, because the kernel reuses process ids.
+          // Remember only the last four process ids, because the kernel reuses them.
           recent.set(group, [copy, ...earlier.slice(0, 3)]);
         }
       }

@@ -3,7 +3,10 @@ import { must } from "../../e2e/network.ts";
 import type { Machine } from "../machine.ts";
 import type { Action, Feature, Turn, Undo } from "../types.ts";
 
-/** In a pair, simultaneous faults of the two networks would add up to a partition. */
+/**
+ * Returns the lock that a cable fault holds. A pair has one lock for both networks, because
+ * simultaneous faults would add up to a partition.
+ */
 function holdsCable({ site, machine }: Turn, cable: number): string[] {
   return [site.settings.mode === "majority" ? `cable ${cable} of ${machine.name}` : "networks"];
 }

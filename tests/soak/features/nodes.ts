@@ -65,7 +65,8 @@ export const nodes: Feature = {
     "agent-kill": outage((machine) => machine.end("kill")),
     "agent-stop": outage(async (machine, site) => {
       const code = await machine.end("stop");
-      // An agent that has only just started has no handler for SIGTERM yet.
+      // Accept exit code 143, because an agent that has only just started has no handler for
+      // SIGTERM yet.
       if (code && code !== 143 && machine.isOn) {
         site.find("crashes", `the agent of ${machine.name} stopped with exit code ${code}`);
       }

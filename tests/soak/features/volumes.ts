@@ -20,13 +20,15 @@ const holdsDisk = ({ server }: Turn) => [`disk of ${server.name}`];
 export const volumes: Feature = {
   configure(site) {
     site.clients.push(new Writer("job", "queue", toml.sockets(site, "queue")));
-    // With direct I/O, the remedy for a disk that has hung is a restart of the agent.
+    // Avoid direct I/O with --keep-agents, because a hung disk would then require a restart of the
+    // agent.
     const io = site.settings.keepAgents ? "buffered" : "direct";
     return toml.volume(site, "queue", `encrypt = true\nio = "${io}"\non_io_error = "hand-over"`);
   },
   actions: {
     "disk-errors": {
-      // No remedy can help if both replicas lose writes.
+      // Exclude other faults that reduce redundancy, because no remedy helps if both replicas lose
+      // writes.
       holds: (turn) => [...holdsDisk(turn), "redundancy"],
       async begin({ site, server, random }) {
         const file = random.pick(["data.store", ...site.writers.map((it) => `${it.volume}.img`)]);
@@ -37,7 +39,7 @@ export const volumes: Feature = {
       },
     },
     "disk-hang": {
-      // The kernel cannot end a process that waits for the disk.
+      // Exclude faults of this agent, because it cannot be killed while it waits for the disk.
       holds: (turn) => [...holdsDisk(turn), `agent of ${turn.server.name}`],
       begin({ server }) {
         server.freezeDisk();
@@ -47,7 +49,7 @@ export const volumes: Feature = {
     "disk-full": {
       holds: holdsDisk,
       async begin({ server }) {
-        // The command fails after it has allocated all free space.
+        // fallocate is expected to fail, but only after it has filled the disk.
         await run(["fallocate", "-l", "192M", `${server.disk}/filler`]);
         return () => Deno.remove(`${server.disk}/filler`);
       },
