@@ -20,14 +20,20 @@ import { type Job, jobsOf, runInOrder, select, type TestSet } from "./test/plan.
 import { Report } from "./test/report.ts";
 import { filterFor, followUps } from "./test/skipped.ts";
 
-/** Types are checked by `deno task tidy`. A check of a Worker's modules would delay its test. */
+/**
+ * Tests run without type checking, which would delay the start of Workers. `deno task tidy` checks
+ * the types.
+ */
 const DENO_TEST = [Deno.execPath(), "test", "-A", "--quiet", "--no-check"];
 const SETS: Readonly<Record<string, TestSet>> = {
   "--minimal": "quick",
   "--rest": "rest",
   "--all": "all",
 };
-/** More cores are not used, because the tests also share memory, loop devices and one disk. */
+/**
+ * The maximum number of cores to use. It is low because the tests also share memory, loop devices
+ * and one disk.
+ */
 const MOST_CORES = 4;
 /** After a process has ended, how long its children may keep its output open, in milliseconds. */
 const OUTPUT_PATIENCE = 5000;

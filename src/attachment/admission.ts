@@ -87,7 +87,7 @@ export class Admission<Link> {
     this.#mustReview = true;
   }
 
-  /** The cluster core knows newer records. */
+  /** Receives the cluster core's newest records of the groups that use the volume. */
   roster(roster: Roster): void {
     this.#newest = roster;
     this.#mustReview = true;
@@ -170,7 +170,10 @@ export class Admission<Link> {
     return request.buffer = buffer;
   }
 
-  /** Acts on everything that has happened since `tick`. The volume must not be the caller. */
+  /**
+   * Acts on everything that has happened since `tick`. It must not be called from within the
+   * volume.
+   */
   turn(): void {
     if (this.#mustReview) this.#review();
     if (!this.#presence.isComplete(this.#now)) return this.#hold();
@@ -215,7 +218,8 @@ export class Admission<Link> {
     if (state === "waiting") {
       // Without this wait, each new connection to a stalled volume would occupy another window.
       if (this.#submitted.values().some(({ from }) => from.node === node)) return;
-      // A frozen Primary may have a successor with a different continuity.
+      // Admit no relay while the Primary is frozen, because it may already have a successor with a
+      // different continuity.
       if (frozen) return;
       connection.state = "admitted";
       if (ticket !== null) this.#presence.admitted(ticket.group, this.#now);
@@ -272,7 +276,9 @@ export class Admission<Link> {
     this.#io.hangUp(connection.link);
   }
 
-  /** Nothing more of this connection reaches the volume. */
+  /**
+   * Drops the queued requests of a connection, and keeps its later ones from reaching the volume.
+   */
   #exclude(connection: Connection<Link>, next: "evicted" | "closed"): void {
     const { state, ticket } = connection;
     if (state === "admitted" && ticket !== null) this.#presence.lost(ticket.group);

@@ -1,4 +1,6 @@
-/** The interface through which the admission acts, and its judgement of a ticket. */
+/**
+ * The interface between `admission.ts` and the data plane, and the validation of a relay's ticket.
+ */
 import type { Roster, Ticket } from "../protocol/shared.ts";
 import type { BufferHandle, VolumeIo } from "../volume/types.ts";
 import type { ControlMessage } from "../wire/link_frames.ts";

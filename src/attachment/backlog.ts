@@ -32,7 +32,7 @@ export interface BacklogIo extends Pick<VolumeIo, "copy" | "answer"> {
 
 interface Entry {
   readonly request: RelayRequest;
-  /** The bytes for which parts have been made, and those that have been answered. */
+  /** How many bytes of the request have been split into parts, and how many have been answered. */
   divided: number;
   answered: number;
   errno: number;
@@ -49,9 +49,9 @@ interface Part {
 export class Backlog {
   readonly #io: BacklogIo;
   readonly #header = new FrameHeader();
-  /** Requests that have not been divided completely, in the order of their arrival. */
+  /** The requests that have not been split into parts completely, in the order of their arrival. */
   readonly #queue: Entry[] = [];
-  /** By sequence number, in the order in which they were first sent. */
+  /** The unanswered parts by sequence number, in the order in which they were first sent. */
   readonly #parts = new Map<number, Part>();
   #seq = 0;
   #bytes = 0;

@@ -1,6 +1,7 @@
 /**
- * Tracks which instances a Primary must wait for. A cluster file system considers a node dead when its
- * heartbeat on the volume stops. No other node may observe that while the instance can return.
+ * Tracks which instances a Primary must wait for. A cluster file system considers a node dead when
+ * its heartbeat on the volume stops. So while an unresponsive instance can still return, the
+ * Primary holds all requests, and no other node sees that the heartbeat has stopped.
  */
 import type { RosterEntry } from "../protocol/shared.ts";
 import { isInstance } from "../config/constraints/instances.ts";
@@ -19,7 +20,10 @@ export class Presence {
     this.#limit = limit;
   }
 
-  /** Applies the newest records. An owner in the first ones may have used the previous Primary. */
+  /**
+   * Applies the newest group records. An instance that already has an owner at the first call
+   * counts as missing until it is heard, because it may have used the previous Primary.
+   */
   follow(users: readonly RosterEntry[]): void {
     const before = new Map(this.#heardAt);
     this.#heardAt.clear();
@@ -28,12 +32,15 @@ export class Presence {
     }
   }
 
-  /** The group has been admitted. That alone does not show that its requests arrive. */
+  /**
+   * Starts the timeout of an instance that attaches for the first time. A missing instance stays
+   * missing, because its admission does not prove that its requests arrive.
+   */
   admitted(group: string, now: number): void {
     if (this.#heardAt.get(group) === Infinity) this.#heardAt.set(group, now);
   }
 
-  /** The group's requests arrive. */
+  /** Restarts the timeout of an instance whose requests are known to reach the Primary. */
   heard(group: string, now: number): void {
     if (this.#heardAt.has(group)) this.#heardAt.set(group, now);
   }

@@ -16,9 +16,9 @@ import { type AttachmentSettings, changesData, EPERM, noteAbout } from "./types.
 /** The first pause before a new connection, in milliseconds. It doubles up to the ping interval. */
 const FIRST_PAUSE = 10;
 
-/** The local clients, from `open` to `close`. */
+/** The state of the local clients, which exists between the commands `open` and `close`. */
 interface Clients {
-  /** The epoch in which they may write, or 0. */
+  /** The epoch in which the clients may write, or 0 if they may only read. */
   epoch: number;
   continuity: string | null;
   fault: AttachmentFault | null;
@@ -43,7 +43,10 @@ export class Relay {
   #lease = { epoch: 0, until: 0 };
   #problem: string | undefined;
   #now = 0;
-  /** The time without pauses of this thread, for which the Primary is not to blame. */
+  /**
+   * A clock that excludes pauses of this thread, so that they do not count as silence of the
+   * Primary.
+   */
   #running = 0;
   #dialAt = 0;
   #pause = FIRST_PAUSE;
@@ -250,7 +253,8 @@ export class Relay {
     const [clients, { ticket }] = [this.#clients, this.#assignment];
     const epoch = clients?.epoch || ticket?.epoch;
     if (ticket !== null) this.#fault = fault;
-    // This comes first, so that the errors of the clients do not count as failures of the group.
+    // Report the fault before failing the requests, so that the clients' errors do not count as
+    // failures of the group.
     if (epoch) {
       this.#io.tell({ type: "attachmentFailed", volume: this.#settings.volume, epoch, fault });
     }

@@ -96,7 +96,8 @@ export class BackupKey {
   /** Whether the file of a manifest was signed with this key. */
   hasSigned(manifest: Uint8Array): boolean {
     const expected = this.#signatureOf(manifest.subarray(SIGNATURE_BYTES, -SUM_BYTES));
-    // The time that the comparison of two hashes takes reveals nothing about the signature.
+    // Compare hashes of the signatures, so that the duration of the comparison reveals nothing
+    // about the correct one.
     return sumOf(expected) === sumOf(manifest.subarray(0, SIGNATURE_BYTES));
   }
 

@@ -94,7 +94,8 @@ export class Folder implements AsyncDisposable {
       if (access === "write" || !(error instanceof DeniedError)) throw error;
       access = "list";
     }
-    // With backups present, the file is damaged, and the sender's key may not be theirs.
+    // Initialize only a folder without backups. Otherwise the empty format file indicates damage,
+    // and the backups may use a different key than the sender.
     if (
       access === "write" && await read() === "" && (await idsIn(storage, "backups")).length === 0
     ) {
@@ -194,7 +195,8 @@ export class Folder implements AsyncDisposable {
     await storage.remove("unfinished");
     const remaining = await this.#ids();
     const heads = await this.#catalog.heads(remaining);
-    // A copy of a damaged manifest may exist elsewhere, and it is unknown what it needs.
+    // Delete no objects while a manifest is damaged. It may yet be recovered from a copy, and it is
+    // unknown which objects it needs.
     if (remaining.every((id) => heads.get(id))) await this.objects.keepOnly(this.#catalog.needed);
     return spared;
   }
@@ -208,7 +210,8 @@ export class Folder implements AsyncDisposable {
 
   /** The backups that are known to be damaged, without reading any object. */
   async damaged(): Promise<number[]> {
-    // In this order, a backup that another command adds or deletes does not appear to be damaged.
+    // List the backups before the objects, so that a backup that another command is adding or
+    // deleting does not appear to be damaged.
     const ids = await this.#ids();
     this.objects.forgetListing();
     return await this.#currentCatalog().damaged(ids, await this.objects.present());
@@ -218,7 +221,10 @@ export class Folder implements AsyncDisposable {
     return idsIn(this.#storage, "backups");
   }
 
-  /** Without the lock of the folder, another command may delete a backup and reuse its id. */
+  /**
+   * Returns the cached catalog only if this session has locked the folder. Otherwise another
+   * command may have deleted a backup and reused its id.
+   */
   #currentCatalog(): Catalog {
     return this.mayWrite ? this.#catalog : new Catalog(this.#storage);
   }

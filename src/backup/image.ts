@@ -1,7 +1,7 @@
 /** Reads and writes the images between which backups and the off-site copy move data. */
 import { BackupError, type Extent, RANGE_BYTES } from "./patch.ts";
 
-/** The ranges that are in progress at once, which hides the latency of the network. */
+/** The number of ranges that are processed concurrently, to hide the latency of the network. */
 const PARALLEL = 3;
 
 /** A volume or a file. Calls may overlap. */
@@ -23,7 +23,10 @@ export interface Source extends Pick<Image, "read"> {
 /** Receives the bytes of the image that have been processed. */
 export type Progress = (doneBytes: number) => void;
 
-/** After a failure, the work in progress finishes before the promise is rejected. */
+/**
+ * Runs `work` on up to `width` items at a time. After a failure, the work in progress finishes
+ * before the promise is rejected.
+ */
 export async function inParallel<T>(
   items: Iterator<T>,
   work: (item: T) => Promise<void>,

@@ -19,7 +19,10 @@ export interface ObjectRules {
 export class Objects {
   readonly #storage: Storage;
   readonly #rules: ObjectRules;
-  /** The damage that this session has found, with the renaming that a new copy has to wait for. */
+  /**
+   * The damaged objects that this session has found. Each maps to the renaming of its file, which
+   * must finish before a new copy is stored.
+   */
   readonly #damaged = new Map<string, Promise<void> | false>();
   #present: Promise<ObjectSet> | null = null;
 
@@ -67,7 +70,8 @@ export class Objects {
   async put(sum: string, bytes: Uint8Array): Promise<void> {
     const { isAppendOnly, isEncrypted } = this.#rules;
     if (!this.#isIntact(sum, bytes)) throw new BackupError(`object ${sum} arrived damaged`);
-    // Without the key, a receiver cannot tell whether a replacement has the same content.
+    // Refuse to overwrite an intact encrypted object, because without the key the receiver cannot
+    // tell whether the replacement has the same content.
     if (isAppendOnly && isEncrypted && await this.getIntact(sum) !== null) {
       throw new BackupError(`the append-only receiver does not replace object ${sum}`);
     }
@@ -102,7 +106,10 @@ export class Objects {
     }
   }
 
-  /** A read error may have been temporary. */
+  /**
+   * Puts back an object that was set aside as damaged if it is now intact, because the read error
+   * may have been temporary.
+   */
   async #reinstate(sum: string, path: string): Promise<boolean> {
     const bytes = this.#rules.mayWrite && !this.#damaged.has(sum) && await this.#storage.read(path);
     if (!bytes || !this.#isIntact(sum, bytes)) return false;
@@ -112,7 +119,8 @@ export class Objects {
 
   async #read<T>(sum: string, decode: (bytes: Uint8Array) => T | null): Promise<T | null> {
     const [path, { mayWrite }] = [pathOf(sum), this.#rules];
-    // A backup asks for each of its new objects, of which hardly any exist.
+    // Consult the listing first to save requests. A backup looks up each of its new objects, and
+    // hardly any of them exist.
     if (mayWrite && !(await this.present()).has(sum)) return null;
     const bytes = await this.#storage.read(path);
     const content = bytes && decode(bytes);

@@ -144,7 +144,8 @@ function select(
 }
 
 function isEqual(one: Uint8Array, other: Uint8Array): boolean {
-  // Most blocks that differ do so at once, and a call into the runtime is comparatively slow.
+  // Compare the first byte before the slower call into the runtime, because most unequal blocks
+  // already differ there.
   return one[0] === other[0] && Buffer.compare(one, other) === 0;
 }
 

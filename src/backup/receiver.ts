@@ -83,7 +83,8 @@ export class BackupReceiver implements Receiver {
     if (type === "MERGE") return merge(folder, argument);
     if (type === "CHECKPOINT") return folder.checkpoint(data);
     if (type === "COMMIT") return folder.commit(data);
-    // Version 0.2.0 expires one lineage after each backup, and takes a refusal for a failed backup.
+    // An append-only receiver ignores this PRUNE instead of refusing it. Version 0.2.0 sends it
+    // after each backup, and would report a refusal as a failed backup.
     if (type === "PRUNE" && this.#isAppendOnly && pruning(argument, type).lineage) return null;
     this.#refuseIfAppendOnly();
     if (type === "DELETE") return folder.delete(list(count)(argument, "ids"));

@@ -26,7 +26,10 @@ export class Repository extends Session {
   /** The fingerprint of the repository's key, or null if the repository is not encrypted. */
   #fingerprint: string | null = null;
   #key: BackupKey | undefined;
-  /** Ranges with the same content may be in progress at once. */
+  /**
+   * The uploads in progress, so that concurrent ranges with the same content store their object
+   * only once.
+   */
   readonly #storing = new Map<string, Promise<void>>();
 
   /** Takes over the transport. Only making and reading a backup require the key. */
@@ -159,7 +162,10 @@ export class Repository extends Session {
     return this.call("VERIFY");
   }
 
-  /** A receiver of version 0.2.0 can only delete the oldest backups, of all or of one lineage. */
+  /**
+   * Deletes as many of these backups as a receiver of version 0.2.0 allows. It can only delete the
+   * oldest backups, overall or of one lineage.
+   */
   async #deleteOldest(ids: readonly number[]): Promise<number[]> {
     const damaged = await this.damaged();
     let backups = await this.list();

@@ -22,7 +22,8 @@ function seriesOf(backups: Listing): Backup[][] {
 export function lastOwn(backups: Listing, history: History): Backup | undefined {
   const own = seriesOf(backups).map((series) => series.at(-1)!)
     .filter(({ head }) => belongs(head, history)).sort((one, other) => other.id - one.id);
-  // Each side of a partition stays with its series, even if the other side has written nothing.
+  // Prefer the series that this side of a partition has made. If one side has written nothing, the
+  // series of both sides can match the history.
   return own.find(({ head }) => originOf(head).apart === history.apart) ?? own[0];
 }
 
@@ -53,7 +54,7 @@ export function suspectIds(backups: Listing, history: History = {}): number[] {
     const periods = series.map(({ head }) => originOf(head).period);
     const isKnown = (period?: number) => period !== undefined;
     return series.filter((_, index) => {
-      // A backup that states no period lies between its neighbours.
+      // If a backup records no audit period, assume any period between those of its neighbours.
       const earliest = periods.slice(0, index + 1).findLast(isKnown) ?? 0;
       const latest = periods.slice(index).find(isKnown) ?? Infinity;
       return doubts.some(({ from, to }) => from <= latest && earliest <= to);

@@ -55,7 +55,7 @@ export interface Transport {
 
 /** The sending end of one session. */
 export class Session implements AsyncDisposable {
-  /** The data in all requests so far. */
+  /** The total bytes of data that this session has sent in its requests. */
   sentBytes = 0;
   readonly #transport: Transport;
 
@@ -107,7 +107,8 @@ export function childTransport(child: Deno.ChildProcess, rate = Infinity): Trans
   const errors = new Response(child.stderr).text();
   let last: Promise<Message | null> = reader.skipGreeting().then(() => null);
   let sending = Promise.resolve();
-  // The missing reply reports a failure, together with the child's own explanation.
+  // Ignore write errors. The failure is reported when no reply arrives, together with the child's
+  // error output.
   const send = (bytes: Uint8Array) => {
     sending = sending.then(() => writePaced(writer, bytes, rate)).catch(() => {});
   };

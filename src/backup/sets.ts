@@ -19,7 +19,7 @@ export function lastCompleteSet(
 ): number {
   return intact.get(volume)!.findLast(({ head }) =>
     head !== null && [...intact].every(([name, backups]) =>
-      // A volume that has joined the group later is not missing from this set.
+      // A set is complete without the volumes that joined the group after it was made.
       head.group?.volumes.includes(name) === false || matching(backups, head)
     )
   )?.id ?? 0;

@@ -9,7 +9,7 @@ import { BackupError } from "./patch.ts";
 /** The receiver's first output. A login script may print other text before it. */
 export const GREETING = "\0bascule backup protocol 1\n";
 const MAX_JSON = 16 << 20;
-/** The manifest of the largest volume fits. */
+/** The maximum size of a message's data, which is enough for the manifest of the largest volume. */
 const MAX_DATA = 600 << 20;
 
 /** A request or its reply. */

@@ -33,7 +33,8 @@ export async function backUp(
   const usable = (earlier: Manifest | null) =>
     earlier !== null && earlier.head.snapshot.size <= size ? earlier : null;
   const readChanges = usable(previous) && source.readChanges;
-  // A comparison is correct whatever it starts from, so it can continue an interrupted backup.
+  // A backup that reads the whole volume resumes from the checkpoint of an interrupted one. That is
+  // safe because it compares every range anyway.
   const unfinished = readChanges === null ? await repository.unfinished() : null;
   const manifest = new Manifest(head, usable(unfinished) ?? usable(previous));
   const lost = await repository.missing(manifest.objects());
@@ -130,7 +131,8 @@ async function extend(
   const patches = [...older, ...await store(repository, extents)];
   const isLarge = patches.slice(1).reduce((total, { bytes }) => total + bytes, 0) > length / 2;
   if (!isLarge && patches.length <= MAX_PATCHES) return patches;
-  // The first patch usually holds most of the range, and is shared with older backups.
+  // Leave the first patch out of the merge unless the later ones are large. It usually holds most
+  // of the range, and is shared with older backups.
   const kept = isLarge ? 0 : 1;
   const merged = await repository.merge(patches, kept);
   return merged && [...patches.slice(0, kept), merged];

@@ -382,7 +382,8 @@ export class DataPlane implements VolumeIo, ExportHost, ReplicationEvents {
       this.isOver = true;
       this.#notes.closed(this.#report);
     }
-    // The main thread acts on the answer at once, so it must already know the new role.
+    // Report the new role before answering a promotion or demotion, because the main thread acts on
+    // the answer immediately.
     const leavesPrimary = ask.type === "demoted" && this.#report?.role === "Primary";
     if (ask.type === "promoted" || leavesPrimary) this.report(this.#volume.report());
     this.#post({ type: "ask", ask });

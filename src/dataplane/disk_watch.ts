@@ -23,7 +23,10 @@ export class DiskWatch {
    * Reads the kernel's I/O counters for the device, which show progress even during one long flush.
    */
   readonly #counters: () => number;
-  /** A frozen file system or a full thin pool completes reads while all writes hang. */
+  /**
+   * Writes are timed separately, because a frozen file system or a full thin pool completes reads
+   * while all writes hang.
+   */
   readonly #writeTimer = new StallTimer(MAX_STEP_MS);
   readonly #writeCounters: () => number;
   #pendingFor = 0;

@@ -2,7 +2,10 @@
 import type { ReplicaDisk } from "../disk/replica_disk.ts";
 import type { VolumeReport } from "../volume/types.ts";
 
-/** A failure is only reported, because the volume can serve without these notes. */
+/**
+ * Saves the state changes of one replica. A failure to save is only reported, because the volume
+ * can serve without these records.
+ */
 export class ReplicaRecorder {
   readonly #replica: ReplicaDisk;
   readonly #directory: string;
@@ -22,7 +25,7 @@ export class ReplicaRecorder {
     else if (before !== null && before.size !== size) this.save("grown", size);
   }
 
-  /** The replica has been closed after this report. */
+  /** Records a clean close, unless the replica's last report shows that its disk has failed. */
   closed(last: VolumeReport | null): void {
     if (last !== null && last.disk !== "Diskless") this.save("closed", last.size);
   }

@@ -39,7 +39,7 @@ export class SharedLoop {
   readonly #event: number;
   readonly #open: OpenVolume;
   readonly #post: (message: SharedMessage) => void;
-  /** By the descriptor of the engine. */
+  /** The volumes, indexed by the descriptor of their engine. */
   readonly #members = new Map<number, Member>();
   #received = 0;
 
@@ -117,10 +117,11 @@ export class SharedLoop {
     if (works && engine.pending > 0 && now < ending.by) return;
     this.#members.delete(engine.fd);
     try {
-      // A child process that is just being started may keep the descriptor open after `end`.
+      // Remove the descriptor from epoll explicitly. Closing it is not enough, because a child
+      // process that is just starting may hold a copy.
       this.#epoll.remove(engine.fd);
     } catch {
-      // The volume ends because the descriptor could not be added.
+      // The descriptor is not registered if a failure to add it is what ended the volume.
     }
     cleanUp(member, () => plane.end(0));
     member.finish(ending.message);

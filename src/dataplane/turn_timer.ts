@@ -39,7 +39,8 @@ export class TurnTimer {
   /** The state of the volume has changed. */
   reported({ role, disk, growth, peers }: VolumeReport, now: number): void {
     this.activeAt = now;
-    // A Secondary only reacts. Dialling, copying and growing are the work of the Primary.
+    // A Secondary always counts as settled, because only the Primary initiates connections, resyncs
+    // and resizes.
     this.#isSettled = role === "Secondary" || disk !== "Diskless" && growth === undefined &&
         peers.every(({ connection }) => connection === "Connected");
   }

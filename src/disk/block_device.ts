@@ -58,15 +58,18 @@ export function writeStamp(path: string, bootId: string): WriteStamp {
   const { isFile, ino, size, mtime, rdev, uid } = Deno.statSync(path);
   if (isFile) {
     const writes = [0, uid].includes(Deno.uid()) ? mtime?.getTime() ?? 0 : 0;
-    // Copying or enlarging the file sets the time without changing the data.
+    // Stamps are comparable only for the same inode and size, because copying or enlarging the file
+    // sets its modification time without changing the data.
     return { device: `file ${ino} ${size}`, writes, sinceBoot: false };
   }
   const directory = sysfsDirectory(rdev ?? 0);
   const fields = (readAttribute(directory, "stat") ?? "").split(/\s+/).map(Number);
   const instance = readAttribute(directory, "diskseq") ?? readAttribute(directory, "../diskseq");
-  // These devices keep their counters when they are attached to something else.
+  // Loop and NBD devices keep their counters when they are reattached, so the counts may include
+  // writes to another disk.
   const isReused = /\/(loop|nbd)\d/.test(directory ?? "");
-  // A container has a boot id of its own, but the counters are those of its host.
+  // In a container, the counters do not start at its boot, because it has its own boot id but sees
+  // the counters of its host.
   const isContainer = readAttribute("/proc/self", "mountinfo")?.includes("/random/boot_id ");
   return {
     device: `device ${bootId} ${rdev} ${instance ?? ""}`,

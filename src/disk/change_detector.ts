@@ -99,17 +99,19 @@ export class ChangeDetector {
     const verdict = changed === null ? {} : { changed };
     const watch = superblock.watch ?? randomBytes(8).toString("hex");
     try {
-      // Watching replaces the evidence, and this start may fail before the superblock is written.
+      // Save a detected change first. The new watch overwrites the evidence, and this start may
+      // fail before the superblock records the change.
       if (changed !== null) this.suspect(superblock, changed);
       this.sectors.begin(watch, superblock.size);
       return { ...verdict, watch };
     } catch {
-      // A full directory must not keep the volume closed. Without `watch`, old checksums are void.
+      // Open the volume even if the evidence cannot be saved, as on a full file system. Omitting
+      // `watch` invalidates the old checksums.
       return verdict;
     }
   }
 
-  /** The superblock now records the verdict, durably. */
+  /** Removes the note of a detected change, once the superblock records that change durably. */
   opened(): void {
     if (this.#read()?.changed === undefined) return;
     Deno.removeSync(`${this.#init.state}/${this.#name}`);
@@ -120,7 +122,8 @@ export class ChangeDetector {
   seal({ superblock, sequence }: FoundSuperblock): void {
     const { disk, bootId } = this.#init;
     using file = Deno.openSync(disk);
-    // A page that is written back later would raise the counter.
+    // Flush before reading the write counter, because a later writeback would look like another
+    // program's write.
     file.syncDataSync();
     const { device, writes } = this.#stampOf(disk, bootId);
     const closed = { sequence, digest: this.#digest(superblock.size), device, writes };
@@ -134,7 +137,8 @@ export class ChangeDetector {
     const known = stored?.replicaId === superblock.replicaId ? stored : null;
     if (known?.changed !== undefined) return known.changed;
     const closed = known?.closed?.sequence === sequence ? known.closed : undefined;
-    // Otherwise the counter includes the agent's own writes.
+    // Skip the write counter after a crash of the agent, because it then includes the agent's own
+    // writes.
     if (!this.sectors.wasLeftOpen) {
       const { device, writes, sinceBoot } = this.#stampOf(disk, bootId);
       if (closed?.device === device && writes > closed.writes) {

@@ -3,9 +3,15 @@ import { readAt } from "./disk_content.ts";
 
 const MIB = 1 << 20;
 const SECTOR = 512;
-/** The volume itself, its first partition, and the payloads of LUKS1 and LUKS2. */
+/**
+ * The usual offsets of a file system: at the start of the volume, in its first partition, and
+ * inside LUKS1 or LUKS2.
+ */
 const USUAL_STARTS = [0, MIB, 2 * MIB, 16 * MIB];
-/** Each start costs a read whenever the disk is opened or closed. */
+/**
+ * The number of offsets is limited, because each costs a read whenever the disk is opened or
+ * closed.
+ */
 const MAX_STARTS = 64;
 
 /** Byte offsets below `size`, ascending: the usual ones, and those of LVM's logical volumes. */

@@ -72,7 +72,8 @@ export function lockDisk(path: string, options: { readonly direct: boolean }): D
     const sector = sectorSize(fd);
     const alignment = options.direct ? sector : 1;
     if (alignment > BLOCK_BYTES) {
-      // The end of the data and the start of the metadata could share one sector.
+      // Refuse larger sectors, because the end of the data and the start of the metadata could
+      // share one.
       throw new DiskError(
         `${path} has sectors of ${sector} bytes, which are too large for ${PHRASE.directIo}. Set io ` +
           '= "buffered" for this volume',
@@ -230,7 +231,10 @@ function lock(fd: number, path: string): void {
   }
 }
 
-/** The probes set the modification time, by which writes of other programs are detected. */
+/**
+ * Probes how the file can be zeroed, and then restores its modification time, so that the probes
+ * are not mistaken for another program's writes.
+ */
 function fileZeroing(
   path: string,
   fd: number,
@@ -241,7 +245,8 @@ function fileZeroing(
   try {
     Deno.utimeSync(path, atime!, mtime!);
   } catch {
-    // Only the file's owner may do this. `writeStamp` ignores the time of other files.
+    // Only the file's owner may set its times. That is harmless, because `writeStamp` ignores the
+    // times of other users' files.
   }
   return found;
 }

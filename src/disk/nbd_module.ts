@@ -69,7 +69,8 @@ function dryRun(): Deno.Command {
 }
 
 function resultOf({ success, stdout }: Deno.CommandOutput): string | null {
-  // Hardening guides disable a module this way, and a dry run still succeeds.
+  // Look for a rule such as "install nbd /bin/false", which hardening guides recommend. It disables
+  // the module although modprobe's dry run succeeds.
   const rule = /^install +(\S*\b(?:true|false))\b/m.exec(new TextDecoder().decode(stdout));
   if (rule === null) return success ? null : UNSUPPORTED;
   return `the nbd module is disabled by the line "install nbd ${rule[1]}" in ` +

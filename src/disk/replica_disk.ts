@@ -209,7 +209,8 @@ function refuseHeld(
     const reason = `the agent found ${disk} in use (${holders[0]!.what})`;
     if (superblock?.volume === volume) detector.suspect(superblock, reason);
   } catch {
-    // The holder is the problem to report. The next attempt to open the disk tries this again.
+    // Ignore this error, so that the error below reports who uses the disk. The next attempt to
+    // open the disk tries again to record that use.
   }
   throw new DiskError(
     `${inUseText(disk, holders)}. An up-to-date replica then overwrites what was written to it. ` +
@@ -222,7 +223,8 @@ function seal(detector: ChangeDetector, head: Uint8Array): void {
   try {
     if (newest.error === undefined) detector.seal(newest);
   } catch {
-    // The next start then has the evidence that a crash would have left.
+    // If the clean close cannot be recorded, the next start checks the disk as it would after a
+    // crash.
   }
 }
 
@@ -246,7 +248,8 @@ function extendTo(path: string, fd: number, needed: number): string | null {
       return null;
     }
   } catch (error) {
-    // The volume must keep serving at its present size.
+    // Return the error instead of throwing it, because the volume must keep serving at its present
+    // size.
     const reason = errorMessage(error);
     return `${path} cannot be enlarged to ${needed} bytes: ${reason}`;
   }

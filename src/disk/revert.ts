@@ -62,7 +62,8 @@ export function revertReplica(
     for (const _ of source.chunks());
     approve(source.label);
     const metaPath = own.metaDisk === "internal" ? own.disk : own.metaDisk;
-    // The Primary believes that some blocks are already in sync. If it returns, all are compared.
+    // Force a comparison of all blocks if the Primary returns, because the revert overwrites blocks
+    // that it believes to be in sync.
     const begun = { untracked: true, storage: randomBytes(8).toString("hex"), bootId: bootId() };
     update(replica, metaPath, { ...begun, watch: replica.verdict.watch });
     using disk = Deno.openSync(own.disk, { write: true });

@@ -73,7 +73,8 @@ export class Slab {
       throw new RangeError(`Slab.allocate: length ${length} is not a positive whole number`);
     }
     const rounded = Math.ceil(length / PAGE_SIZE) * PAGE_SIZE;
-    // Most of a large slab is never touched. The kernel would refuse one that exceeds its memory.
+    // Use MAP_NORESERVE, because the kernel would otherwise refuse a slab that exceeds its memory,
+    // although most of a large slab is never touched.
     const flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
     const mapping = map(rounded, flags, -1, 0, `${rounded} bytes`);
     return new Slab(mapping, rounded);

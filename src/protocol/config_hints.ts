@@ -21,7 +21,7 @@ export interface Reservation {
   readonly resources: readonly string[];
 }
 
-/** What a node keeps about files from one run to the next. */
+/** What a node remembers about its configuration files across restarts of the agent. */
 export interface FileMemory {
   /** Hashes of the files that it has run, the newest last. */
   readonly ran: readonly string[];

@@ -12,7 +12,10 @@ export interface StatedSpan {
   readonly local: boolean;
 }
 
-/** The age of a span of any node. A node that has rebooted dates its stored history by it. */
+/**
+ * The current age of one span, which may be another node's. After a reboot, a node uses it to
+ * compute the ages in its stored history.
+ */
 export interface Anchor extends Pick<StatedSpan, "id" | "age"> {
   readonly node: string;
 }
@@ -28,7 +31,7 @@ export interface EndpointReport {
   readonly failure?: string;
   /** As in {@link StatedSpan}. */
   readonly local?: boolean;
-  /** The newest spans, and in turn some of the older ones. */
+  /** The newest spans, and a rotating selection of the older ones. */
   readonly spans: readonly StatedSpan[];
   readonly anchor?: Anchor;
 }

@@ -1,9 +1,12 @@
 /** The heartbeat fields that describe the sender's groups to nodes that are waiting for them. */
 
-/** `survivor`: what a node did in the epoch of the record that its voter holds, if that epoch is its own. */
+/**
+ * In `survivor` mode, what a node did while it owned a group. It refers to the epoch of the record
+ * that the node's voter holds.
+ */
 export interface Claim {
   readonly epoch: number;
-  /** It acknowledged writes that the other node's replicas never received. */
+  /** The node acknowledged writes that the other node's replicas never received. */
   readonly wrote?: boolean;
   /** `wrote` may still change: a volume is neither frozen nor Secondary, or is not open yet. */
   readonly pending?: boolean;
@@ -11,7 +14,7 @@ export interface Claim {
   readonly served?: boolean;
 }
 
-/** A group's record names a volume in this epoch. */
+/** States that a group's record lists a volume in the given epoch. */
 export interface VolumeUse {
   readonly volume: string;
   readonly group: string;
@@ -45,6 +48,9 @@ export interface GroupHints {
   readonly volumeUses?: readonly VolumeUse[];
   /** `survivor`: by group, see `register/claims.ts`. Sent even if empty, since earlier releases send none. */
   readonly claims?: Readonly<Record<string, Claim>>;
-  /** `survivor`: by group, an own epoch that a reunion has replaced with an earlier one. */
+  /**
+   * In `survivor` mode, by group: an epoch of the sender that was replaced with an earlier one when
+   * the nodes reconnected.
+   */
   readonly lostEpochs?: Readonly<Record<string, number>>;
 }

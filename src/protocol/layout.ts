@@ -4,7 +4,7 @@ import { providesVolume } from "../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../config/types.ts";
 import type { Layout } from "./config_hints.ts";
 
-/** A configuration never changes, and its layout is needed for every grant. */
+/** Caches the layout of each configuration, which is immutable, because every grant needs it. */
 const LAYOUTS = new WeakMap<Config, Layout>();
 
 /** The resources of each group of a configuration. */
@@ -34,7 +34,10 @@ export function digestOf(resource: ResourceConfig): string {
   return createHash("sha256").update(identityOf(resource)).digest("hex").slice(0, 8);
 }
 
-/** A resource stays the same when its prefix changes, or when another kind starts it. */
+/**
+ * Returns the string that identifies a resource across configurations. It omits the prefix length
+ * of an address and the resource kind of a service.
+ */
 function identityOf({ kind, id }: ResourceConfig): string {
   const name = id.slice(id.indexOf(":") + 1);
   if (kind === "ip") return `ip:${name.split("/")[0]}`;

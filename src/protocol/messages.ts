@@ -231,7 +231,10 @@ export interface SeenVotes {
   readonly votes: number;
   /** The voter's era. It is omitted if it is 0. */
   readonly era?: number;
-  /** Only for the own voter, and never sent: see `isFilled` in `register/blank_voters.ts`. */
+  /**
+   * This field is set only for the local voter, and is never sent. See `isFilled` in
+   * `register/blank_voters.ts`.
+   */
   readonly filled?: { readonly votersVersion: number; readonly registers: number };
 }
 
@@ -431,9 +434,15 @@ export interface ReplicaReport extends ReplicaHealth {
   readonly throughPeer?: boolean;
   /** A Primary that answers no request for lack of a lease. */
   readonly frozen?: boolean;
-  /** `survivor`: it may have acknowledged writes that the other replica never received. */
+  /**
+   * In `survivor` mode, the replica may have acknowledged writes that the other replica never
+   * received.
+   */
   readonly wroteAlone?: boolean;
-  /** `survivor`: it was told that it may be overwritten. */
+  /**
+   * In `survivor` mode, the cluster core has allowed this replica to be overwritten by the other
+   * one.
+   */
   readonly givesWay?: boolean;
 }
 

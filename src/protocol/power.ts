@@ -31,9 +31,12 @@ export interface StatedPower {
   readonly supply: Supply;
   /** The supply has changed between mains and battery within `move_after`. */
   readonly recent?: boolean;
-  /** By the id of the UPS. */
+  /** The report on each UPS, by its id. */
   readonly ups: Readonly<Record<string, UpsReport>>;
 }
 
-/** How much a node is avoided because of its supply. Groups leave only a `draining` node. */
+/**
+ * How strongly placement avoids a node because of its power supply. Running groups are moved away
+ * only from a `draining` node.
+ */
 export const POWER_RISK = { none: 0, unsteady: 1, draining: 2 } as const;

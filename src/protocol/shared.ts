@@ -1,7 +1,10 @@
 /** What the cluster core tells the two ends of an attachment to a shared volume. */
 import type { GroupRecord } from "./messages.ts";
 
-/** The right of one run to write to a shared volume, which is its epoch of a group that uses it. */
+/**
+ * Entitles one agent process to write to a shared volume. It names the epoch in which that process
+ * owns a group that uses the volume.
+ */
 export interface Ticket {
   readonly group: string;
   readonly epoch: number;
@@ -18,7 +21,10 @@ export interface Assignment {
   readonly ticket: Ticket | null;
   /** The Primary is running, so `attach_timeout` applies. */
   readonly mustReach: boolean;
-  /** The group is banned because the Primary was unreachable. The relay checks whether it still is. */
+  /**
+   * Whether the relay must test if the Primary is reachable again, because the group was banned for
+   * failing to reach it.
+   */
   readonly probes: boolean;
 }
 
@@ -47,10 +53,13 @@ export type AttachmentEvent =
     readonly epoch: number;
     readonly fault: AttachmentFault;
   }
-  /** The answer to `probes`. */
+  /** The relay has reached the Primary again, after `Assignment.probes` told it to try. */
   | { readonly type: "primaryReached"; readonly volume: string };
 
-/** The effects about shared volumes. A roster names no group, so it waits for all earlier votes. */
+/**
+ * The effects that concern shared volumes. A `roster` effect belongs to no single group, so it
+ * waits until all earlier votes are durable.
+ */
 export type SharingEffect =
   | { readonly type: "roster"; readonly roster: Roster }
   | {

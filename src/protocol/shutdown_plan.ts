@@ -33,6 +33,9 @@ export interface StatedShutdown extends ShutdownPlan {
   readonly turn: number;
   /** This is the agent's last heartbeat. */
   readonly done?: boolean;
-  /** With `done`, if the action is `battery`. */
+  /**
+   * What the node does after its agent exits. It is sent only with `done`, and only if the action
+   * is `battery`.
+   */
   readonly ending?: BatteryEnding;
 }

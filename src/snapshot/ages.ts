@@ -4,7 +4,7 @@
  * age only once, and only if this node did not see the snapshot being taken.
  */
 
-/** More than the snapshots of two full stores. */
+/** The number of snapshots whose age is remembered, which is more than two full stores hold. */
 const REMEMBERED = 160;
 
 /** One reading of the wall clock and of the time since boot, in milliseconds. */
@@ -28,13 +28,19 @@ export class Ages {
     this.#save = save;
   }
 
-  /** Notes the snapshots in the open local store. A new one was taken since the previous call. */
+  /**
+   * Records the snapshots in the open local store. An unknown one is assumed to have been taken
+   * since the previous call.
+   */
   observe(snapshots: readonly { readonly at: number }[], now: Moment): void {
     for (const { at } of snapshots) this.of(at, now, now.uptime - this.#observedAt);
     this.#observedAt = now.uptime;
   }
 
-  /** The age in milliseconds. If the snapshot is not known yet, it is `atMost` so old. */
+  /**
+   * Returns the age in milliseconds of the snapshot with the time `at`. If it is not known yet, its
+   * age is capped at `atMost`.
+   */
   of(at: number, now: Moment, atMost = Infinity): number {
     // A time in the distant future must not suspend the schedule.
     const birth = this.#births.get(at) ?? now.uptime - Math.min(Math.abs(now.wall - at), atMost);

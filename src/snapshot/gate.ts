@@ -65,7 +65,8 @@ export class WriteGate {
   /** A submitted write has finished. */
   finished(errno: number): void {
     this.#running--;
-    // The volume may repeat the write after the cut, whereas the peer has it before the cut.
+    // A failed write aborts the waiting cut. The volume may repeat the write after the cut, so this
+    // snapshot would lack a write that the peer's contains.
     if (errno !== 0) this.endCut("a write to the disk failed");
     else this.#reviewCut();
   }

@@ -34,18 +34,25 @@ export class Keeper implements StoreHost {
   port!: LayerPort;
   store: Store;
   reader: SnapshotReader;
-  /** Excludes most of a pause of the whole process, for which the store is not to blame. */
+  /**
+   * The clock for the store's time limits. It skips most of a pause of the whole process, so that
+   * the pause does not fail the store.
+   */
   clock = 0;
   readonly #onChange: () => void;
   /**
-   * Half of the time after which the Primary would remove a silent replica from the in-sync set.
+   * How long the store may delay a write. It is at most half of the time after which the Primary
+   * would remove a silent replica from the in-sync set.
    */
   readonly #patience: number;
   #now: number;
   #hasStarted = false;
   #isClosed = false;
   #progress = { at: 0, finished: 0 };
-  /** The time for which writes have waited, minus all other time and the allowances. */
+  /**
+   * The accumulated delay of writes. It grows while a write is waiting, and shrinks at other times
+   * and with each copied chunk.
+   */
   #arrears = 0;
   #copied = 0;
   #reported = { at: 0, used: 0, hung: false };
@@ -111,7 +118,8 @@ export class Keeper implements StoreHost {
       this.store.fail("the disk of the replica has failed");
       if (Math.min(this.gate.heldSince, this.gate.cutSince) < Infinity) this.gate.refuseAll();
     } else if (!this.#hasStarted && this.port.isOpen()) {
-      // Until now the volume has only completed a resize, which writes beyond every snapshot.
+      // It is safe to open the store this late. So far the volume can only have completed a resize,
+      // which writes beyond the end of every snapshot.
       this.#hasStarted = true;
       this.store.open();
     }
@@ -175,7 +183,9 @@ export class Keeper implements StoreHost {
       this.#droppedTotal++;
       const text = `snapshot ${name} on ${this.node} was dropped because ${why}`;
       this.port.note("warning", "snapshot-dropped", text);
-      // The next backup merely has to read more, and unreadable blocks cannot be kept from a repair.
+      // Two kinds of loss are not kept for the status. Without the base of a copy, the next copy
+      // merely reads more. The snapshot before a repair is bound to be lost if the repaired blocks
+      // are unreadable.
       if (!isCopyKind(kind) && kind !== BEFORE_REPAIR) this.#lastDrop = text;
     }
   }
@@ -189,7 +199,10 @@ export class Keeper implements StoreHost {
     this.reader.abandon();
   }
 
-  /** The off-site copy replaces its snapshot so often that it would displace all other events. */
+  /**
+   * Logs the creation or deletion of a snapshot. Those of the off-site copy are omitted, because
+   * they are so frequent that they would displace all other events.
+   */
   #inform(
     { kind }: SnapshotLabel,
     rule: "snapshot-created" | "snapshot-deleted",
@@ -198,7 +211,10 @@ export class Keeper implements StoreHost {
     if (kind !== "offsite") this.port.note("info", rule, text);
   }
 
-  /** Delays that are each tolerable can add up until the start or the stop of a group times out. */
+  /**
+   * Fails a store that keeps delaying writes, because short delays can add up until the start or
+   * the stop of a group times out.
+   */
   #limitSlowness(elapsed: number): void {
     const { gate, store } = this;
     const allowance = CHUNK_ALLOWANCE * (store.copied - this.#copied);

@@ -176,7 +176,8 @@ export class SnapshotLayer implements Volume {
   handleCommand(command: ReplicaCommand): void {
     if (command.type === "demote" || command.type === "promote") this.#rollback.interrupt();
     if (command.type === "demote") this.#rollback.restore.revoke();
-    // A request belongs to the role in which it was accepted.
+    // Submit held requests before the role changes, so that they run in the role in which they were
+    // accepted.
     if (command.type === "demote" || command.type === "promote") this.#requests.release();
     if (command.type !== "snapshot") return this.#volume.handleCommand(command);
     this.#provenance.review();
@@ -221,12 +222,16 @@ export class SnapshotLayer implements Volume {
     ) {
       done(HOLD_ENDED);
     } else if (command.what === "cut" && this.#keeper.port.rollback() !== undefined) {
-      // A restore may have begun while the agent was running the hook for this snapshot.
+      // Refuse the snapshot here, because a restore may have begun while the agent was running the
+      // snapshot's hook.
       done("a rollback or restore has not finished");
     } else this.#coordinator.handleCommand(command, done);
   }
 
-  /** A closure in `request` itself would allocate memory for every request. */
+  /**
+   * Queues a request during a hold. This is a separate method, because a closure in `request` would
+   * allocate memory for every request.
+   */
   #holdRequest(...request: Parameters<Volume["request"]>): void {
     this.#requests.add(() => this.#volume.request(...request));
   }
@@ -247,7 +252,8 @@ export class SnapshotLayer implements Volume {
 
   #publish(): void {
     this.#provenance.outdate();
-    // Repeating an outdated report in the middle of a promotion would close the export again.
+    // Do not repeat the last report if a new one is due. During a promotion, the outdated report
+    // would close the export again.
     if (this.#lastReport === null || this.#keeper.port.willReport()) return;
     this.#io.report(this.#extended(this.#lastReport));
   }
@@ -258,7 +264,8 @@ export class SnapshotLayer implements Volume {
       if (keeper.gate.admits(offset, length)) start();
       else this.#hold(tag, offset, length, -1, start);
     };
-    // A closure in `write` itself would allocate memory even for the writes that are admitted.
+    // This is a separate function, because a closure in `write` would allocate memory even for
+    // writes that are not held.
     const holdWrite: VolumeIo["write"] = (tag, offset, length, buffer, at, durable) => {
       const kept = keeper.io.retain(buffer);
       const start = () => io.write(tag + CHANGES, offset, length, kept, at, durable);
@@ -294,7 +301,8 @@ export class SnapshotLayer implements Volume {
       sendToCluster: (ask) => {
         if (ask.type === "closed") keeper.close();
         if (ask.type !== "closed" || keeper.port.hasFailed()) return io.sendToCluster(ask);
-        // This waits for any change of the token, which must not be in progress at the end.
+        // Set the token to its current value, so that `closed` is reported only after any pending
+        // change of the token has finished.
         keeper.port.setToken(keeper.port.token(), () => io.sendToCluster(ask));
       },
     };

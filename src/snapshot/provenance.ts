@@ -18,7 +18,8 @@ const MAX_COPIED = 16;
 /** Completes the label of a snapshot that is being taken. */
 export function stamped(label: SnapshotLabel, history: DataHistory): SnapshotLabel {
   const { audit, generations: { current, bitmap }, unwrittenSince } = history;
-  // The side of a partition that has no writes of its own must not claim the copies for itself.
+  // A partitioned replica without writes of its own labels its copies with the last common
+  // generation, so that the other replica still recognizes them.
   const origin = unwrittenSince === bitmap
     ? { generation: bitmap, apart: true }
     : { generation: current };
@@ -90,7 +91,10 @@ export class Provenance {
     this.#isCurrent = false;
   }
 
-  /** Does what has become necessary. It must not be called from within the volume. */
+  /**
+   * Deletes outdated bases of incremental copies, and updates the superblock's list of copied
+   * generations. It must not be called from within the volume.
+   */
   review(): void {
     const host = this.#host;
     const port = host.port();
@@ -103,7 +107,8 @@ export class Provenance {
     for (const { kind, name, period } of host.snapshots()) {
       if (isCopyKind(kind) && isSuperseded(audit, period)) host.delete(name);
     }
-    // A replica that receives the Primary's data gives up any past of its own.
+    // A replica that receives the Primary's data replaces its list of copied generations with the
+    // Primary's.
     const next = session === 0 ? this.#remembered() : host.peer()?.copied;
     const differs = JSON.stringify(next) !== JSON.stringify(copied);
     if (differs) port.setCopied(next);

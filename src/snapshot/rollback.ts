@@ -157,7 +157,8 @@ export class Rollback {
   *#running(run: Run, undo: boolean): Steps {
     const { port } = this.#keeper;
     const { name } = run.snapshot.label;
-    // The state that an unfinished rollback has left is not worth keeping.
+    // Take no undo snapshot after an unfinished rollback, because the volume then holds a mixture
+    // of two states.
     yield* this.#preparing(run, undo && port.rollback() === undefined);
     if (run.problem !== null || run.stage === "check") return this.#end(run, run.problem);
     yield (next) => this.#coordinator.mark(name, next);
@@ -179,7 +180,10 @@ export class Rollback {
     this.#end(run, run.problem);
   }
 
-  /** A store that overflowed could drop the very snapshot that is being read. */
+  /**
+   * Prepares a rollback. It first checks that the store has enough space, because an overflow could
+   * drop the snapshot that is being restored.
+   */
   *#preparing(run: Run, undo: boolean): Steps {
     const { store } = run;
     const { node } = this.#keeper;

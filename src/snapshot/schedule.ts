@@ -8,7 +8,10 @@ export const SCHEDULED = "scheduled";
 /** Returns the age of the snapshot that has this time in its label. See `ages.ts`. */
 export type AgeOf = (at: number) => number;
 
-/** The snapshots of both replicas decide, so that a failover does not disturb the schedule. */
+/**
+ * Whether a scheduled snapshot is due. The snapshots of both replicas count, so that a failover
+ * does not disturb the schedule.
+ */
 export function isDue(store: SnapshotsReport, every: number, ageOf: AgeOf): boolean {
   const [newest] = newestFirst(store, ageOf);
   return newest === undefined || ageOf(newest.at) >= every;

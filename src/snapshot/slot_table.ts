@@ -34,7 +34,10 @@ export class SlotTable {
   readonly #chunks: Uint32Array;
   readonly #serials: Uint32Array;
   readonly #sums: Uint32Array;
-  /** The blocks that were written between this copy and the next. All count after a restart. */
+  /**
+   * For each slot, a mask of the chunk's blocks that were written between this copy and the next.
+   * After a restart, all blocks count as written.
+   */
   readonly #written: Uint16Array;
   /** The chains hold slot numbers plus one, so that memory that was never touched is empty. */
   readonly #heads: Uint32Array;

@@ -21,7 +21,7 @@ export interface Snapshot {
   readonly serial: number;
   readonly label: SnapshotLabel;
   state: "cut" | "flushed" | "ready" | "deleted";
-  /** Waits for the creation or the deletion. */
+  /** The callback to call when the snapshot's creation or deletion has finished. */
   waiter: Outcome | null;
 }
 
@@ -233,7 +233,8 @@ export class Store {
     if (!(yield* this.medium.readTable(table))) return "the index of the store is damaged";
     this.table = table;
     this.#tokens = [token];
-    // Entries may have been written for a snapshot that never reached the header.
+    // Avoid reusing a serial number from the table, which may have entries of a snapshot that never
+    // reached the header.
     this.#serial = Math.max(serial, table.highestSerial);
     this.#keep(snapshots.map((each) => ({ ...each, state: "ready", waiter: null })));
     this.#sweepAt = 0;

@@ -52,7 +52,8 @@ export function needsRenewal(copy: Copy, history: History): boolean {
 
 /** Whether the copy, if it is recent, makes another one unnecessary. */
 export function standsIn(copy: Copy, history: History): boolean {
-  // The idle side of a partition makes copies with a new time and old data.
+  // A copy from the idle side of a partition does not count for the other side, because its time is
+  // recent but its data is old.
   const isBehind = originOf(copy).apart && !history.apart;
   return belongs(copy, history) && !needsRenewal(copy, history) && !isBehind;
 }

@@ -5,7 +5,7 @@
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 
-/** The state after each key, which saves two blocks for every message. */
+/** Caches the initial HMAC state of each key, which saves hashing two blocks for every message. */
 const KEYED = new WeakMap<Uint8Array, ReturnType<typeof hmac.create>>();
 
 /** HMAC-SHA256 (RFC 2104). The bytes of a key must never change. */

@@ -17,9 +17,9 @@ export interface SnapshotLabel {
   readonly rollback?: string;
   /** The period of the volume's audit in which it was taken. The default is 0. */
   readonly period?: number;
-  /** For a copy: the generation of its data. */
+  /** The generation of the data, if the snapshot is for a backup or the off-site copy. */
   readonly generation?: string;
-  /** For a copy: the replica had left that generation, but had no writes of its own. */
+  /** Whether the replica had already left `generation`, but had no writes of its own since then. */
   readonly apart?: boolean;
   /** Only in the report of one replica: the snapshot may hold damage that was repaired there. */
   readonly suspect?: boolean;

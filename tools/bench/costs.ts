@@ -37,7 +37,10 @@ const WORKLOADS: Record<string, readonly [number, string]> = {
 };
 
 const WARM_UP = { name: "for the compiler", rw: "randwrite", block: "4k", depth: 4 } as const;
-/** The compiler needs some thousand requests, so each workload first runs this many rounds uncounted. */
+/**
+ * The number of unmeasured rounds that each workload runs first, because V8 needs a few thousand
+ * requests to optimize the code.
+ */
 const WARM_ROUNDS = 10;
 const QUICK_START = ["--max-jobs=2", "--clocksource=clock_gettime"];
 const EVENTS = "raw_syscalls:sys_enter,syscalls:sys_enter_sched_yield,context-switches";

@@ -46,7 +46,7 @@ export function instrument(root: string, hits: string): Probe[] {
   }
   Deno.writeTextFileSync(module, recorder(hits));
   Deno.writeFileSync(hits, new Uint8Array(probes.length));
-  // Some tests run the program as another user.
+  // Make the file writable for everyone, because some tests run the program as another user.
   Deno.chmodSync(hits, 0o666);
   return probes;
 }

@@ -13,7 +13,10 @@ import { summary, unreached } from "./report.ts";
 const OUTPUT = `${ROOT}/dist/coverage`;
 const COPY = `${OUTPUT}/tree`;
 const HITS = `${OUTPUT}/hits`;
-/** Lab guests cannot record hits. The other tests read or patch the text of the sources. */
+/**
+ * The tests that coverage skips: lab tests, whose guests cannot record hits, and tests that read or
+ * patch the source text.
+ */
 const EXCLUDED = /^tests\/(lab\/|docs\/|tools\/|tidy_test)/;
 
 function print(line: string): void {
@@ -26,7 +29,7 @@ function copyRepository(): void {
     Deno.mkdirSync(dirname(`${COPY}/${path}`), { recursive: true });
     Deno.copyFileSync(`${ROOT}/${path}`, `${COPY}/${path}`);
   }
-  // The upgrade tests build earlier releases from the history.
+  // Link the Git history into the copy, because the upgrade tests build earlier releases from it.
   Deno.symlinkSync(`${ROOT}/.git`, `${COPY}/.git`);
 }
 

@@ -6,7 +6,7 @@ import type { Mutation } from "./mutation.ts";
 type Finder = Pick<Mutation, "seeds" | "world" | "test">;
 
 const [SINGLE, EVERYWHERE] = ["web@n3=data,job1", "web@*=data,job1"];
-/** The cluster has started by then. */
+/** The time of the faults in simulated milliseconds, by which the cluster has started. */
 const at = 4000;
 
 /** n1 is the Primary, and n3 has no replica. */
@@ -47,7 +47,7 @@ const BACKLOG = "attachment/backlog.ts";
 const RELAY = "attachment/relay.ts";
 const CORE = "cluster/groups/shared_volumes.ts";
 
-/** The files are in `src`. */
+/** One row for each mutation. File paths are relative to `src`. */
 const ROWS: readonly (readonly [string, Finder, file: string, before: string, after: string])[] = [
   [
     "sent-counts-as-done",

@@ -2,7 +2,7 @@
 
 import type { Mutation, Patch } from "./mutation.ts";
 
-/** Each is found by a file of tests. */
+/** Each of these mutations is detected by a test file instead of a simulated world. */
 export const DISK_MUTATIONS: readonly Mutation[] = [
   {
     number: 601,

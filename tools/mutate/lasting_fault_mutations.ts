@@ -12,7 +12,7 @@ const SOLO = "src/cluster/voters/solo.ts";
 const VOLUMES = "src/cluster/ownership/record_volumes.ts";
 const RESERVATIONS = "src/cluster/register/reservations.ts";
 
-/** The name, the enumeration that has to find it, and the patch. */
+/** A mutation's name, the test file that must detect it, and its patch. */
 type Row = readonly [name: string, test: string, file: string, before: string, after: string];
 
 const ROWS: readonly Row[] = [

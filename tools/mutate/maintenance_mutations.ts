@@ -4,7 +4,10 @@ import type { Mutation } from "./mutation.ts";
 const SEARCH = "src/cluster/groups/failures/search.ts";
 const END = "src/cluster/operator/maintenance.ts";
 
-/** No simulated operator starts a service manually, so a file of tests has to find each of these. */
+/**
+ * Defines a mutation that a test file must detect. The simulator cannot, because it never starts a
+ * service manually.
+ */
 function tested(
   number: number,
   name: string,
@@ -16,7 +19,6 @@ function tested(
   return { number, name, seeds: 1, test, patches: [{ file, before, after }] };
 }
 
-/** Numbered from 341. */
 export const MAINTENANCE_MUTATIONS: readonly Mutation[] = [
   tested(
     341,

@@ -18,7 +18,7 @@ const TABLE: readonly (readonly [name: string, file: string, before: string, aft
   ["restart-while-sending", "migration_source.ts", 'on = next.step === "sending"', "on = false"],
 ];
 
-/** Each is found by the simulated guest. */
+/** Each of these mutations is detected by a test that migrates a simulated guest. */
 export const MIGRATION_MUTATIONS: readonly Mutation[] = TABLE.map((
   [name, file, before, after],
   index,

@@ -5,7 +5,10 @@ import { applyPatch, type Mutation } from "./mutation.ts";
 const ROOT = new URL("../../", import.meta.url).pathname;
 /** The paths that are needed to run the simulator. */
 const COPIED = ["src", "tools/mutate", "main.ts", "deno.json", "deno.lock"];
-/** A mutation must break a guarantee to count as detected. An inconsistent state is not enough. */
+/**
+ * Disables the core's internal assertions, so that a mutation counts as detected only if it breaks
+ * a guarantee.
+ */
 const WITHOUT_INVARIANTS = {
   file: "src/sim/machine/agent.ts",
   before: "assertInvariants(this.state);",

@@ -18,7 +18,7 @@ const RESERVATIONS = "register/reservations.ts";
 const INTERFACES = "groups/conditions/interface_faults.ts";
 const BOTH = "isInstance(group) && isInstance(reservation.group)";
 
-/** The files are in `src/cluster`. */
+/** One row for each mutation. File paths are relative to `src/cluster`. */
 const ROWS: readonly (readonly [string, Finder, file: string, before: string, after: string])[] = [
   ["a-failing-owner-stays", CHECK_WORLDS, DECIDE, "own.rating.failed !== undefined", "false"],
   ["a-failing-node-takes", CHECK_WORLDS, CANDIDATES, "if (failed !== undefined)", "if (false)"],

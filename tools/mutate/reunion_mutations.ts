@@ -43,7 +43,10 @@ const PATCHES: Readonly<Record<string, Patch>> = {
   },
 };
 
-/** Drawn worlds do not ask which side continues, so the enumeration of reunions has to find these. */
+/**
+ * The test that enumerates reunions must detect these mutations, because random worlds do not check
+ * which side continues.
+ */
 export const REUNION_MUTATIONS: readonly Mutation[] = Object.entries(PATCHES).map((
   [name, patch],
   index,

@@ -60,13 +60,16 @@ export function minimalSystem(listing: string, wanted: readonly string[]): strin
 /** The overlays of one run. They require root, and are removed on disposal. */
 export class HiddenPrograms implements Disposable {
   readonly #listing = output("dpkg-query", "--show", `--showformat=${PACKAGE_FORMAT}`);
-  /** In a container, /tmp may be an overlay itself, on which no whiteout can be created. */
+  /**
+   * The overlays are kept in /dev/shm. In a container, /tmp may be an overlay itself, on which no
+   * whiteout can be created.
+   */
   readonly #directory = Deno.makeTempDirSync({ dir: "/dev/shm", prefix: "bascule-hidden-" });
   readonly #folders = FOLDERS.filter((folder) => existsSync(folder));
   readonly #runtimes: string[] = [];
 
   constructor() {
-    // Some tests run programs as another user.
+    // Make the directory readable for everyone, because some tests run programs as another user.
     Deno.chmodSync(this.#directory, 0o755);
     output("mknod", `${this.#directory}/whiteout`, "c", "0", "0");
     Deno.mkdirSync(`${this.#directory}/bin`);

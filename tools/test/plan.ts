@@ -59,7 +59,7 @@ const WIDTHS: Readonly<Record<string, number>> = {
   // root, its agents have no real-time priority.
   "tests/demo/demo_test.ts": 3,
   "tests/demo/options_test.ts": 3,
-  // Three guests keep two cores busy.
+  // This test counts as two jobs, because its three virtual machines keep two cores busy.
   "tests/lab/cluster_test.ts": 2,
 };
 

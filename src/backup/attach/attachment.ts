@@ -23,14 +23,14 @@ const CLOSE_TIMEOUT_MS = 10_000;
 /** The forms of an attached backup, in the order of preference. */
 export const FORMS = ["device", "file", "socket"] as const;
 
-/** Why this process cannot provide a form, or null. */
+/** Returns why this process cannot attach a backup in this form, or null if it can. */
 export function obstacleTo(form: typeof FORMS[number]): string | null {
   if (form !== "device") return form === "file" ? whyNoFuse() : null;
   if (Deno.uid() !== 0) return "only root can create a block device";
   return whyNoNbdModule() && 'the nbd module is not available. Use "--as file"';
 }
 
-/** The place of an attached backup does not depend on a configuration file. */
+/** One attached backup. Its paths do not depend on a configuration file. */
 export class Attachment {
   /** The directory exists from the start of `attach` until the end of `detach`. */
   readonly directory: string;
@@ -49,7 +49,7 @@ export class Attachment {
     this.owner = new DeviceOwner({ cluster: "", node: "", state, volume });
   }
 
-  /** Makes this process the one that `remove` ends. */
+  /** Records this process as the backup's server, so that `remove` can terminate it. */
   register(): void {
     Deno.writeTextFileSync(`${this.directory}/process`, JSON.stringify(identityOf(Deno.pid)));
   }
@@ -75,7 +75,8 @@ export class Attachment {
       await disconnectNbd({ index, backend: this.owner.backend });
     }
     if ((await mountTable()).some(({ path }) => path === this.image)) {
-      // A loop device releases its file a moment after its own file system was unmounted.
+      // Retry once, because a loop device releases its file only a moment after its own file system
+      // was unmounted.
       await unmount(this.image).catch(() => pause(1000).then(() => unmount(this.image)));
     }
     const server: ProcessIdentity | null = await Deno.readTextFile(`${this.directory}/process`)

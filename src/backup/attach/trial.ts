@@ -12,7 +12,7 @@ import type { BackupView } from "./view.ts";
 
 /** Each check mounts its own tmpfs on this directory, which stays empty for all other processes. */
 const PLACE = "/run/bascule-restore-test";
-/** The commands for a file system find its directory in a shell variable. */
+/** The paths of the image and its mount point in shell commands. The script sets `$directory`. */
 const [IMAGE, MOUNT] = ['"$directory/image"', '"$directory/mount"'];
 /** Milliseconds for closing the repository after a timeout. */
 const CLOSING = 5000;
@@ -50,7 +50,8 @@ const FILE_SYSTEMS: Readonly<Record<string, FileSystem>> = {
     mount: mountAs("xfs", "nouuid"),
     check: `${mountAs("xfs", "nouuid")}; umount -n ${MOUNT}; xfs_repair -n -f ${IMAGE}`,
   },
-  // The kernel could confuse a mounted copy with the volume, which has the same UUID.
+  // Btrfs is checked without mounting it, because the kernel could confuse the copy with the
+  // volume, which has the same UUID.
   "a Btrfs file system": { check: `btrfs check --readonly --force ${IMAGE}` },
 };
 
@@ -59,7 +60,8 @@ export async function fileSystemOf(view: BackupView): Promise<FileSystem | undef
   const head = await view.read(0, Math.min(view.size, HEAD_BYTES));
   const found = findSignatures(head, new Uint8Array(), view.size)
     .map((name) => FILE_SYSTEMS[name]).findLast((each) => each !== undefined);
-  // A recovery would replay and reset the journal of the running volume.
+  // Do not check ext4 with an external journal, because the recovery would replay and reset the
+  // journal of the running volume.
   const isPartial = head.subarray(EXTERNAL_JOURNAL, EXTERNAL_JOURNAL + 16).some(Boolean);
   return found === EXT4 && isPartial ? undefined : found;
 }
@@ -106,7 +108,8 @@ export async function runTrial(
       BASCULE_SET: PLACE,
       BASCULE_VOLUMES: images.map(({ volume }) => volume).join(" "),
       BASCULE_IMAGE: `${directories[0]}/image`,
-      // If this were empty, a command that appends a path would examine the node's own files.
+      // Set this variable even if nothing is mounted. Otherwise a command that appends a path to it
+      // would examine the node's own files.
       BASCULE_MOUNT: `${directories[0]}/mount`,
     },
     stdin: "piped",

@@ -5,7 +5,10 @@ import { BackupError, NoBackupError } from "../patch.ts";
 import { lastOwn } from "../series.ts";
 import { matching } from "../sets.ts";
 
-/** The backups that may stand for the volume, the oldest first. Without a history, all of them. */
+/**
+ * Returns the backups that belong to the volume's history, the oldest first. If the history is
+ * unknown, returns all backups.
+ */
 export function ownBackups(backups: readonly Listed[], history: History | null): Listed[] {
   const series = history && lastOwn(backups, history)?.head.lineage;
   // An unreadable manifest may be that of the newest backup, so it must fail the test.
@@ -18,7 +21,10 @@ export function ownBackups(backups: readonly Listed[], history: History | null):
   );
 }
 
-/** The newest candidate that has a match among the backups of each partner, and these matches. */
+/**
+ * Returns the newest candidate for which every partner volume has a backup of the same moment,
+ * together with those backups.
+ */
 export function newestSet(
   candidates: readonly Listed[],
   partners: readonly (readonly Listed[])[],

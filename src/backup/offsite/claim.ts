@@ -21,7 +21,8 @@ export async function claimCopy(
   origin: NonNullable<OffsiteState["origin"]>,
   historyFor: (copy: Copy | undefined) => Promise<History>,
 ): Promise<Claim> {
-  // The reply to the lock shows neither a reset nor the snapshot of a modified image.
+  // Query the state separately, because the reply to `lock` shows neither a reset nor the snapshot
+  // of a modified image.
   const before = await sender.state(volume);
   const state = await sender.lock(volume, origin);
   const snapshot = state.snapshot ?? (await sender.state(volume))?.snapshot;

@@ -43,7 +43,10 @@ export class OffsiteCopy implements Disposable {
   #update: Update | null = null;
   #sender: OffsiteState["origin"] = null;
 
-  /** The root is never created, because it may be on a file system that is not mounted. */
+  /**
+   * Opens and locks the copy. The directory `root` is never created, because its absence may mean
+   * that a file system is not mounted.
+   */
   constructor(root: string, volume: string, mayCreate: boolean) {
     const path = this.path = `${root}/${volume}.img`;
     this.#root = root;
@@ -237,7 +240,8 @@ export class OffsiteCopy implements Disposable {
     if (!prepared) return;
     const deciding = () => OffsiteCopy.stateOf(this.#root, first);
     if (first !== this.#volume && deciding()?.prepared?.snapshot.id === prepared.snapshot.id) {
-      // The lock shows that no session can still commit that update.
+      // Lock and settle the group's first copy, so that no other session can commit its update
+      // afterwards.
       using copy = new OffsiteCopy(this.#root, first, false);
       copy.#settle();
     }
@@ -261,7 +265,10 @@ export class OffsiteCopy implements Disposable {
     this.#image.syncSync();
   }
 
-  /** This can be repeated after an interruption. A journal that was not committed is deleted. */
+  /**
+   * Writes a committed journal to the image, or deletes an uncommitted one. It is safe to repeat
+   * this after an interruption.
+   */
   #applyJournal(): void {
     const { pending } = this.#state;
     if (pending > 0) {

@@ -60,7 +60,7 @@ export class Bucket implements Storage {
     for await (const page of this.#client.list(`${folder}/`)) yield page.map(({ key }) => key);
   }
 
-  /** A server acknowledges only durable changes. */
+  /** Does nothing, because an S3 server acknowledges a change only when it is durable. */
   sync(): Promise<void> {
     return Promise.resolve();
   }

@@ -18,7 +18,10 @@ import { BUCKET_FULL, type S3Client } from "./s3_client.ts";
 export const LOCKS = "locks/";
 /** Milliseconds after which a lock that was not renewed may be broken. */
 const LEASE = 120_000;
-/** The holder relies on this part of the lease. The rest is for requests that are on their way. */
+/**
+ * The fraction of the lease during which the holder relies on its lock. The rest is a margin for
+ * requests in transit.
+ */
 const TRUSTED = 3 / 4;
 const RENEWALS_PER_LEASE = 8;
 
@@ -36,7 +39,10 @@ export class BucketLocks {
   readonly #storesLocks: boolean;
   /** The time until which each exclusive lock can be relied on. */
   readonly #deadlines = new Map<string, number>();
-  /** The same for all processes that can see each other in /proc. */
+  /**
+   * An identifier shared by all processes that can see each other in /proc. It shows whether the
+   * pid in a lock can be checked locally.
+   */
   readonly #machine = sumOf(encode(
     Deno.readTextFileSync("/proc/sys/kernel/random/boot_id") +
       Deno.readLinkSync("/proc/self/ns/pid") + Deno.uid(),
@@ -72,14 +78,14 @@ export class BucketLocks {
     await this.#store(key, exclusive).catch(explainIfFull);
     await using held = new AsyncDisposableStack();
     const timer = setInterval(() => {
-      // A failure shows as an expired lock.
+      // Ignore a failed renewal. If the failures persist, the lock expires.
       renewal ??= this.#store(key, exclusive).catch(() => {}).finally(() => renewal = null);
     }, this.#lease / RENEWALS_PER_LEASE);
     held.defer(async () => {
       clearInterval(timer);
       await renewal;
       this.#deadlines.delete(key);
-      // A lock that cannot be deleted expires.
+      // Ignore a failed deletion, because the lock expires by itself.
       await this.#client.delete(key).catch(() => {});
     });
     return await this.#hasRival(folder, key, exclusive) ? null : held.move();
@@ -110,7 +116,8 @@ export class BucketLocks {
     for (const { key, modifiedAt } of entries.filter(({ key }) => key !== own)) {
       const [mode, machine, pid] = key.slice(folder.length).split("-");
       const hasEnded = machine === this.#machine && !exists(`/proc/${pid}`);
-      // A time in the future remains after the server's clock was corrected.
+      // A lock dated far in the future is stale too. It was stored before the server's clock was
+      // corrected.
       if (hasEnded || Math.abs(now - modifiedAt) > this.#lease) await this.#client.delete(key);
       else if (exclusive || mode === "exclusive") return true;
     }

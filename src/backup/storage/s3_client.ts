@@ -9,9 +9,12 @@ import { HttpConnection, type HttpLimits, type HttpReply } from "./http_connecti
 import type { S3Credentials } from "./s3_credentials.ts";
 import { DeniedError } from "./storage.ts";
 
-/** With the default delay, the attempts of one request take about a minute. */
+/** The maximum number of attempts per request. With the default delay, they take about a minute. */
 const ATTEMPTS = 10;
-/** A server that has never answered is probably misconfigured, which should show quickly. */
+/**
+ * The lower limit on attempts while the server has never answered, so that a wrong configuration is
+ * reported quickly.
+ */
 const FIRST_ATTEMPTS = 4;
 /** Errors with the status 400 or 409 that a repetition may avoid. */
 const TRANSIENT = ["RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted"];
@@ -142,7 +145,8 @@ export class S3Client implements Disposable {
         failure = new BackupError(`the connection to ${signed.url.host} failed: ${reply.message}`);
       } else {
         this.#hasAnswered = true;
-        // The date of a large download is old by the time that its end arrives.
+        // Take the server's time only from short replies, because the Date header is outdated by
+        // the end of a large download.
         if (reply.body.length < 65_536) this.#learnTime(reply);
         if (reply.status < 300) return reply.body;
         const details = rootOf(reply.body);
@@ -175,7 +179,10 @@ export class S3Client implements Disposable {
     });
   }
 
-  /** A server refuses a signature with the wrong time. */
+  /**
+   * Records the offset of the server's clock, because the server refuses requests that are signed
+   * with the wrong time.
+   */
   #learnTime({ headers }: HttpReply): void {
     const offset = Date.parse(headers.date ?? "") - Date.now();
     if (Math.abs(offset - this.#clockOffset) > CLOCK_TOLERANCE) this.#clockOffset = offset;

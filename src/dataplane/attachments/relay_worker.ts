@@ -65,7 +65,8 @@ export class RelayWorker {
   }
 
   /**
-   * The main thread keeps renewing the lease of a hung relay, so all instances would wait for it.
+   * Calls `hangs` if the Worker stops running. Otherwise the main thread would keep renewing the
+   * lease of the hung relay, and all instances would wait for it.
    */
   #watch(limit: number, hangs: (reason: string) => void): () => void {
     const silence = new StallTimer(CHECK_INTERVAL);
@@ -77,7 +78,7 @@ export class RelayWorker {
     });
   }
 
-  /** Commands are executed in sequence. */
+  /** Sends a command to the Worker, which executes commands in order. */
   send(order: RelayWorkerCommand): void {
     this.#pipe.send(order);
   }

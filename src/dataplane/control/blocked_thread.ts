@@ -22,7 +22,10 @@ export class BlockedThread {
     this.#pass(this.#isBlocked ? { ...report, unresponsive: true } : report);
   }
 
-  /** `activity` is a counter that changes whenever the thread runs. */
+  /**
+   * Reports when the thread becomes blocked or resumes. `activity` is a counter that changes
+   * whenever the thread runs.
+   */
   check(now: number, activity: number): void {
     const isBlocked = this.#silence.sample(now, this.#report !== null, activity) >= UNRESPONSIVE_MS;
     if (isBlocked === this.#isBlocked) return;

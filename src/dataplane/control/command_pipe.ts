@@ -40,7 +40,7 @@ export class CommandPipe<Command extends { readonly type: string } = WorkerComma
    */
   send(command: Command): void {
     if (this.#closed) return;
-    // The queued commands will wake the Worker anyway.
+    // Skip a `wake` if other commands are queued, because they will wake the Worker anyway.
     if (command.type === "wake" && this.#waiting.length > 0) return;
     const bytes = encodeCommand(command);
     this.#backlog += bytes.length;

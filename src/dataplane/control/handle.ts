@@ -85,7 +85,10 @@ const CHECK_INTERVAL_MS = 1000;
 const VACATE_TIMEOUT_MS = 2000;
 /** How long `close` waits for the Worker before abandoning it, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 10_000;
-/** The kernel may still hold the snapshot store for an agent that was killed. */
+/**
+ * How often opening the snapshot store is retried, because the kernel may still hold its lock for
+ * an agent that was killed.
+ */
 const STORE_RETRIES = 100;
 
 /**

@@ -30,13 +30,14 @@ interface Host {
   readonly posted: Int32Array;
   readonly event: number;
   readonly tenants: Map<number, Tenant>;
-  /** Null until the first volume arrives. */
+  /** The kind of volumes that this thread serves, or null until it gets its first volume. */
   kind: string | null;
 }
 
 /** Returns the threads that the volumes of a node share, or undefined if each gets its own. */
 export function threadsFor(volumes: readonly VolumeConfig[]): SharedThreads | undefined {
-  // A snapshot store is a further disk, whose faults must not reach other volumes.
+  // A volume with snapshots gets its own thread, so that faults of its store cannot affect other
+  // volumes.
   const names = volumes.filter(({ ownThread, snapshots }) => !ownThread && !snapshots).map((
     { name },
   ) => name);
@@ -142,7 +143,8 @@ export class SharedThreads {
     if (release === undefined) return hear(message);
     tenants.delete(id);
     const released = this.#jobs.run({ type: "release", init, release });
-    // After a clean end, the disk may be opened again at once. A failure must not wait for the disk.
+    // Report a clean end only after the disk is released, because the caller may reopen it
+    // immediately. Report a failure without waiting, because the disk may hang.
     if (message.type === "ended") return void released.then(() => hear(message));
     // The kernel may refuse further rings for lack of locked memory. A thread of its own uses epoll then.
     if (message.type === "fatal" && message.reason.includes("io_uring")) {
@@ -154,7 +156,8 @@ export class SharedThreads {
   #remove(host: Host): void {
     this.#hosts.delete(host);
     host.thread.end();
-    // A thread that is blocked with its volumes may still read the descriptor later.
+    // Leave the eventfd open if the thread still has volumes, because it may be blocked and read
+    // the descriptor later.
     if (host.tenants.size === 0) closeQuietly(host.event);
   }
 }

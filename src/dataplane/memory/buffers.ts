@@ -56,7 +56,8 @@ export class BufferPool {
     this.views = new Views(this.slab.bytes);
     this.#order = new Int8Array(pages).fill(INNER);
     this.#references = new Int32Array(pages);
-    // Links are written before they are read. Untouched, most of these arrays takes no memory.
+    // The free-list links are not initialized, so that their untouched pages take no memory. Each
+    // link is written before it is read.
     this.#next = new Int32Array(pages);
     this.#previous = new Int32Array(pages);
     this.#heads = new Int32Array(this.#top + 1).fill(NONE);

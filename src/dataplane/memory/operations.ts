@@ -59,7 +59,8 @@ export class Operations {
     try {
       this.done(tag, result);
     } catch {
-      // An error of the volume may be the reason for the end. Only the memory matters now.
+      // Ignore errors, because the volume may already have failed. Completions are now collected
+      // only so that the memory can be freed.
     }
   };
 }

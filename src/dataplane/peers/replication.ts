@@ -108,7 +108,7 @@ export class Replication implements Completion, ReplicationHost {
   usePeer(peer: number, place: PeerAddress): void {
     movePeer(this.#peers[peer]!, place);
     this.names = { ...this.names, peers: this.#peers.map(({ node }) => node) };
-    // A handshake in progress would still accept the former node.
+    // Close the links that are still authenticating, because they would accept the former peer.
     for (const link of this.#links) if (link !== null && !link.open) link.close();
   }
 

@@ -14,8 +14,9 @@ import type { Operations } from "../memory/operations.ts";
 import type { Replication } from "../peers/replication.ts";
 
 /**
- * Each operation on a hung store may occupy one of the kernel's threads for io_uring, of which there
- * may be only four. The volume needs the others, not least to remove the store's token.
+ * The maximum number of concurrent operations on the store. If the store hangs, each may occupy one
+ * of io_uring's kernel threads, of which there may be only four. The volume needs a free one, for
+ * example to remove the store's token.
  */
 const AT_ONCE = 3;
 
@@ -49,7 +50,8 @@ export class StoreFile implements StoreIo {
     this.#plane = plane;
     this.#links = links;
     this.#dataFd = dataFd;
-    // The other engine performs disk I/O synchronously, so a hung store would stop the volume.
+    // Without io_uring, access the store on a background thread. The epoll engine performs disk I/O
+    // synchronously, so a hung store would stop the volume.
     this.#disk = plane.engine.name === "io_uring"
       ? plane.engine
       : new BackgroundDisk(plane.engine, plane.operations);

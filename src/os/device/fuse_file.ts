@@ -89,7 +89,8 @@ export class FuseFile implements AsyncDisposable {
     const [input, watched] = [Buffer.alloc(MAX_WRITE + 4096), Int32Array.of(this.#fd, POLLIN)];
     while (this.#fd >= 0) {
       if (await background.poll(watched, 1, POLL_TIMEOUT) <= 0 || this.#fd < 0) continue;
-      // Starting mount(8) clears this flag, and a request can be withdrawn after the poll.
+      // The read must not block, because a request can be withdrawn after the poll. Set O_NONBLOCK
+      // each time, because starting mount(8) clears it.
       setNonblocking(this.#fd, true);
       if (libc.read(this.#fd, input, input.length) < 0) {
         if (lastErrno() === ERRNO.ENODEV) return;
@@ -135,7 +136,8 @@ export class FuseFile implements AsyncDisposable {
         await this.#content.write(offset, body.subarray(40, 40 + length));
         return fields(8, { 0: length });
       default:
-        // The kernel then treats a flush as successful, and anything else as unsupported.
+        // On ENOSYS, the kernel treats a flush as successful, and any other operation as
+        // unsupported.
         return ERRNO.ENOSYS;
     }
   }

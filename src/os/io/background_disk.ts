@@ -35,7 +35,10 @@ type Call = (block: Block) => number;
 
 const sync: Call = (block) => aio.aio_fsync(O_DSYNC, block);
 
-/** Results are reported during the engine's `wait`. Unlike the engine, it may transfer less. */
+/**
+ * Disk I/O on a background thread, whose results are reported during the engine's `wait`. Unlike
+ * with the engine, a read or write may be short.
+ */
 export class BackgroundDisk implements DiskCalls {
   readonly #engine: Engine;
   readonly #tags: Tags;

@@ -56,7 +56,10 @@ const OPS_PER_REQUEST = 4;
 const DISK_STALL_MS = 1000;
 /** An operation fails with EINTR or EAGAIN after this many attempts without progress. */
 const MAX_RETRIES = 100;
-/** More than the disk operations that all volumes of a thread have in progress. */
+/**
+ * The limit on io_uring's kernel threads. It exceeds the number of disk operations that all volumes
+ * of a thread can have in progress.
+ */
 const KERNEL_THREADS = 65_536;
 
 class IoUringEngine extends BaseEngine {

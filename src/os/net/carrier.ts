@@ -6,7 +6,10 @@ import type { NetworkInterface } from "./netlink.ts";
 
 /** The kinds of bridge ports that lead to local guests, or to nowhere. */
 const LOCAL_PORTS = ["tun", "dummy"];
-/** A veth leads to a local container, unless it is named as the network card of a container is. */
+/**
+ * The usual names of a container's own network card. A veth with such a name is an uplink, and any
+ * other veth leads to a local container.
+ */
 const CONTAINER_UPLINK = /^(eth|host)\d+$/;
 /** The kinds of interfaces that send everything through their parent. */
 const STACKED = ["vlan", "macvlan", "macvtap", "ipvlan", "macsec"];
@@ -19,7 +22,8 @@ export class Carriers {
   /** Whether an interface, which is one of `all`, and the interfaces below it have a carrier. */
   has(on: NetworkInterface, all: readonly NetworkInterface[]): boolean {
     if (!on.up) return false;
-    // A tunnel gets its carrier from a program, which may be part of the group itself.
+    // Ignore the carrier of a tunnel, because it depends on a program that the group itself may
+    // have to start.
     if (on.loopback || on.kind === "tun") return true;
     const below = this.#uplinksOf(on, all);
     if (below.length > 0) return on.running && below.some((each) => this.has(each, all));

@@ -7,7 +7,10 @@ const RTM = { NEWLINK: 16, DELLINK: 17, SETLINK: 19 } as const;
 const IFLA = { ADDRESS: 1, IFNAME: 3, LINK: 5, LINKINFO: 18 } as const;
 const INFO = { KIND: 1, DATA: 2 } as const;
 const IFLA_MACVLAN_MODE = 1;
-/** In private mode, the parent would miss the broadcasts of another node with the same address. */
+/**
+ * Bridge mode is used because, in private mode, the parent interface would miss the broadcasts of
+ * another node with the same MAC address.
+ */
 const MODE_BRIDGE = 4;
 const IFF_UP = 1;
 

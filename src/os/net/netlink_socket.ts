@@ -228,7 +228,7 @@ export function queryInBackground(
 export class LinkChanges {
   readonly #fd = open(NETLINK.ROUTE, "watch interfaces");
 
-  /** Throws an OsError. */
+  /** Subscribes to the changes, or throws an OsError. */
   constructor() {
     // struct sockaddr_nl: family and padding, port, multicast groups.
     const address = new Uint32Array([AF_NETLINK, 0, RTMGRP_LINK]);

@@ -70,10 +70,16 @@ interface Listener {
   readonly probes: Set<(frame: Uint8Array) => void>;
 }
 
-/** By interface and EtherType. A socket for each address would delay a restart in place by seconds. */
+/**
+ * The shared listeners, by interface and EtherType. A socket for each address would delay a restart
+ * in place by seconds.
+ */
 const listeners = new Map<string, Listener>();
 
-/** Returns the listener without the frames that have arrived so far. */
+/**
+ * Returns the interface's shared listener with an empty receive queue, so that a new probe sees no
+ * old frames.
+ */
 function listenOn(networkInterface: NetworkInterface, etherType: number): Listener {
   const key = `${networkInterface.index} ${etherType}`;
   let listener = listeners.get(key);
@@ -166,7 +172,7 @@ export class PacketSocket {
     for (let i = 0; i < 10_000 && this.receive() !== undefined; i++);
   }
 
-  /** A second call does nothing. */
+  /** Closes the socket. A second call does nothing. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

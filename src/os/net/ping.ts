@@ -98,7 +98,7 @@ export class EchoSocket {
     }
   }
 
-  /** A second call does nothing. */
+  /** Closes the socket. A second call does nothing. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

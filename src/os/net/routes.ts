@@ -17,7 +17,10 @@ const UNICAST = 1;
 const MAIN_TABLE = 254;
 /** An unassigned routing protocol. A deletion matches only routes that have it. */
 const PROTOCOL = 98;
-/** IPv6 would balance the traffic between this route and one with the usual metric of 1024. */
+/**
+ * IPv6 routes get a metric just below the usual 1024. With equal metrics, the kernel would balance
+ * the traffic between this route and an existing one.
+ */
 const IPV6_METRIC = 1023;
 
 /** A unicast route. */
@@ -55,7 +58,7 @@ export function addRoute(route: Route, interfaceIndex?: number): boolean {
 export function deleteRoute(route: Route): boolean {
   const what = `delete route ${route.destination}`;
   const { errno, text } = request(NETLINK.ROUTE, RTM.DELROUTE, 0, ...keyOf(route, SCOPE.ANY), what);
-  // A kernel without IPv6 has no such route either.
+  // EOPNOTSUPP means that the kernel lacks IPv6, so the route cannot exist.
   if (errno === ERRNO.ESRCH || errno === ERRNO.EOPNOTSUPP) return false;
   if (errno !== 0) throw failure(what, errno, text);
   // There is a second copy if the gateway has become reachable through a different interface.

@@ -15,7 +15,10 @@ const SO_RCVBUFFORCE = 33;
 const SO_SNDBUF = 7;
 const SO_SNDBUFFORCE = 32;
 const MSG_DONTWAIT = 0x40;
-/** Room for the votes of all groups from all nodes. Only waiting datagrams take memory. */
+/**
+ * The size of the socket buffers, which fits the votes of all groups from all nodes. Only waiting
+ * datagrams take memory.
+ */
 const BUFFER_BYTES = 2 << 20;
 /** A burst is read for at most this many milliseconds before timers get their turn. */
 const SLICE = 20;

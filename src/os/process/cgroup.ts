@@ -65,7 +65,8 @@ export function freezeInChild(directory: string, child: string): void {
   for (const name of childrenOf(directory)) {
     if (name !== child) freezeInChild(`${directory}/${name}`, child);
   }
-  // systemd waits for the exec of a process that it has just created, and would hang with it.
+  // Do not freeze a process that systemd has just forked, because systemd waits for its exec and
+  // would hang too.
   const pids = pidsIn(directory).filter((pid) =>
     !/\(systemd\) . 1 /.test(readTextOrEmpty(`/proc/${pid}/stat`))
   );

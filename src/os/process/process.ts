@@ -137,7 +137,10 @@ export function isRunnable(pid: number): boolean {
   return statOf(pid)?.state === "R";
 }
 
-/** The state is that of the main thread, which other threads may outlive. */
+/**
+ * Whether all threads of a process have exited. The state alone describes only the main thread,
+ * which others may outlive.
+ */
 function isDead(stat: ProcessStat): boolean {
   return (stat.state === "Z" || stat.state === "X") && stat.threads <= 1;
 }
@@ -195,7 +198,8 @@ export function isGroupGone(group: number): boolean {
 export function groupMembers(group: number): number[] {
   if (isGroupGone(group)) return [];
   return allPids().filter((pid) => {
-    // The system call is much faster than the file, but a security module may refuse it.
+    // Filter with getpgid(2) first, which is much faster than reading /proc. If a security module
+    // refuses the call, /proc decides.
     const its = libc.getpgid(pid);
     if (its >= 0 && its !== group) return false;
     const stat = statOf(pid);

@@ -11,7 +11,8 @@ import { IS_X86_64, lastErrno, libc } from "../libc.ts";
 const SYS_MLOCK2 = IS_X86_64 ? 325 : 284;
 const MLOCK_ONFAULT = 1;
 /**
- * The same value as in config/bascule.service. Only essential system processes are protected more.
+ * The agent's protection from the OOM killer, as in config/bascule.service. Only essential system
+ * processes are protected more.
  */
 const OOM_SCORE_ADJUST = -900;
 

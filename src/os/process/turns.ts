@@ -35,13 +35,16 @@ function runWaiting(): void {
   }
 }
 
-/** A survey that more callers than this have shared is followed by a rest, in milliseconds. */
+/**
+ * If more than `callers` callers have shared a survey, the next survey waits for `rest`
+ * milliseconds.
+ */
 const CROWD = { callers: 4, rest: 200 } as const;
 
 /**
- * Lets concurrent callers share a survey. Each receives the result of one that began after its call,
- * so that it sees everything that happened before. Without rests, the surveys for many groups would
- * take the processors from the programs that they look for.
+ * Lets concurrent callers share one run of `survey`, such as a scan of /proc. Each receives the
+ * result of a run that began after its call, so the result is never stale. Pauses between busy runs
+ * leave processor time for the programs that the callers are waiting for.
  */
 export function shared<T>(survey: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();

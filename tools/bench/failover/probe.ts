@@ -34,7 +34,8 @@ export class Probe {
   constructor(site: Site) {
     const program = new URL("prober.ts", import.meta.url).pathname;
     const prober = [Deno.execPath(), "run", "-A", "--quiet", program];
-    // Load on the machine must not look like an outage.
+    // Run the client at real-time priority, so that load on the machine does not look like an
+    // outage.
     const priority = installed("chrt") ? ["chrt", "-f", "50"] : [];
     const [command = "", ...args] = site.on("client", [
       ...priority,

@@ -63,7 +63,10 @@ function configuration(
 /** A cluster of one shape that runs one executable. */
 export class LargeCluster implements AsyncDisposable {
   readonly #directory = Deno.makeTempDirSync({ prefix: "bsc-scale-" });
-  /** In memory, as the default runtime directory is. The benchmark has its own /run. */
+  /**
+   * The agents' runtime directory. It is in the benchmark's private /run, so that it is in memory
+   * like the default one.
+   */
   readonly #runtime = Deno.makeTempDirSync({ dir: "/run" });
   readonly #executable: string;
   readonly #shape: Shape;

@@ -59,7 +59,10 @@ async function costOf(command: readonly string[]): Promise<number> {
   return times.split(" ").reduce((sum, time) => sum + Number(time), 0);
 }
 
-/** The cost in empty Deno programs. The runs alternate, so that a slow moment affects both. */
+/**
+ * Returns a command's processor time as a multiple of an empty Deno program's. Their runs
+ * alternate, so that a slowdown affects both.
+ */
 async function relativeCostOf(command: readonly string[]): Promise<number> {
   let [own, empty] = [0, 0];
   for (let run = 0; run < 20; run++) {
@@ -93,7 +96,8 @@ async function* figuresOf(crowd: LargeCluster, idle: number): AsyncGenerator<num
   await crowd.standby("node1", false);
   await pause(2000);
   yield await secondsOf(() => crowd.kill("node2").then(() => crowd.runsOn("node1", 1)));
-  // The in-sync sets shrink after the failover, which must not cost a lease either.
+  // Wait while the in-sync sets shrink after the failover, so that a lease that expires meanwhile
+  // is counted too.
   await pause(2000);
 }
 
