@@ -21,7 +21,7 @@ import { type AgentCommand, checkCommand } from "./commands.ts";
 
 export { COMMAND_TIMEOUT, SOCKET };
 
-/** A file in the runtime directory that exists from the start of the first agent after a boot. */
+/** The lock file in the runtime directory. It exists once any agent has started since the boot. */
 export const LOCK = "agent.lock";
 /** The interval at which the server checks that its socket file still exists. */
 const SOCKET_CHECK_INTERVAL_MS = 2000;
@@ -202,7 +202,10 @@ interface Route {
   answer(asked: RequestContext): Response | Promise<Response>;
 }
 
-/** Only privileged clients reach the socket, and their scripts may compare the full ids. */
+/**
+ * Responds with the full resource ids, including script arguments, because users' scripts may
+ * compare them. This is safe because only privileged clients can reach the socket.
+ */
 function withIds({ secrets }: StatusProvider, document: unknown): Response {
   return Response.json(secrets?.restoreIds(document) ?? document);
 }

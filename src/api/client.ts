@@ -12,7 +12,9 @@ export const COMMAND_TIMEOUT = 60_000;
  */
 const TIMEOUT_MS = { GET: 5_000, POST: COMMAND_TIMEOUT + 5_000 };
 
-/** A file in the runtime directory. It has the reason while the agent waits for mains power. */
+/**
+ * The file in the runtime directory in which an agent records why it is waiting for mains power.
+ */
 export const POWER_FILE = "awaiting-mains";
 
 /** No response could be obtained from the agent. */
@@ -43,7 +45,7 @@ export async function request(
   body?: unknown,
 ): Promise<unknown> {
   const socket = `${runtimeDir}/${SOCKET}`;
-  // `setTimeout` would make the runtime load the timers of Node.js.
+  // Avoid `setTimeout`, which would make the runtime load the timers of Node.js.
   const limit = AbortSignal.timeout(TIMEOUT_MS[method]);
   try {
     const { status, text } = await exchange(socket, method, path, body, limit);
@@ -72,7 +74,8 @@ async function exchange(
   limit: AbortSignal,
 ): Promise<{ readonly status: number; readonly text: string }> {
   using connection = await Deno.connect({ transport: "unix", path: socket });
-  // On an overloaded machine the time can be over already, and no event would follow.
+  // The timeout may have expired while connecting, in which case the listener below would never
+  // run.
   limit.throwIfAborted();
   const close = () => connection.close();
   limit.addEventListener("abort", close);

@@ -40,7 +40,9 @@ export interface FenceCommand {
   readonly node: string;
 }
 
-/** Only the agent itself may request a hold. */
+/**
+ * The command types that the API accepts. `hold` is excluded because only the agent may issue it.
+ */
 type CommandType = Exclude<AgentCommand["type"], "hold">;
 
 /** A new command does not compile until it has an entry here. */

@@ -13,7 +13,7 @@ import { grammarOf, type Work } from "./base/grammar.ts";
 import { printError } from "./base/output.ts";
 import { loadCommands } from "./commands.ts";
 
-/** The words that `usage.ts` interprets. */
+/** The arguments that request help, the version or shell completion, which `usage.ts` handles. */
 const USAGE_WORDS = ["-h", "--help", "help", "--version", "completions"];
 
 /**
@@ -35,7 +35,10 @@ export async function runCli(args: readonly string[]): Promise<number> {
   }
 }
 
-/** A valid command line needs only the command that it names. */
+/**
+ * Parses the arguments, loading only the command that they name. Help and usage errors load all
+ * commands.
+ */
 async function parse(args: readonly string[]): Promise<Work> {
   const named = args.some((word) => USAGE_WORDS.includes(word)) ? [] : await loadCommands(args);
   const result = named.length === 0 ? undefined : parseSync(grammarOf(named), args);

@@ -11,7 +11,10 @@ import { VERSION } from "./inspect/version.ts";
 const BRIEF: Message =
   message`High availability for two or three Linux machines: failover and replicated storage.`;
 
-/** Parses any command line. After help or a usage error, the work only returns the exit code. */
+/**
+ * Parses any command line. If it prints help or a usage error, the resulting function only returns
+ * the exit code.
+ */
 export async function parseWithHelp(args: readonly string[]): Promise<Work> {
   const program = grammarOf(await loadCommands(), globalOptions);
   const end = (exitCode: number) => () => Promise.resolve(exitCode);

@@ -30,7 +30,7 @@ const PLAIN_PATHS = /^\[paths\].*\n(?:state\b.*\n)?runtime *= *"((?:\/[\w-][\w.-
  * only the parser can tell. For an invalid file, it agrees with {@link directoryDespiteErrors}.
  */
 export function evidentRuntime(text: string): string | undefined {
-  // An escape sequence can spell a key, and a string can contain lines that look like a table.
+  // Give up on escapes and multiline strings, which could hide the key or imitate a table.
   if (/\\[uUx]|[\u2028\u2029]/.test(text)) return undefined;
   if (text.includes("runtime") && /"{3}|'{3}/.test(text)) return undefined;
   const code = text.split(/[\r\n]/).map((line) => line.trim())

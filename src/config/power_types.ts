@@ -5,7 +5,10 @@ export const POWER_ACTIONS = ["poweroff", "power-cycle", "wait"] as const;
 
 /** A UPS that an upsd serves. */
 export interface UpsConfig {
-  /** Equal on the nodes that share the UPS. A loopback address is replaced by the node's name. */
+  /**
+   * Identifies the UPS on all nodes that share it. A loopback address is replaced by the node's
+   * name.
+   */
   readonly id: string;
   readonly name: string;
   readonly host: string;
@@ -16,7 +19,7 @@ export interface UpsConfig {
 export interface PowerConfig {
   /** The UPSs of each node, one per power supply. A node without an entry has no UPS. */
   readonly ups: Readonly<Record<string, readonly UpsConfig[]>>;
-  /** A user of upsd. Reading needs none. */
+  /** The user name for logging in to upsd. It is not needed for reading the state of a UPS. */
   readonly user?: string;
   readonly passwordFile?: string;
   readonly pollInterval: number;

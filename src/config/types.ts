@@ -49,7 +49,7 @@ export interface Config {
   readonly volumes: readonly VolumeConfig[];
   /** A group with `everywhere = true` is replaced by its instances, see `constraints/instances.ts`. */
   readonly groups: readonly GroupConfig[];
-  /** Absent, never empty. */
+  /** The named checks. The key is omitted if there are none. */
   readonly checks?: readonly DeclaredCheck[];
   /** If absent, agents serve their status only on their unix sockets. */
   readonly status?: StatusConfig;
@@ -57,7 +57,7 @@ export interface Config {
   readonly power?: PowerConfig;
   /** Absent: only `cluster.alert` sends notifications. */
   readonly notify?: NotifyConfig;
-  /** Absent, never empty. */
+  /** The hooks. The key is omitted if there are none. */
   readonly hooks?: readonly HookConfig[];
 }
 
@@ -286,7 +286,7 @@ export interface VolumeConfig {
   readonly afterSplitBrain: SplitBrainPolicy;
   /** One or two replicas, in file order. */
   readonly replicas: readonly ReplicaConfig[];
-  /** Present if the replicas have stores. */
+  /** Present if the replicas have snapshot stores. */
   readonly snapshots?: SnapshotSettings;
   readonly backup?: BackupSettings;
   readonly offsite?: OffsiteSettings;

@@ -64,7 +64,10 @@ export function formatOf(file: SourceFile, hasHaCf: boolean): Format {
   );
 }
 
-/** Any prose consists of lines of words, so there must be further evidence. */
+/**
+ * Whether a file is `haresources`. Plain prose has the same syntax, so further evidence is
+ * required.
+ */
 function isHaresources(file: SourceFile, hasHaCf: boolean): boolean {
   const lines = wordLines(file).map((words) => words.map(({ text }) => text));
   const isPossible = lines.every(([node = "", ...items]) =>

@@ -34,7 +34,10 @@ import { ImportError, type Item, type SourceFile } from "./tree/item.ts";
 export interface Imported {
   /** The configuration file. */
   readonly text: string;
-  /** The lists at its top: the remaining steps, and everything that was not carried over. */
+  /**
+   * The lists at the top of the file: the remaining steps, and everything that was not carried
+   * over.
+   */
   readonly summary: readonly string[];
   readonly account: Account;
   /** The missing values that {@link Answers} can supply. */
@@ -104,7 +107,7 @@ export function importConfiguration(
 ): Imported {
   let { draft, roots } = translate(files, new Draft(surroundings));
   const realNames = realNamesOf(draft, answers);
-  // Names end up in many places, so it is simplest to know them from the start.
+  // Translate again with the real host names, which is simpler than replacing every placeholder.
   if (realNames.size > 0) {
     ({ draft, roots } = translate(files, new Draft(surroundings, realNames)));
   }

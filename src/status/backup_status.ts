@@ -1,6 +1,8 @@
 /** The part of the status document that describes scheduled backups and the off-site copy. */
 
-/** Only the node that is responsible for a volume's backups reports this. */
+/**
+ * The state of a volume's scheduled copies. Only the node that is responsible for them reports it.
+ */
 export interface BackupStatus {
   /** When the snapshot of the newest known backup was taken, in milliseconds since 1970. */
   readonly newestAt: number | null;
@@ -13,7 +15,9 @@ export interface BackupStatus {
   readonly failure?: string;
 }
 
-/** A node reports this if it is responsible for the restore tests, or has run one. */
+/**
+ * The state of the restore tests. A node reports it if it is responsible for them, or has run one.
+ */
 export interface RestoreTestStatus {
   /** When a test last passed on this node, in milliseconds since 1970. */
   readonly passedAt: number | null;

@@ -376,6 +376,9 @@ export interface RemovedKey {
   readonly node: string;
   /** Id of the key. */
   readonly key: number;
-  /** False: the node has been online since before the removal, and is still admitted. */
+  /**
+   * Whether the node is refused. A node that has been online since before the removal is still
+   * admitted.
+   */
   readonly refused: boolean;
 }

@@ -17,7 +17,10 @@ import { printError, printLine } from "../base/output.ts";
 import { warnIfSuspect } from "./history.ts";
 import { backupId, type PlaceOptions, placeOptions, withRepository } from "./place.ts";
 
-/** `attach` runs itself again in the background, with the form in this environment variable. */
+/**
+ * The environment variable that marks the background process of `attach`. Its value is the form in
+ * which the backup is served, such as "file".
+ */
 const SERVES = "BASCULE_SERVES_BACKUP";
 
 type Options = PlaceOptions & {
@@ -110,9 +113,10 @@ function serve(attachment: Attachment, options: Options): Promise<number> {
   attachment.register();
   return withRepository(options, "read", async (repository) => {
     await warnIfSuspect(repository, options);
-    // The working directory may be on a volume, which could then not be unmounted.
+    // Leave the working directory, so that this process does not keep a volume from being
+    // unmounted.
     Deno.chdir("/");
-    // Damage affects only the reads that need the damaged range.
+    // A damaged backup can be attached too. Only reads of a damaged range fail.
     using view = new BackupView(repository, await repository.manifest(options.id));
     const logged = new Set<string>();
     view.onError = (why) => {

@@ -150,7 +150,7 @@ async function deleteByHand(
   options: PlaceOptions & { readonly dryRun: boolean; readonly yes: boolean },
   judge: (repository: Repository) => Promise<Verdict[]>,
 ): Promise<number> {
-  // The receiver would not keep a session open while the question is unanswered.
+  // Close the repository before asking for confirmation, because the receiver ends an idle session.
   let verdicts: Verdict[] = [];
   await withRepository(options, "list", async (repository) => {
     verdicts = await judge(repository);

@@ -10,7 +10,10 @@ import { printError } from "../base/output.ts";
 import { storeOf, type Subject, subjectOf } from "../snapshot/inventory.ts";
 import type { PlaceOptions } from "./place.ts";
 
-/** The history of the local replica. `newest` is the copy that is going to be judged by it. */
+/**
+ * Returns the data history of the local replica. Throws if the copy `newest` is not in that history
+ * and the replica may be out of date.
+ */
 export async function historyOf(
   subject: Subject,
   newest?: Copy | null,
@@ -21,7 +24,7 @@ export async function historyOf(
     status.volumes.find((each) => each.name === name) ?? {};
   const { lineage } = store;
   if (lineage === undefined) throw new BackupError(`the replica on ${node} has not been used yet`);
-  // A replica that is merely behind would mistake the active node's copy for another history.
+  // An outdated replica cannot judge the copy, because newer data would appear to be unrelated.
   const isCurrent = role === "Primary" || disk === "UpToDate" && peers?.[0]?.disk !== "DUnknown";
   if (newest && !isCurrent && !belongs(newest, store)) {
     throw new BackupError(

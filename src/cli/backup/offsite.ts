@@ -113,7 +113,10 @@ export const offsiteCommands: readonly Command[] = [
 
 type RunOptions = PlaceOptions & { readonly ifDue: boolean; readonly full: boolean };
 
-/** An update of a single volume would destroy the only state in which the group's copies match. */
+/**
+ * Updates the off-site copies of the volume and of those that are scheduled with it. Updating only
+ * one would leave the group's copies inconsistent with each other.
+ */
 async function run(options: RunOptions): Promise<void> {
   const { config, node } = subjectOf(options);
   const group = scheduledSet(config, options.volume, "offsite");
@@ -122,7 +125,8 @@ async function run(options: RunOptions): Promise<void> {
   for (const volume of group) {
     const own = { ...options, volume, full: options.full && volume === options.volume };
     const sender = sessions.use(connect(settingsOf(own)));
-    // A script may start the updates of all volumes at once, and they all need the same locks.
+    // Wait for the locks, because a script may start this command for all volumes of a group at
+    // once.
     const claiming = group.length > 1 && !options.ifDue ? claimInTurn : claim;
     await explained(volume, async () => void jobs.push(await claiming(own, sender)), options.ifDue);
   }
@@ -160,7 +164,8 @@ async function claimInTurn(options: RunOptions, sender: OffsiteSender): ReturnTy
       return await claim(options, sender);
     } catch (error) {
       if (!(error instanceof BusyError) || attempt === LOCK_WAIT_SECONDS) throw error;
-      // A finished copy is locked by the agent that uses it.
+      // After `offsite finish`, an agent holds the lock for as long as it uses the copy, so do not
+      // wait.
       if ((await sender.state(options.volume))?.finished) throw error;
       if (attempt === 0) {
         printError(`volume ${options.volume}: waiting for another update to finish`);

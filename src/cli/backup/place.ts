@@ -77,7 +77,10 @@ export function settingsOf(options: PlaceOptions): BackupSettings {
   throw new CommandError(`${options.config} has no table [volumes.${name}.backup]`, EXIT.usage);
 }
 
-/** Reaches a receiver, which is made by `local` or is `bascule FAMILY receive` on an ssh server. */
+/**
+ * Returns the transport to a destination's receiver. For a local path, `local` creates the
+ * receiver. For an ssh location, `bascule FAMILY receive` runs on the server.
+ */
 export function transportTo(
   { to, sshConfig, rateMax }: Destination,
   family: string,
@@ -129,7 +132,7 @@ export async function withRepositories(
   );
 }
 
-/** Makes a failure of `work` name this repository, although others are open too. */
+/** Attributes any error of `work` to this repository, for commands that have several open. */
 export function concerning<Result>(options: PlaceOptions, work: Promise<Result>): Promise<Result> {
   return work.catch((error) => Promise.reject(failureOf(options, error)));
 }
@@ -157,7 +160,7 @@ async function transportToBucket(
     throw new CommandError("a repository on S3 requires --credentials-file FILE", EXIT.usage);
   }
   const credentials = readCredentials(credentialsFile);
-  // Other commands and the agent do not pay for loading the HTTP client.
+  // Import the S3 code on demand, so that other commands and the agent do not load its HTTP client.
   const { Bucket } = await import("../../backup/storage/bucket.ts");
   return localTransport(
     new BackupReceiver((volume) =>
@@ -166,7 +169,10 @@ async function transportToBucket(
   );
 }
 
-/** The schedule distinguishes a locked destination from a failure. */
+/**
+ * Returns the exit code for an error. With `ifDue`, a locked destination has its own code, so that
+ * the scheduler does not count it as a failure.
+ */
 export function exitCodeOf(error: unknown, ifDue = false): number {
   return ifDue && error instanceof BusyError ? EXIT_BUSY : EXIT.failed;
 }

@@ -51,7 +51,8 @@ export async function runRestore(options: RestoreOptions): Promise<number> {
     for (const [index, each] of selected.entries()) {
       manifests.push(await concerning(each, checked(repositories[index]!, each)));
     }
-    // All volumes are marked as in a rollback, so that their group cannot start before the end.
+    // Mark all volumes as being restored first, so that their group cannot start until all are
+    // complete.
     for (const each of to === undefined ? selected : []) await markVolume(subjectOf(each), each.id);
     for (const [index, each] of selected.entries()) {
       await concerning(each, writeBackup(repositories[index]!, manifests[index]!, each));
@@ -67,7 +68,7 @@ function overwrites({ to }: RestoreOptions): boolean {
 async function approve(options: RestoreOptions, held: DisposableStack): Promise<void> {
   const { id, to } = options;
   if (!overwrites(options)) return await refuseExisting(to!);
-  // The receiver would not keep a session open while the question is unanswered.
+  // Close the repository before asking for confirmation, because the receiver ends an idle session.
   let manifest!: Manifest;
   await withRepository(options, "list", async (repository) => {
     manifest = await repository.manifest(id);
@@ -131,7 +132,7 @@ async function restoreToFile(
   manifest: Manifest,
   path: string,
 ): Promise<void> {
-  // A mistyped device would become a file in memory.
+  // Refuse to create a file in /dev, where a mistyped device name would fill the memory.
   if (/^\/dev\/(?!shm\/)/.test(resolve(path))) {
     throw new CommandError(`${path} is not a block device`);
   }
@@ -188,7 +189,7 @@ async function approveRestore(
   confirm(`OVERWRITE volume ${name} with backup ${id} of ${timeOf(snapshot)}?`, yes);
 }
 
-/** Fills a marked volume, and removes the mark. */
+/** Writes the backup to a volume that is marked as being restored, and then removes the mark. */
 async function restoreToVolume(
   repository: Repository,
   manifest: Manifest,

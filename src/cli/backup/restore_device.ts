@@ -30,7 +30,10 @@ export function deviceAt(path: string): number | null {
   }
 }
 
-/** Until the result is disposed of, the device cannot be mounted, and no agent can open it. */
+/**
+ * Opens a device exclusively for a restore. Until the result is disposed of, the device cannot be
+ * mounted, and no agent can open it.
+ */
 export async function claimDevice(
   path: string,
   bytes: number,
@@ -70,7 +73,7 @@ async function refuseUsers(path: string): Promise<void> {
     const users = await usersOf([{ path: device }], printError);
     if (users.length === 0) return;
     if (attempts === 0) throw new CommandError(`${path} is in use: ${nameUsers(users)}`);
-    // udev opens a device briefly after each change.
+    // Retry, because udev opens a device briefly after each change.
     await pause(100);
   }
 }

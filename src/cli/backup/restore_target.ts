@@ -8,7 +8,10 @@ import { RESTORE_MARK } from "../../snapshot/names.ts";
 import { CommandError } from "../base/exit.ts";
 import { servedHere, storeOf, type Subject, tell } from "../snapshot/inventory.ts";
 
-/** The agent serves one request of each connection at a time, and accepts 16 connections. */
+/**
+ * The number of parallel connections of a restore. The agent accepts 16, and serves one request at
+ * a time on each.
+ */
 const CONNECTIONS = 8;
 const LARGE_WRITE_BYTES = 1 << 20;
 /** Milliseconds between two flushes of a file. */
@@ -20,7 +23,7 @@ export type Target = Image & { flush(): Promise<void>; close(): Promise<void> };
 /** Opens an existing file or device. */
 export async function openFile(path: string): Promise<Target> {
   const file = await Deno.open(path, { read: true, write: true });
-  // Operations on one open file wait for each other.
+  // Flush through a second handle, because a flush would block the writes on the same handle.
   const second = await Deno.open(path);
   const stopFlushing = flushContinually(second);
   // The calls share the file's position, so they take turns.
@@ -98,7 +101,8 @@ export async function openMarkedVolume(subject: Subject, id: number): Promise<Ta
       close: async () => void await Promise.all(all.map((each) => each.close())),
     };
   }
-  // An agent of an earlier version has no such export, and accepts the writes of any client.
+  // An older agent has no dedicated export for restores, so use the volume's normal export or
+  // device.
   if (path) return await NbdConnection.open(path, name);
   const { device } = await servedHere(subject);
   if (device !== undefined) return await openFile(device);

@@ -49,7 +49,7 @@ interface Job extends CopyPlan {
   finish(isSet: boolean): Promise<void>;
 }
 
-/** Runs `backup run`. With `ifDue`, it follows `every` and `verify`. */
+/** Runs `backup run`. With `ifDue`, the intervals `every` and `verify` determine what is due. */
 export async function runBackup(options: RunOptions): Promise<number> {
   const [subject, { volume, ifDue, group }] = [subjectOf(options), options];
   settingsOf(options);
@@ -70,8 +70,9 @@ export async function runBackup(options: RunOptions): Promise<number> {
 }
 
 /**
- * The repositories are locked in the order of `names`, so that one of two runs gets all of them. The
- * named volume is copied first, so that its retries do not fill the others' `keep` while it fails.
+ * Backs up the volumes `names`. Their repositories are locked in that order, so that one of two
+ * concurrent runs gets all locks. The requested volume is copied first. Otherwise, while it keeps
+ * failing, each retry would back up the other volumes and make their older backups expire.
  */
 function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Promise<void> {
   const places = names.map((volume) => ({ ...options, volume }));

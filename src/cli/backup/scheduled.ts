@@ -39,7 +39,7 @@ export function allowCancel(
       Deno.exit(EXIT.failed);
     });
   } catch (error) {
-    // Without the directory there is no agent, which the backup reports itself.
+    // A missing runtime directory means that no agent is running. The backup reports that later.
     if (error instanceof Deno.errors.NotFound) return;
     printError(
       `warning: "bascule backup cancel" cannot end this backup: ${errorMessage(error)}`,
@@ -47,7 +47,10 @@ export function allowCancel(
   }
 }
 
-/** A command that waits for a paused agent would keep the destination locked for the other node. */
+/**
+ * Exits the process if the agent stops responding, so that the destination's lock is released for
+ * the other node. Returns a function that stops watching.
+ */
 function watchAgent(runtime: string, volume: string): () => void {
   let silentRounds = 0;
   const timer = setInterval(() => {
@@ -60,7 +63,7 @@ function watchAgent(runtime: string, volume: string): () => void {
   return () => clearInterval(timer);
 }
 
-/** Whether the schedule wants no copy yet, if the newest one was made from this snapshot. */
+/** Whether the copy made from this snapshot is recent enough that no new copy is due. */
 export function isRecent(
   { config, volume }: Subject,
   { at }: { readonly at: number },

@@ -1,4 +1,6 @@
-/** Finds the backups of a group's volumes that are of one moment, with or without a cluster. */
+/**
+ * Finds the backups of a group's volumes that were taken at the same moment. No cluster is needed.
+ */
 import type { Listed } from "../../backup/folder.ts";
 import type { BackupHead } from "../../backup/manifest.ts";
 import { volumeShape } from "../../backup/session.ts";
@@ -16,7 +18,10 @@ interface Listing {
   readonly damaged: readonly number[];
 }
 
-/** The options for each backup on which a command acts. It warns if the others are left out. */
+/**
+ * Returns the options for each backup on which a command acts. Prints a warning if backups of the
+ * group's other volumes are left out.
+ */
 export async function selectBackups<
   Options extends PlaceOptions & { readonly id: number; readonly group: boolean },
 >(options: Options): Promise<Options[]> {
@@ -82,14 +87,17 @@ export async function listSets(
   return EXIT.done;
 }
 
-/** The configuration decides for a backup that does not name its group's volumes. */
+/**
+ * Returns the other volumes of the group, as the backups record them. For a backup without that
+ * record, they are taken from the configuration.
+ */
 export function partnersOf(options: PlaceOptions, heads: readonly BackupHead[]): string[] {
   const configured = options.from !== undefined
     ? []
     : groupVolumes(openConfig(options), options.volume)
       .filter(({ backup }) => backup).map(({ name }) => name);
   return [...new Set(heads.flatMap(({ group }) => group?.volumes ?? configured))]
-    // These names come from the repository, and become parts of paths.
+    // Validate the names, because they come from the repository and become parts of paths.
     .map((name) => volumeShape(name, "volume")).filter((name) => name !== options.volume);
 }
 

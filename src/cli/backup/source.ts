@@ -67,18 +67,19 @@ export class SnapshotSource implements Source {
   }
 }
 
-/** One volume's part in a run. */
+/** Specifies how one volume is copied in a backup or an off-site update. */
 export interface CopyPlan {
   readonly subject: Subject;
   /** The snapshot that the destination holds. The run updates it as soon as the copy is complete. */
   base: SnapshotLabel | undefined;
-  /** The source does not offer the changes since `base`. */
+  /** Whether to read the whole volume, instead of only the changes since `base`. */
   readonly full: boolean;
 }
 
 /**
- * Runs `copy` on a new snapshot for each plan. `isSet`: there are several, and they are of one moment.
- * Only the snapshot that was copied last is kept.
+ * Takes a new snapshot for each plan, and passes them to `copy`. `isSet` is true if there are
+ * several and they were taken at the same moment. Each volume keeps only the snapshot that was
+ * copied last.
  */
 export async function withNewSnapshots(
   kind: CopyKind,
@@ -112,7 +113,10 @@ export async function withNewSnapshots(
   await copy(sources, isSet);
 }
 
-/** During an upgrade, separate copies are better than none. */
+/**
+ * Takes snapshots of all members at the same moment. If an agent is too old for that, it warns and
+ * takes them one after another.
+ */
 async function takeSnapshots(kind: CopyKind, members: readonly Subject[]) {
   const name = `${kind}-${randomBytes(4).toString("hex")}`;
   if (await takeTogether(members, kind, name)) return { name, isSet: members.length > 1 };

@@ -50,7 +50,7 @@ type Options = PlaceOptions & {
   readonly command: string | undefined;
 };
 
-/** The test cannot be run, which is no statement about the backup. */
+/** The restore test could not be run. This does not mean that the backup is damaged. */
 class Untestable extends CommandError {}
 
 export const testCommand = defineCommand(
@@ -66,7 +66,7 @@ export const testCommand = defineCommand(
   }),
   async (options) => {
     const loaded = Deno.env.has(BY_AGENT) && await new Response(Deno.stdin.readable).json();
-    // The user's command may run bascule too.
+    // Clear the variable, so that the user's test command does not inherit it if it runs bascule.
     Deno.env.delete(BY_AGENT);
     await testAndRecord({ ...options, ...(loaded && { loaded }) });
     return EXIT.done;
@@ -97,7 +97,7 @@ async function testAndRecord(options: Options): Promise<void> {
   });
 }
 
-/** Null if no local agent knows the history of the volume's data. */
+/** Returns the history of the volume's data, or null if no local agent knows it. */
 async function localHistory(options: Options): Promise<History | null> {
   settingsOf(options);
   try {
@@ -112,7 +112,7 @@ async function localHistory(options: Options): Promise<History | null> {
   return null;
 }
 
-/** Resolves to the backup that has passed. */
+/** Runs the restore test within its timeout, and resolves to the backup that has passed. */
 async function testInTime(options: Options, history: History | null): Promise<Listed> {
   const settings = options.from === undefined ? settingsOf(options).test : undefined;
   const command = options.command === undefined ? settings?.command : ["sh", "-c", options.command];
@@ -169,7 +169,10 @@ function withBackups(
   });
 }
 
-/** The configured command always sees the volumes that are backed up together. */
+/**
+ * Returns the other volumes to include in the test. Even without `--group`, the configured test
+ * command gets all volumes that are backed up together.
+ */
 function partnersFor(options: Options, { head }: Listed): string[] {
   const { volume, group, from, command } = options;
   const named = partnersOf(options, head ? [head] : []);
@@ -199,7 +202,7 @@ async function check(
           }.backup.test], ` + "or add --command",
       );
     }
-    // A check reads little more than metadata, but a real restore needs every range.
+    // Verify all data first, because a file system check reads little more than metadata.
     if ((await damagedRanges(repository, manifest, progressOf(view.size))).length > 0) {
       return `some data of volume ${volume} is missing or damaged. Run "bascule backup verify ${volume}"`;
     }

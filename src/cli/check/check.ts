@@ -53,7 +53,8 @@ export async function runCheck(
   if (config === undefined) {
     const errors = problems.filter((problem) => problem.severity === "error").length;
     printError(`${options.config}: ${count(errors, "error")}; the key file was not checked`);
-    // A user should learn this before writing a configuration and preparing disks.
+    // Report a missing nbd module even without a valid configuration, before the user prepares
+    // disks.
     const noNbd = options.host ? whyNoNbdModule() : null;
     if (noNbd !== null) printError(`warning: this machine cannot mount volumes, because ${noNbd}`);
     return EXIT.usage;

@@ -38,7 +38,7 @@ export async function agentProblems(device: FenceAgent, node: string): Promise<s
   const named = (tag: string) =>
     entries.filter(({ name }) => name === tag).map(({ attributes }) => attributes);
   const actions = new Map(named("action").map((action) => [action["name"], action]));
-  // Such an agent cuts a node off from its storage, and expects the node to undo that at boot.
+  // An agent whose "on" action is automatic only cuts a node off from its storage until it boots.
   if (!actions.has("off") || actions.get("on")?.["automatic"] === "1") {
     return [`${device.agent} does not switch the power off, so the node would keep running`];
   }
@@ -55,7 +55,7 @@ export async function agentProblems(device: FenceAgent, node: string): Promise<s
   return code === 0 ? [] : [text];
 }
 
-/** The mistakes that the agents' own validation accepts. */
+/** Finds the parameter mistakes that a fence agent's own validation does not detect. */
 async function pitfallsOf(device: FenceAgent): Promise<string[]> {
   const given = new Map(
     Object.entries({ ...device.parameters, ...device.parameterFiles })

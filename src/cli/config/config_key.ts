@@ -51,7 +51,10 @@ export function runConfigKey(
   return Promise.resolve(EXIT.done);
 }
 
-/** The first key may be made before the default configuration is usable; one that `-c` names must be. */
+/**
+ * Returns the path of the key file. If the default configuration is not usable yet, this is the
+ * default path. Any other configuration file must be valid.
+ */
 function configuredKeyFile(options: GlobalOptions): string {
   if (options.config !== DEFAULT_CONFIG_FILE) return openConfig(options).cluster.keyFile;
   return loadConfig(options.config, options.paths).config?.cluster.keyFile ?? DEFAULT_KEY_FILE;

@@ -63,7 +63,10 @@ function newVolumeLines(group: string, mount: string, { name, replicas }: Volume
   ];
 }
 
-/** A replica's disk holds the volume from its first byte, so any node that is in sync can look. */
+/**
+ * Classifies the start of a volume's data by reading the local backing disk, where it begins at
+ * offset 0. The result is "unknown" unless the local replica is in sync.
+ */
 function contentOf(
   { name, size, replicas }: VolumeConfig,
   { node, volumes }: StatusDocument,

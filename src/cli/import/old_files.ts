@@ -69,7 +69,10 @@ function expand(folder: string, pattern: string): string[] {
   }
 }
 
-/** The facts that this machine has if it is a node of the old cluster. */
+/**
+ * Looks up addresses, device sizes and scripts on this machine, which may be a node of the old
+ * cluster.
+ */
 export const THIS_MACHINE: HostFacts = {
   addressesOf(host) {
     const lines = tryRead("/etc/hosts")?.split("\n") ?? [];

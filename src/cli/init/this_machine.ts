@@ -69,7 +69,8 @@ export function writeFiles(
       else writeNewFile(keyFile, encoder.encode(key), 0o600);
       isKeyNew = true;
     }
-    // A file that was fetched may hold further passwords.
+    // Make the file private if it has fence passwords, or was fetched from a server and may have
+    // others.
     const isPrivate = key !== undefined || nodes.flatMap(({ fence }) => fence.flatMap(devicesOf))
       .some((device) => "agent" in device && secretsOf(device).length > 0);
     writeNewFile(file, encoder.encode(text), isPrivate ? 0o600 : 0o644);

@@ -16,7 +16,10 @@ const ROUTE = "/v1/events/all";
 /** The number of events that are remembered as printed. It exceeds what an agent holds. */
 const REMEMBERED = 50_000;
 
-/** Asks the agent. If none is running and none is required, reads what the last one has stored. */
+/**
+ * Fetches the events of all nodes from the agent. If it is not running and `needsAgent` is false,
+ * they are read from the state directory.
+ */
 export async function readAllEvents(
   options: GlobalOptions,
   needsAgent: boolean,

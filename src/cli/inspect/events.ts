@@ -130,7 +130,7 @@ async function showAll(
   const log = await readAllEvents(options, options.follow === true);
   const found = newest(log.events.filter(matches), options.last);
   show(found);
-  // If there are fewer events than were requested, any older event might have matched.
+  // If fewer events were found than requested, warn about missing events of any age.
   const caveats = caveatLines(log, found.length < options.last ? "" : found[0]?.time);
   for (const line of caveats) printError(line);
   if (options.follow === true) {

@@ -41,7 +41,9 @@ const SETTLE_TIMEOUT_MS = 120_000;
 /** How long to wait for an unreachable agent, which may be restarted automatically. */
 const AGENT_RESTART_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 100;
-/** No real switchover causes less downtime than this. */
+/**
+ * A probe that never fails and measures less downtime than this must be reaching another service.
+ */
 const MIN_DOWNTIME_MS = 50;
 
 export const drillCommand = defineCommand(
@@ -234,7 +236,7 @@ class Drill {
       const [user] = restartedUsers(before, await this.#status(), this.#name);
       return user ? `${user} was interrupted by the move. Run "bascule explain ${user}"` : null;
     }
-    // Neither may the clients of a virtual machine that is migrated live.
+    // A live migration may cause no visible downtime, so skip the check for a wrong probe.
     const { resources = [] } = before.groups.find(({ name }) => name === this.#name) ?? {};
     if (resources.some(({ kind }) => kind === "vm")) return problem;
     if (

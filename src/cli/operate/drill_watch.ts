@@ -14,7 +14,10 @@ import type { EndpointConfig } from "../../config/endpoint_types.ts";
 const PERIOD = 10;
 /** The timeout of an HTTP request of `--probe`, in milliseconds. */
 const HTTP_TIMEOUT_MS = 500;
-/** The most requests in progress. It covers the longer connection timeout of an endpoint. */
+/**
+ * The maximum number of concurrent probes. It lets probing continue while earlier probes wait for
+ * an endpoint's connection timeout.
+ */
 const MAX_PENDING = 100;
 
 /** Sends one request, and resolves to whether the service responded. It never rejects. */

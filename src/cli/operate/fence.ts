@@ -71,7 +71,8 @@ export async function runFence(options: FenceOptions): Promise<number> {
     printLine(`WARNING: these groups cannot run without ${node}: ${stranded.join(", ")}.`);
   }
   confirm(`Fence ${node}?`, options.yes === true);
-  // A running agent records the fence in its event log, and keeps it apart from a fence of its own.
+  // Prefer the agent, which logs the operation and keeps it from overlapping with automatic
+  // fencing.
   if (status === null) await fenceDirectly(config, self, node);
   else await askAgent(directory, "POST", "/v1/command", { type: "fence", node });
   printLine(`${node} was fenced.`);

@@ -146,7 +146,8 @@ async function waitForRestart(
     const runs = (name: string) =>
       now.groups.every((it) => it.name !== name || it.state === "running");
     if (before.quorum.have && !now.quorum.have) continue;
-    // Older events are read by a new thread, which would compete with the adoption.
+    // Read the events only once the groups run, because the reader thread would slow their
+    // adoption.
     if (!running.every(runs)) continue;
     events.push(...await allEventsAfter(directory, events.at(-1)?.id ?? lastEvent));
     const outcomes = restartOutcomes(running, events);

@@ -37,7 +37,7 @@ export interface SimulateOptions {
   readonly from?: number | undefined;
   /** Selects only worlds in which all of these faults can occur. */
   readonly with?: readonly FaultName[];
-  /** Short worlds about this subject. */
+  /** If set, the simulated worlds are short and concentrate on this theme. */
   readonly theme?: Theme | undefined;
   /** The number of parallel processes. The default is the number of CPU cores. */
   readonly jobs?: number | undefined;

@@ -12,7 +12,7 @@ export interface Batch {
   readonly from: number;
   /** Selects only worlds in which all of these faults can occur. */
   readonly with?: readonly FaultName[];
-  /** Short worlds about this subject. */
+  /** If set, the simulated worlds are short and concentrate on this theme. */
   readonly theme?: Theme | undefined;
   /** The number of parallel processes. */
   readonly jobs: number;

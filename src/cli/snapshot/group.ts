@@ -33,13 +33,15 @@ export function volumesText(names: readonly string[]): string {
   return `volume${names.length > 1 ? "s" : ""} ${names.join(", ")}`;
 }
 
-/** The volumes of the subject's group that have this table, sorted by name. */
+/** Returns the volumes of the subject's group for which `table` is configured, sorted by name. */
 export function groupOf(subject: Subject, table: "snapshots" | CopyKind): Subject[] {
   return groupVolumes(subject.config, subject.volume.name).filter((volume) => volume[table])
     .map((volume) => ({ ...subject, volume }));
 }
 
-/** The volumes on which a command acts. It warns about those that the service uses besides. */
+/**
+ * Returns the volumes on which a command acts, and warns if the service also uses other volumes.
+ */
 export function selectMembers(
   subject: Subject,
   table: "snapshots" | "backup",
@@ -75,7 +77,8 @@ export async function takeTogether(
   const involved = role === "Primary" ? [store] : [store, store?.peer];
   if (involved.some((each) => each !== undefined && !each.sets)) return false;
   await tell(first, what, name, { together: namesOf(members) });
-  // On the passive node, the reply for one volume can overtake the reports of the others.
+  // Wait until every volume lists the snapshot. On a passive node, the reply can arrive before
+  // that.
   for (let check = 0; check < CHECKS; check++, await pause(INTERVAL)) {
     const stores = await Promise.all(members.map(storeOf));
     if (stores.every(({ snapshots }) => snapshots.some((each) => each.name === name))) break;

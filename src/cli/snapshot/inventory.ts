@@ -49,7 +49,7 @@ export function subjectOf(options: GlobalOptions & { readonly volume: string }):
   );
 }
 
-/** Asks the local agent. */
+/** Fetches the state of the volume's snapshot store from the local agent. */
 export async function storeOf({ config, node, volume }: Subject): Promise<SnapshotsReport> {
   const status = await askAgent(config.paths.runtime, "GET", "/v1/status") as StatusDocument;
   const { store, failure } = status.volumes.find(({ name }) => name === volume.name) ?? {};

@@ -109,7 +109,7 @@ async function list(subject: Subject, json: boolean): Promise<number> {
   const inventory = await inventoryOf(subject);
   const { stores, unreachable } = inventory;
   const members = groupOf(subject, "snapshots");
-  // Another volume of the group may not be open.
+  // Ignore errors, because the snapshot store of another volume in the group may not be open.
   const all = await Promise.all(members.map((each) => inventoryOf(each).catch(() => null)));
   const snapshots = inventory.snapshots.map((label) => {
     const volumes = namesOf(members)

@@ -50,7 +50,8 @@ export function strandedGroup(status: StatusDocument, node: string): GroupStatus
   if (!status.quorum.have || stateOf(node) !== "standby") return undefined;
   const down = obstacles(status, node).flatMap(({ stops = [] }) => stops);
   return status.groups.find(({ name, candidates = [], failed = {}, checks = [] }) => {
-    // A check of an instance fails on the node in standby mode only until that mode ends.
+    // Ignore failed checks on `node`, because they may test an instance that standby mode has
+    // stopped.
     const ineligible = status.nodes.filter((each) =>
       each.name !== node &&
       checks.some(({ name, weight }) => weight === undefined && each.checks?.[name] === false)

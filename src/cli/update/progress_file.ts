@@ -11,7 +11,7 @@ export interface Current {
   readonly node: string;
   /** The step that has not been completed yet. */
   readonly step: (typeof STEPS)[number];
-  /** Identifies the boot that the reboot has to end. */
+  /** The node's boot id before the reboot. A different id shows that the node has rebooted. */
   readonly bootId?: string;
 }
 
@@ -67,7 +67,7 @@ export class ProgressFile implements Disposable {
     writeFileAtomically(this.#path, new TextEncoder().encode(`${JSON.stringify(progress)}\n`));
   }
 
-  /** The update is complete. */
+  /** Deletes the progress file when the update is complete. */
   remove(): void {
     if (statIfExists(this.#path) !== undefined) Deno.removeSync(this.#path);
   }

@@ -116,7 +116,10 @@ export class Rollout {
     this.#record({ node, step: "reboot", bootId });
   }
 
-  /** A service may fail some time after its start, and `node` may be the last one with the old software. */
+  /**
+   * Watches the groups on the updated nodes before `node` is updated. A service may fail some time
+   * after its start, and `node` may be the last one with the old software.
+   */
   async #watchUpdated(node: string): Promise<void> {
     const [ports, { watch }] = [this.#ports, this.#settings];
     const { groups } = await this.#awaitHealth(node);
@@ -159,7 +162,9 @@ export class Rollout {
     if (state === "standby") await this.#ports.standby(node, false);
   }
 
-  /** Standby mode may have ended while the update was stopped. */
+  /**
+   * Puts the node into standby mode again if that mode has ended while the update was interrupted.
+   */
   async #awaitIdle(node: string): Promise<void> {
     const { groups, nodes } = await this.#awaitHealth(node);
     const isEligible = nodes.some(({ name, role, state }) =>
@@ -196,7 +201,10 @@ export class Rollout {
     }
   }
 
-  /** An update that breaks a service shows only at the switchover to the first updated node. */
+  /**
+   * Ends the standby mode of `node` and aborts the update if a group can run nowhere else, for
+   * example because the new software has broken its service.
+   */
   async #stopIfNeeded(status: StatusDocument, node: string): Promise<void> {
     const group = strandedGroup(status, node);
     if (group === undefined) return;

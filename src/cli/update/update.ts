@@ -138,7 +138,10 @@ function describe(status: StatusDocument | null, progress: Progress, options: Up
   }
 }
 
-/** Repeating `--start-over` would forget the progress, after every reboot of the local node. */
+/**
+ * Tells the user how to resume. `--start-over` must be omitted then, because it discards the
+ * progress.
+ */
 export function howToContinue(self: string, startOver: boolean): string {
   return `run the same command${startOver ? " without --start-over" : ""} on ${self} to continue`;
 }

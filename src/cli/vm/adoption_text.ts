@@ -32,7 +32,8 @@ export function planLines({ name, host, original, xml, backup }: Adoption): stri
     `To undo this, run "virsh define ${backup}/domain.xml"` +
     (startsAtBoot ? ` and "virsh autostart ${name}".` : "."),
     "If the cluster has run the guest by then, first remove the resource from its group.",
-    // A migration deletes the TPM state on this host, and later state belongs to the copied disks.
+    // Undoing needs the saved firmware state, because a migration deletes the TPM state on this
+    // host, and any newer state matches the copied disks instead of the original ones.
     ...files.map(({ what, path }) =>
       `To restore the original ${what}, run "install -D -m 600 ${backup}/${
         basename(path)

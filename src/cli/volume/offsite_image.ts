@@ -15,7 +15,7 @@ export function offsiteImageAt(disk: string): OffsiteImage | null {
       markUsed() {
         const { uid, gid } = Deno.statSync(path);
         writeState(path, { ...state, unused: false });
-        // After a drill, the user that receives the updates needs the file again.
+        // Preserve the owner, so that the receiving user can resume updates after a recovery drill.
         if (Deno.uid() === 0) Deno.chownSync(path, uid, gid);
       },
     };

@@ -256,7 +256,8 @@ export function volumeLines(volumes: readonly VolumeStatus[], status: StatusDocu
   return [
     ...formatTable(header, rows),
     ...volumes.flatMap((each) => {
-      // The problem already describes a split brain and its remedies, but not the two sides.
+      // Add only the two sides of a split brain, because the health problem has the summary and
+      // remedies.
       const sides = splitLines(each, node).slice(1, -1);
       const details = [...sides, ...progressLines(each)];
       return [

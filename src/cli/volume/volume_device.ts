@@ -83,7 +83,8 @@ export async function withUnmountedDevice(
 ): Promise<void> {
   await checkDeviceAccess(config, name);
   const { shared } = findVolume(config, name);
-  // The start of a shared volume's user must run to its end, so this lock excludes only other commands.
+  // The mounts of a shared volume must not be held back, so it uses a different lock name, which
+  // excludes only other commands.
   using hold = holdMount(config.paths.runtime, shared ? primaryGroupName(name) : name);
   if (hold === null) {
     throw new CommandError(`another command is using volume ${name}. Wait for it to finish`);
@@ -110,7 +111,7 @@ async function workOnDevice(
         "meantime. Run the command again",
     );
   });
-  // The group may have failed on the other node for the reason that has just been fixed.
+  // Clear the group's bans, because the command may have fixed the cause of its failures.
   if (Object.keys(group.failed ?? {}).length > 0) await cleanUp(config, group);
 }
 
@@ -151,7 +152,8 @@ async function awaitDevice(
   const began = performance.now();
   for (let cleanups = 0, lastReported = "", idle = began;; await pause(INTERVAL)) {
     const { node, group, device, upToDate } = await locateVolume(config, name);
-    // Other nodes can attach a shared volume until the group of its Primary has stopped.
+    // Do not use a shared volume while its Primary's group runs, because other nodes could attach
+    // it.
     const runs = group.state === "running" && !findVolume(config, name).shared;
     // The configuration file may already name a mount that has not been pushed.
     const mount = group.resources.some(({ id }) => id === configured?.id) ? configured : undefined;

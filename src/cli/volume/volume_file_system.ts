@@ -204,7 +204,10 @@ export async function planGrowth(config: Config, name: string): Promise<() => Pr
   };
 }
 
-/** Lets the tools of OCFS2 join its cluster. A tool that is killed leaves its heartbeat running. */
+/**
+ * Sets up the o2cb cluster that the OCFS2 tools need, or returns null for other file systems. The
+ * result must be disposed of, because a tool that is killed leaves its disk heartbeat running.
+ */
 async function clusterLocks(
   config: Config,
   name: string,

@@ -51,7 +51,10 @@ export function scheduledSet(layout: Layout, volume: string, table: Table): stri
   return own?.[table]?.every === undefined ? [volume] : copySet(layout, volume, table);
 }
 
-/** A warning for each group and kind of copy for which one moment is impossible. */
+/**
+ * Returns a warning for each group and kind of copy that cannot capture all volumes at the same
+ * moment.
+ */
 export function momentWarnings({ groups, volumes }: Layout): string[] {
   const warnings = groups.flatMap((group) => {
     const names = [...ownVolumes(group), ...attachedVolumes(group)];

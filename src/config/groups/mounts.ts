@@ -268,7 +268,7 @@ const mountOptions: Reader<string> = (value, problems) => {
   if (options === undefined) return undefined;
   const plain = options.replace(/^-o\s*/, "").split(/[\s,]+/).filter((one) => one !== "").join(",");
   if (options === plain && plain !== "") return options;
-  // The agent logs this message, and the value of an option may be a password.
+  // Do not quote options that have values, because one may be a password and this error is logged.
   if (options.includes("=")) {
     return fail(value, "the options must be separated by commas, without spaces or -o", problems);
   }

@@ -98,7 +98,10 @@ function ocfResource(
   };
 }
 
-/** The guard removes the address of such a script, but the address has no lifetime in the kernel. */
+/**
+ * Warns about resource agents that add an IP address. Unlike that of an `ip` resource, their
+ * address does not expire if both the agent and its guard die.
+ */
 export function warnOfAddress(agent: string, at: Place, { problems }: ResourceContext): void {
   if (!["IPaddr", "IPaddr2", "IPv6addr"].includes(agent)) return;
   problems.warning(

@@ -28,7 +28,10 @@ import type { Claims } from "../values/claims.ts";
 const PORT = 7777;
 const DEAD_AFTER = 60_000;
 const MAX_TIMEOUT_MS = 3_600_000;
-/** The time for a failover after a timeout has expired, in milliseconds. */
+/**
+ * The milliseconds that `dead_after` must allow for a failover, in addition to the volume's
+ * timeouts.
+ */
 const MARGIN = 10_000;
 
 /** The context for validating the OCFS2 settings. */
@@ -137,7 +140,8 @@ function readSettings(
     // The kernel refuses the highest port.
     const port = reader.optional("port", integer(1, 65_534));
     const deadAfter = reader.optional("dead_after", duration());
-    // I/O waits for a silent attachment or replica, and o2cb resets a node whose I/O waits for too long.
+    // `dead_after` must outlast the I/O pause that an unresponsive attachment or replica causes,
+    // because o2cb would otherwise reset the node.
     const least = MARGIN +
       2 *
         Math.max(
@@ -208,8 +212,9 @@ function readMembers(
 }
 
 /**
- * The replication network is preferred. If only o2cb's network fails, o2cb chooses the survivor by
- * its number. If the attachments fail with it, the cluster chooses a node that can continue.
+ * Chooses a node's address for o2cb, preferably on the replication network. A network failure then
+ * breaks the attachments too, and the cluster chooses a node that can continue. If only o2cb's
+ * network failed, o2cb would choose the survivor by its node number.
  */
 function defaultAddress(
   node: string,

@@ -5,7 +5,7 @@
 import type { Place, Problems } from "../syntax/problem.ts";
 import type { Field } from "../syntax/schema.ts";
 
-/** A call of an engine, up to the end of that command if a shell reads the line. */
+/** Matches a docker or podman command, up to the next shell separator. */
 const CALL = /(?<![\w.-])(docker|podman)(-compose)? +([^;&|\n]*)/g;
 /** The options that keep a container in the group's cgroup. */
 const CONFINED = /--cgroup-parent|--cgroups[= ](split|disabled)/;
@@ -19,7 +19,8 @@ export function warnOfEngine({ value, at }: Field<readonly string[]>, problems: 
   for (const [, engine = "", compose = "", rest = ""] of line.matchAll(CALL)) {
     const action = startingAction(rest.split(/\s+/));
     if (action === undefined) continue;
-    // A container that is only started has the cgroup with which it was created.
+    // `start` keeps the cgroup from the container's creation, so search the whole line for the
+    // option.
     if (CONFINED.test(action.endsWith("start") ? line : rest)) continue;
     return problems.warning(at, warning(`${engine}${compose} ${action}`, engine));
   }

@@ -41,7 +41,8 @@ export const REPOSITORY_FORMS =
 /** The URL in the location of an S3 repository, or null if the location has another form. */
 export function bucketUrl(location: string): string | null {
   const [, url] = /^s3:(https?:\/\/[\w.:[\]-]+\/\w[\w.-]*(?:\/.*)?)$/.exec(location) ?? [];
-  // An HTTP client would resolve "." and ".." in a path, but not in the prefix of a listing.
+  // Reject "." and "..", which an HTTP client would resolve in a path but not in a listing's
+  // prefix.
   return url !== undefined && URL.canParse(url) && !/\/\.\.?(\/|$)/.test(url) ? url : null;
 }
 
@@ -71,7 +72,7 @@ const rate: Reader<number> = (value, problems) => {
   return fail(value, 'this rate is too slow; the minimum is "16KiB" per second', problems);
 };
 
-/** Returns undefined after an error. */
+/** Reads a volume's `backup` table. Returns undefined after an error. */
 export function readBackup(section: TomlTable, problems: Problems): BackupSettings | undefined {
   return readTable(section, problems, (reader) => {
     const destination = readRepository(reader, problems);
@@ -84,7 +85,7 @@ export function readBackup(section: TomlTable, problems: Problems): BackupSettin
   });
 }
 
-/** Returns undefined after an error. */
+/** Reads a volume's `offsite` table. Returns undefined after an error. */
 export function readOffsite(section: TomlTable, problems: Problems): OffsiteSettings | undefined {
   return readTable(section, problems, (reader) => {
     const destination = readDestination(reader, false);

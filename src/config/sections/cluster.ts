@@ -142,7 +142,10 @@ function readHeartbeatTimes(
   return { keepalive: { value: Math.min(KEEPALIVE, fifth), at }, deadtime };
 }
 
-/** Two nodes have no default, because one of their modes needs hardware and the other risks data. */
+/**
+ * Reads the quorum mode. A two-node cluster must set it explicitly, because `fencing` needs
+ * hardware and `survivor` risks data.
+ */
 function readQuorum(
   reader: TableReader,
   table: TomlTable,

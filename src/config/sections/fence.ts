@@ -17,7 +17,10 @@ import { boundedCommand } from "../values/bounded_command.ts";
 
 /** Milliseconds that a fence command may take. */
 const COMMAND_TIMEOUT = 30_000;
-/** Agents have timeouts of their own, 20 s for a change of power by default, and report them better. */
+/**
+ * The default timeout of a fence agent, in milliseconds. It exceeds the agent's own timeouts (20 s
+ * for a power change by default), which produce better error messages.
+ */
 const AGENT_TIMEOUT = 60_000;
 const MONITOR_INTERVAL = 5 * 60_000;
 /** Parameters that select what an agent does. */
@@ -88,7 +91,8 @@ const agent: Reader<FenceAgent> = (value, problems) => {
 const method: Reader<FenceMethod> = (value, problems) => {
   if (has(value, "agent") || has(value, "parameters")) return agent(value, problems);
   if (value.kind !== "table" || !has(value, "devices")) return command(value, problems);
-  // A command may cycle the power, which would leave the node running on its other power supply.
+  // `devices` accepts only fence agents. A command might power-cycle one supply at a time, which
+  // would leave the node running.
   return readTable(value, problems, (reader) => {
     const devices = reader.optional("devices", array(agent, 1, "devices"))?.value;
     return devices && { devices };

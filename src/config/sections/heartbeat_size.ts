@@ -38,7 +38,8 @@ export function whyTooLarge({ volumes, groups }: Listed): string | null {
     return `the cluster has ${count} ${what}, but the limit is ${limit}; use fewer of them, or ` +
       "split the cluster";
   }
-  // Keys and repeated values shrink to almost nothing, but names and digests may hardly shrink at all.
+  // Estimate the compressed size. Keys and repeated values almost vanish, but names and digests
+  // remain.
   const bytes = sum(groups.map(({ name }) => name), 50, 4) + sum(targetsOf(groups), 4, 1) +
     sum(volumes.map(({ name }) => name), 50, 1) + 12 * resources + sum(withEndpoint(groups), 30, 1);
   if (bytes <= MAX_STATE_BYTES) return null;

@@ -19,9 +19,11 @@ import { isLoopback, parseIp } from "../values/address.ts";
 import { isHostName } from "../values/names.ts";
 
 const UPSD_PORT = 3493;
-/** upsd disconnects a client that has been silent for 60 s. */
+/** The poll interval is limited because upsd disconnects a client that is silent for 60 s. */
 const MAX_POLL_INTERVAL_MS = 30_000;
-/** Heartbeats carry the state of every UPS of a node. */
+/**
+ * The UPSes of a node are limited in number and name length, because every heartbeat lists them.
+ */
 const LIMITS = { supplies: 4, characters: 120 } as const;
 const ADDRESS = /^([\w.-]+)@(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/;
 

@@ -21,7 +21,9 @@ import { readBackup, readOffsite } from "./backup.ts";
 /** The smallest store, in bytes. */
 export const MIN_STORE = 2 ** 20;
 const MAX_STORE = 2 ** 40;
-/** This leaves room in a store for other snapshots. */
+/**
+ * The maximum number of scheduled snapshots to keep. It leaves room in the store for other kinds.
+ */
 export const MAX_KEPT = 56;
 const HOOK_TIMEOUT = 20_000;
 
@@ -39,7 +41,9 @@ const storeSize: Reader<number> = (value, problems) => {
   return fail(value, "the size of a snapshot store must be between 1MiB and 1TiB", problems);
 };
 
-/** The tables of a volume that require stores. */
+/**
+ * Returns a volume's `snapshots`, `backup` and `offsite` tables, which all require snapshot stores.
+ */
 export function snapshotTables(
   reader: TableReader,
 ): Record<"section" | "backupTable" | "offsiteTable", Field<TomlTable> | undefined> {

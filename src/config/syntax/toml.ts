@@ -49,7 +49,10 @@ type KeyNode = AST.TOMLBare | AST.TOMLQuoted;
 
 /** Deeper nesting is refused: no configuration needs it, and the tree is walked by recursion. */
 const MAX_DEPTH = 32;
-/** The parser handles this depth, so up to it the error can name the key. */
+/**
+ * The nesting depth that the parser can safely handle. Deeper input is rejected before parsing, so
+ * its error cannot name the key.
+ */
 const PARSER_DEPTH = 256;
 const TOO_DEEP = `nested too deeply; at most ${MAX_DEPTH} levels are supported`;
 

@@ -9,7 +9,8 @@ import { array, fail, type Reader, table, text } from "../syntax/schema.ts";
 /** Reads a program and its arguments as an array. They are run without a shell. */
 export const argv: Reader<readonly string[]> = (value, problems) => {
   if (value.kind === "string") {
-    // The agent logs this message, and arguments or leading variables may be passwords.
+    // Quote only the program, because this error is logged and arguments or variables may be
+    // passwords.
     const [first = "", ...rest] = value.value.trim().split(/\s+/);
     const program = JSON.stringify(first.includes("=") ? "PROGRAM" : first);
     const example = rest.length === 0 ? `[${program}]` : `[${program}, "ARGUMENT", …]`;

@@ -26,7 +26,7 @@ const DRBD: Dialect = {
   name: "DRBD",
   end: ";",
   token: /#.*|\{[{%]|<%|"(?:[^"\\]|\\[^])*"|[{};\n"]|[^\s{};"#]+/g,
-  // Only the lists of hosts are commonly continued on another line.
+  // A word at the start of a line indicates a missing semicolon, except in a list of hosts.
   beginsStatement: (word, [first]) => /^[a-z]/.test(word) && !/^(hosts?|on)$/.test(first!),
 };
 
@@ -71,7 +71,7 @@ function optionsOf(statements: readonly Item[]): Item[] {
   });
 }
 
-/** The data of a stacked device begins at the first byte of the volume below it. */
+/** Maps a stacked resource to the volumes below it, because its data begins at their first byte. */
 function readStacked(resource: Item, draft: Draft): void {
   const section = resource.all("stacked-on-top-of")[0]!;
   const below = draft.volumesOf(section.value);
@@ -125,7 +125,7 @@ class ResourceReader {
     const volumes = numbers.map((number) => {
       const wanted = numbers.length === 1 ? name : `${name}-${number}`;
       const own = pair.flatMap(({ disks }) => disks.get(number)?.statements ?? []);
-      // Both hosts inherit the statements of the resource, which must not override themselves.
+      // Remove duplicates, or a statement that both hosts inherit would be reported as overridden.
       const options = [...this.common, ...optionsOf([...new Set(own)]), ...connections];
       return this.#volume({ resource: name, number, wanted }, pair, this.#freePorts(ends), options);
     });
@@ -222,7 +222,8 @@ function settingsOf(options: readonly Item[]): Map<string, string> {
   }
   const onError = effective(options, "on-io-error");
   if (onError?.value === "detach") onError.take(1);
-  // bascule resolves a split brain while one node is Primary. DRBD did that only if told to.
+  // Import an automatic policy only if `after-sb-1pri` was automatic too, because bascule applies
+  // the policy even while one node is Primary.
   const policy = effective(options, "after-sb-0pri");
   const withPrimary = effective(options, "after-sb-1pri");
   const isAutomatic = withPrimary !== undefined && withPrimary.value !== "disconnect";

@@ -87,7 +87,7 @@ export function importHaCf(roots: readonly Item[], draft: Draft): void {
   explain(items, REASONS);
 }
 
-/** The step that remains until the Pacemaker configuration has been read. */
+/** The instruction that is shown if ha.cf enables Pacemaker but no CIB was imported. */
 export const NEEDS_PACEMAKER = "ha.cf leaves the resources to Pacemaker and ignores haresources: " +
   'import the output of "cibadmin --query" as well';
 
@@ -111,7 +111,8 @@ function readDirective(item: Item, draft: Draft): void {
     if (ip !== undefined) draft.addToPool(item.take(2).value, ip);
     else item.lose("host names are not resolved; add the address to the node's links");
   } else if (name === "stonith_host" && args[1] === "external/ipmi") {
-    // The first argument is the node that can reach the device. The plugin defines the order.
+    // Skip the node that can reach the device and the plugin's name. The parameters follow in this
+    // order.
     const names = ["hostname", "ipaddr", "userid", "passwd", "interface"];
     const values = item.take(2 + names.length).args.slice(2);
     const device = ipmiPlugin((wanted) => values[names.indexOf(wanted)]);

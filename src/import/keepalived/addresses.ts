@@ -25,7 +25,9 @@ const ROUTE_KEYS = new Map<string, keyof RouteWords>([
   ["table", "table"],
 ]);
 
-/** Adds the addresses of the first version, on the interface that each node specifies. */
+/**
+ * Adds the virtual addresses from the first node's file, on the interface that each node specifies.
+ */
 export function addAddresses(versions: readonly Version[], group: GroupDraft, draft: Draft): void {
   const cards = versions.flatMap(({ side, section }) => {
     const item = effective(section.children, "interface");
@@ -108,7 +110,7 @@ export function virtualMacOf(
 export function addRoutes(section: Item, group: GroupDraft, draft: Draft): void {
   for (const source of contentsOf(section, "virtual_routes")) {
     const route = routeOf([source.name, ...source.args]);
-    // The kernel finds the renamed interface from the gateway.
+    // Omit the virtual MAC interface, whose name changes. The kernel finds it from the gateway.
     if (route && route.interface === virtualMacOf(section)?.name) route.interface = undefined;
     if (route && addRoute({ draft, group, source }, route)) {
       source.take(Infinity).differs(

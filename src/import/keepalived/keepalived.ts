@@ -59,7 +59,7 @@ export function importKeepalived(files: readonly SourceFile[], draft: Draft): re
     children.forEach(explainAll);
   };
   for (const { root } of sides) explainAll(root);
-  // A copy of a script is used wherever the first node's version is used.
+  // If the first node's definition of a script was translated, so were the other nodes' copies.
   const scripts = DEFINITIONS.flatMap((kind) => versionsOf(sides, kind)).filter(([{ section }]) =>
     section.used
   );
@@ -85,7 +85,7 @@ function versionsOf(sides: readonly Side[], kind: string): readonly Versions[] {
       }
       if (!DEFINITIONS.includes(kind)) section.take(1);
       const id = section.all("virtual_router_id").at(-1)?.value;
-      // VRRP knows only the router ID, but instances on different networks can have the same one.
+      // Match by router ID and name first, because instances on different networks can share an ID.
       const name = `name ${section.value}`;
       const keys = id === undefined ? [name] : [`id ${id} ${name}`, `id ${id}`, name];
       let versions = keys.map((key) => known.get(key))

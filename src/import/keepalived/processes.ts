@@ -49,7 +49,7 @@ function matchOf(process: Item, mode: Item | undefined, full: Item | undefined):
   return ["-f", `^${literal}${isPrefix || !hasArguments && !mode ? "( |$)" : "$"}`];
 }
 
-/** The interval, and the counts that last at least as long as keepalived's delays. */
+/** Converts keepalived's delays to an interval with `fall` and `rise` counts, rounding up. */
 export function processTiming({ children }: Item, invert: boolean): Settings {
   const count = (key: string, name: string): Settings => {
     const item = effective(children, name, "delay");

@@ -24,7 +24,7 @@ export function commandOf(item: Item): readonly string[] | undefined {
   }
   const command = item.takeValue().trim();
   const isPlain = command.startsWith("/") && !/["'$`|&;<>()*?\\]/.test(command);
-  // keepalived ran this without a shell. "pgrep -f" would find the shell, and always succeed.
+  // Use exec, because "pgrep -f" would otherwise match the shell's command line and always succeed.
   if (!isPlain && /^(\S*\/)?p(grep|kill) ([^|&;'"]|'[^']*'|"[^"]*")*$/.test(command)) {
     return ["/bin/sh", "-c", `exec ${command}`];
   }

@@ -24,7 +24,7 @@ export interface Side {
 export function sidesOf(files: readonly SourceFile[], draft: Draft): readonly Side[] {
   const parsed = files.flatMap((file) => {
     const ids = configIds(file);
-    // Conditions that name only one node imply another one.
+    // If the `@ID` conditions name only one node, also read the file as a second, unnamed node.
     const readers = ids.length > 1 ? ids : [...ids, undefined];
     return readers.slice(0, 65).map((id) => {
       const root = readKeepalived(file, id);
@@ -115,7 +115,8 @@ export function mirror(model: Item, copy: Item): void {
   const texts = new Set(copy.children.map(({ text }) => text));
   for (const item of copy.children) {
     const same = byText.get(item.text);
-    // The table of reasons also matches settings that were translated from the model.
+    // The same setting was translated in `model`, so undo any loss that the table of reasons
+    // recorded.
     if (same?.used !== undefined && item.used === undefined) item.losses.clear();
     if (item.isClaimed) continue;
     if (same === undefined) {

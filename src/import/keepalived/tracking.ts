@@ -88,7 +88,7 @@ function ownInterfaces(versions: Versions, group: GroupDraft, draft: Draft): Tra
   const isUntracked = source.all("dont_track_primary").map((item) => item.take()).length > 0;
   const ignoreCarrier = () => group.settings.set("on_network_loss", tomlString("ignore"));
   if (isUntracked) ignoreCarrier();
-  // keepalived created this interface, so it no longer exists.
+  // Do not track the virtual MAC interface, which exists only while keepalived runs.
   const vmac = virtualMacOf(source)?.name;
   const others = contentsOf(source, "virtual_ipaddress", "virtual_ipaddress_excluded").flatMap(
     (line) => {
@@ -109,7 +109,8 @@ function trackedInterfaces(versions: Versions, draft: Draft): Tracked[] {
     section.all("track_interface").flatMap(({ children }) => children);
   const [first = [], ...others] = versions.map(linesOf);
   const texts = (lines: readonly Item[]) => lines.map(({ text }) => text).sort().join();
-  // Lists that differ only in the names describe the same networks on different hardware.
+  // If the nodes' lists differ only in interface names, assume that they describe the same
+  // networks.
   const isRenamed = others.some((lines) => texts(lines) !== texts(first)) &&
     others.every((lines) =>
       lines.length === first.length &&
@@ -224,7 +225,7 @@ function scriptSettings({ children }: Item, invert: boolean, side: Side): Settin
     ["interval", tomlDuration(interval)],
     // keepalived's default timeout is the interval.
     ["timeout", tomlDuration(timeOf(setting("timeout")) ?? interval)],
-    // keepalived counts the results before it reverses them.
+    // Swap `rise` and `fall` for an inverted check, because keepalived counts before it inverts.
     ...countOf("fall", setting(invert ? "rise" : "fall")),
     ...countOf("rise", setting(invert ? "fall" : "rise")),
   ];

@@ -20,7 +20,7 @@ export interface Effect {
 /** keepalived limits weights and effective priorities to this value. */
 export const MAX_PRIORITY = 254;
 
-/** The end of the report about a weight that had no effect. */
+/** The advice that is appended to the report about a weight that had no effect in keepalived. */
 export const ONLY_REPORTED =
   "The check has weight = 0, so its failure is only reported. To move the group, give it a higher weight";
 
@@ -65,7 +65,8 @@ export function effectOf(ranks: readonly Rank[], weights: readonly number[]): Ef
 
 /** The smallest positive difference between the scores of two nodes. */
 function smallestDifference(weights: readonly number[]): number {
-  // The bound keeps the work small, and errs towards a report.
+  // With too many combinations to try, assume the worst case. At most, that causes a needless
+  // warning.
   if (weights.length > 16) return 1;
   let sums = new Set([0]);
   for (const weight of weights) {

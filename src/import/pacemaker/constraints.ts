@@ -124,7 +124,8 @@ export function readColocations(constraints: readonly Item[], resources: Resourc
     } else if (score >= INFINITY && set === undefined && isCloned(others[0]!) && !isStack) {
       followers.push({ constraint, follower: first!, clone: others[0]! });
     } else if (score >= INFINITY) {
-      // A clone that had to run with a single resource had only one running instance.
+      // A clone that depended on an uncloned resource ran only one instance, so it joins that
+      // group.
       const joined = members.filter((each) => set === undefined || isStack || !isCloned(each));
       for (const other of joined) {
         if (leaderOf(other) !== leaderOf(joined[0]!)) {

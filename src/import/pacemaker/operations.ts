@@ -10,7 +10,10 @@ const UNUSED =
   /^(reload(-agent)?|meta-data|validate-all|methods|notify|promote|demote|migrate_(to|from))$/;
 const MAX_RESTARTS = 1000;
 const DEFAULT_TIMEOUT = 20_000;
-/** Without a failure timeout, Pacemaker never forgets a failure. This is the longest duration. */
+/**
+ * Stands in for a missing failure timeout, with which Pacemaker never forgets a failure. It is
+ * about the longest duration that the configuration accepts.
+ */
 const FOREVER = 24 * 86_400_000;
 
 /** The translation of the operations of one primitive. */

@@ -184,7 +184,10 @@ function readPlacement(
   if (cluster.ping.size > 0 && !usesPing && !group.everywhere) group.settings.set("ping", "[]");
 }
 
-/** These differences follow from defaults, so no item of the file would show them. */
+/**
+ * Reports how recovery from failures differs from Pacemaker's. These differences follow from
+ * defaults, so they belong to no item of the file.
+ */
 function reportRecovery(
   parts: readonly (readonly Primitive[])[],
   groupOf: ReadonlyMap<Primitive, GroupDraft>,

@@ -27,11 +27,14 @@ export interface Primitive {
 export interface Reference {
   /** The primitives in their start order. The list is empty if none becomes a resource. */
   readonly primitives: readonly Primitive[];
-  /** Why a constraint on it is not needed, if that is so. */
+  /** If set, constraints on this ID are reported as not needed, with this reason. */
   readonly unneeded?: string;
 }
 
-/** Options of a clone, the value that describes instances, and the difference for the other value. */
+/**
+ * Each entry has a clone option, the value that matches bascule's behaviour, and the difference
+ * that is reported for the other value.
+ */
 const CLONE_OPTIONS = [
   ["interleave", true, "a later group waits only for the instance on its own node"],
   ["ordered", false, "the instances start and stop independently of each other"],
@@ -78,7 +81,10 @@ export class Resources {
     return reference.primitives;
   }
 
-  /** Dismisses an element that contains only layers below OCFS2. */
+  /**
+   * Marks an element as not needed if its resources only support OCFS2, which a shared volume now
+   * does.
+   */
   #dismissLayer(element: Item): Reference | undefined {
     const reasons = leavesOf(element).map((leaf) => this.storage.whyUnneeded(leaf));
     const [unneeded] = reasons;

@@ -113,7 +113,10 @@ function withSecrets<T extends Exclude<Translation, string>>(
   return { ...device, parameters, files };
 }
 
-/** The nodes of both lists, or undefined if the map is malformed. */
+/**
+ * Maps the nodes in `pcmk_host_list` and `pcmk_host_map` to their names on the device. Returns
+ * undefined if the map is malformed.
+ */
 function hostsOf(parameters: Pairs): Device["hosts"] | undefined {
   const words = (name: string, word: RegExp) => parameters.get(name)?.takeValue().match(word) ?? [];
   const hosts = new Map(words("pcmk_host_list", /[^\s,;]+/g).map((name) => [name, name]));
@@ -157,7 +160,10 @@ function readLevel(source: Item, draft: Draft): void {
   source.lose("only a level for the name of a node, or for a simple pattern, can be translated");
 }
 
-/** POSIX classes mean something else in JavaScript, and repeated groups can take very long. */
+/**
+ * Compiles a pattern. Returns undefined if it is invalid, or has POSIX classes (which JavaScript
+ * misreads) or repeated groups (which can be very slow).
+ */
 function patternOf(text: string): RegExp | undefined {
   try {
     return /\[:|\)[*+{]/.test(text) ? undefined : new RegExp(text);

@@ -56,7 +56,7 @@ function contentOf({ text, children }: Item): string {
 function addGroup(source: Item, draft: Draft): void {
   source.take().subject = source.name;
   const target = { draft, group: draft.group(source.name), source };
-  // A lost section would hide the reports about its contents.
+  // Import the group even without its DRBD resource, so that its settings are still reported.
   if (draft.resources.has(source.name)) addVolumes(target, source.name);
   else {
     draft.open.add(

@@ -20,7 +20,7 @@ export interface Answers {
   readonly servers?: readonly Machine[];
   readonly witness?: Machine | undefined;
   readonly fence?: string | undefined;
-  /** Each replaces the devices that the old files have for its node. */
+  /** The user's fence agents. They replace the imported fence devices of their nodes. */
   readonly fenceAgents?: readonly (AgentDraft & { readonly node: string })[];
   readonly survivor?: boolean;
   /** Each is `VOLUME=SIZE`, or only a size if there is one volume. */
@@ -53,7 +53,8 @@ export function realNamesOf(draft: Draft, { servers = [], witness }: Answers): M
       free(false).find((each) => each.name === name);
     return !replace(node, server) && draft.findNode(name)?.isPlaceholder !== false;
   });
-  // A label may be the right name, so it is replaced only if there are too few placeholders.
+  // A label such as a router ID may be the real host name, so rename such nodes only if the
+  // placeholders do not suffice.
   const placeholders = free(false).filter((node) => node.isPlaceholder);
   const rest = unmatched.length > placeholders.length ? free(false) : placeholders;
   for (const [index, server] of unmatched.entries()) replace(rest[index], server);

@@ -88,7 +88,9 @@ export interface VolumeDraft {
 export interface ResourceDraft {
   readonly toml: string;
   readonly hint?: string;
-  /** A virtual machine with live migration enabled, for use if its group permits that. */
+  /**
+   * For a virtual machine: the same resource with live migration, used if its group permits that.
+   */
   readonly migrating?: string;
 }
 
@@ -150,7 +152,7 @@ export class Draft {
   readonly resources = new Map<string, readonly VolumeDraft[]>();
   readonly fenceDevices: Device[] = [];
   readonly fenceLevels: Level[] = [];
-  /** The old software, if it kept serving without a majority of its nodes. */
+  /** The name of the old cluster software, if it kept serving without a majority of its nodes. */
   withoutQuorum: string | undefined;
   /** Whether a password was copied into the result. */
   hasPassword = false;

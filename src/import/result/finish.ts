@@ -88,7 +88,10 @@ function adviceFor(gap: Gap): string {
   }
 }
 
-/** For two nodes, the advice on the missing witness covers this difference. */
+/**
+ * Warns that bascule needs a majority if the old software did not. Two-node clusters get the advice
+ * to add a witness instead.
+ */
 function reportMajority({ nodes: { length }, withoutQuorum, open }: Draft): void {
   if (withoutQuorum === undefined || length < MIN_VOTERS) return;
   const majority = Math.floor(length / 2) + 1;
@@ -154,7 +157,9 @@ function checkGroups(draft: Draft): void {
   }
 }
 
-/** The old software accepts timeouts that contradict each other. */
+/**
+ * Makes the heartbeat timeouts consistent, because the old software accepts contradictory values.
+ */
 function adjustTimes({ cluster, open }: Draft): void {
   const { keepalive, deadtime, warntime, initdead } = cluster;
   if (deadtime !== undefined && keepalive === undefined) {

@@ -21,7 +21,7 @@ export function findLinks(draft: Draft): void {
   const [model] = known.filter(({ node }) => !node.witness)
     .sort((a, b) => a.all.length - b.all.length);
   if (model === undefined) return;
-  // Links that the old cluster had on all nodes are already in the order of their networks.
+  // If all data nodes had the same number of links, keep their order, which already pairs them.
   const fixed =
     known.every(({ node }) => node.witness || node.links.length === model.node.links.length)
       ? model.node.links.length
@@ -58,7 +58,9 @@ export function findLinks(draft: Draft): void {
   }
 }
 
-/** For each address of the model, the closest of the node's own addresses in the same family. */
+/**
+ * Pairs each address in `model` with the address in `own` that shares the longest prefix with it.
+ */
 function alongside(model: readonly string[], own: readonly string[]): (string | undefined)[] {
   const pairs = model.flatMap((other, index) =>
     own.map((address) => ({ index, address, bits: sharedBits(address, other) }))

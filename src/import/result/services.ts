@@ -124,7 +124,10 @@ export function isMountable({ device }: Mount): boolean {
   return devicePath(device).startsWith("/") && !device.startsWith("//");
 }
 
-/** Records a mount that keeps its resource agent, if the old node could still write to a server. */
+/**
+ * Records a writable network mount, through which a failed node could keep writing after a
+ * failover.
+ */
 export function noteNetworkMount(
   { group }: Target,
   { path, type = "", options = "" }: Mount,

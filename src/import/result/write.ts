@@ -115,7 +115,7 @@ function clusterLines({ cluster }: Draft): string[] {
 function nodeLines({ name, witness, links, lines, fence }: NodeDraft, program?: string): string[] {
   const all = [
     ...links.map((host) => `udp://${host.includes(":") ? `[${host}]` : host}:${LINK_PORT}`),
-    // A serial line alone would hide that the addresses are missing.
+    // Without addresses, omit the serial links too, so that the empty list is reported as an error.
     ...links.length === 0 ? [] : lines.map((device) => `serial:${device}`),
   ];
   return [
@@ -186,7 +186,8 @@ function checkLines({ checks, groups }: Draft): string[] {
 
 function groupLines(group: GroupDraft, { cluster, nodes }: Draft): string[] {
   const { name, prefer, failback = cluster.failback, settings, resources } = group;
-  // A shared volume does not confine its group to the nodes with replicas, as DRBD did.
+  // With only shared volumes, a group could run on any data node. `nodes` must then restrict it to
+  // those with replicas, as DRBD did.
   const isFree = [...group.volumes].every(({ shared }) => shared);
   const able = nodes.filter((node) => isFree ? !node.witness : group.canRunOn(node));
   const allowed = able.filter((node) => group.canRunOn(node) && !group.banned.has(node));

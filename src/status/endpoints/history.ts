@@ -5,7 +5,7 @@
 import type { Anchor, StatedSpan } from "../../protocol/endpoint_reports.ts";
 
 const DAY = 86_400_000;
-/** The period of the availability, in milliseconds. */
+/** The period over which the availability is computed, in milliseconds. */
 export const WINDOW = 30 * DAY;
 /** The most spans of one node. Older spans are reduced to totals. */
 export const MAX_SPANS = 1000;
@@ -13,7 +13,10 @@ export const MAX_SPANS = 1000;
 /** The milliseconds between two results beyond which the time in between counts as not measured. */
 export const MAX_GAP_MS = 3000;
 
-/** A statement about the last minute does not depend on a stored time or on the drift of a clock. */
+/**
+ * The reported end of a span is trusted if it is less than this many milliseconds ago, because it
+ * then depends on neither a stored time nor clock drift.
+ */
 const FRESH = 60_000;
 /** The milliseconds after a reboot in which a peer or NTP may still correct the time of the history. */
 const ESTIMATED_FOR = 600_000;
@@ -26,7 +29,7 @@ export interface Period {
   end: number;
 }
 
-/** The combined result of a period, without its single outages. */
+/** The measured time, the downtime and the number of outages in a period. */
 export interface Totals {
   measuredMs: number;
   downMs: number;
@@ -52,11 +55,14 @@ export function stated<T extends Period>(
 
 /** The spans of one endpoint. */
 export class History {
-  /** By node, ordered by id. */
+  /** The spans (periods with an unchanged result) of each node, ordered by id. */
   readonly spans = new Map<string, Span[]>();
-  /** The time whose spans were dropped, in periods of at most a day, with the oldest first. */
+  /** The totals that replace discarded spans, oldest first. Each covers at most a day. */
   readonly totals: (Period & Totals)[] = [];
-  /** The periods that are dated only by the time of day, and the time of day at monotonic time 0. */
+  /**
+   * The restored periods whose times are estimated from the wall clock. `origin` is the wall-clock
+   * time at monotonic time 0.
+   */
   #estimate: { periods: Set<Period>; origin: number; until: number } | undefined;
 
   /** Whether the time of the restored history has yet to be confirmed. */
@@ -71,7 +77,10 @@ export class History {
     spans.splice(spans.findLastIndex(({ id }) => id < span.id) + 1, 0, span);
   }
 
-  /** Takes a span that a node stated at this time. A known span may grow, but it never moves. */
+  /**
+   * Records a span that a node reported at `statedAt`. If it is already known, only its end can
+   * advance.
+   */
   put(node: string, { id, age, length, up, local }: StatedSpan, statedAt: number): void {
     this.align({ node, id, age }, statedAt);
     const [known, start] = [this.#find(node, id), statedAt - age];
@@ -94,7 +103,10 @@ export class History {
     return (this.spans.get(node) ?? []).filter((span) => !this.#estimate?.periods.has(span));
   }
 
-  /** Returns another span for each turn, because a peer may not know all of them. */
+  /**
+   * Returns the age of one span, with which a peer can correct the times in its history. Each
+   * `turn` selects a different span, because the peer may not know all of them.
+   */
   anchor(turn: number, now: number): Anchor | undefined {
     const node = [...this.spans.keys()][turn % this.spans.size] ?? "";
     const spans = this.dated(node);
@@ -111,7 +123,10 @@ export class History {
     this.#estimate = undefined;
   }
 
-  /** Limits the history in age and in size. An estimated history follows the time of day instead. */
+  /**
+   * Limits the history in age and size. While its times are only estimated, nothing is dropped, and
+   * they are shifted to follow changes of the wall clock.
+   */
   maintain(now: number, wallTime: number): void {
     if (this.#estimate !== undefined && now < this.#estimate.until) {
       this.#estimate.origin -= this.#shift(this.#estimate.origin - (wallTime - now));
@@ -130,7 +145,7 @@ export class History {
     }
   }
 
-  /** Returns the result of the part of the window that {@link summary} does not cover. */
+  /** Returns the totals for the older part of the window, which {@link summary} does not cover. */
   earlier(now: number): Totals {
     const sum = (key: keyof Totals) =>
       this.totals.reduce((sum, each) => {
@@ -144,7 +159,7 @@ export class History {
     };
   }
 
-  /** Returns the result of the time for which the spans are kept. */
+  /** Returns the measured time and the outages for the period whose spans are still kept. */
   summary(now: number): Summary {
     return this.#since(this.#horizon(now));
   }
@@ -187,7 +202,10 @@ export class History {
     }
   }
 
-  /** One success proves that the endpoint was up. Local requests count only in the absence of others. */
+  /**
+   * Combines the spans of all nodes since `from`. The endpoint was up whenever any request
+   * succeeded. The active node's own requests count only while no other node has a result.
+   */
   #since(from: number): Summary {
     const edges = [...this.spans.values()].flat().flatMap(({ start, end, up, local }) => {
       const rank = (local ? 2 : 0) + (up ? 0 : 1);

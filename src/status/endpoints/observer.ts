@@ -9,7 +9,10 @@ import type { EndpointReport } from "../../protocol/endpoint_reports.ts";
 import { History, MAX_GAP_MS, type Span, stated } from "./history.ts";
 import type { EndpointStatus } from "./types.ts";
 
-/** The milliseconds of failures after which the endpoint is down, or the node itself is to blame. */
+/**
+ * How long requests must fail before the endpoint counts as down (`down`), or before this node
+ * counts as unable to reach it (`blind`).
+ */
 const FAILURE_THRESHOLD_MS = { down: 1500, blind: 10_000 } as const;
 /** Every report repeats at most this many spans that have ended within this many milliseconds. */
 const RECENT = { count: 3, time: 10_000 } as const;
@@ -24,7 +27,10 @@ export type Judgement = Omit<EndpointStatus, "url" | "address" | "port">;
 /** One node's view of one endpoint. All times are milliseconds on its monotonic clock. */
 export class EndpointObserver {
   readonly history = new History();
-  /** This node may have no route to the endpoint, as is common for a witness. A success ends that. */
+  /**
+   * Set while this node may have no route to the endpoint, as is common for a witness. A successful
+   * request clears it.
+   */
   isBlind = true;
   readonly #node: string;
   /** The newest report of each reachable peer. */
@@ -132,7 +138,8 @@ export class EndpointObserver {
     const { measuredMs: detailedMs, outages: found } = this.history.summary(now);
     const earlier = this.history.earlier(now);
     const measuredMs = earlier.measuredMs + detailedMs;
-    // The success that contradicts the newest failures may not have been reported yet.
+    // While the endpoint is up, omit a very recent outage, which a peer's next report may still
+    // disprove.
     const outages = found.filter(({ isLast, end }) =>
       !isLast || state !== "up" || now - end >= RECENT.time
     );
@@ -159,7 +166,8 @@ export class EndpointObserver {
     this.#recordedAt = at;
     const open = gap <= MAX_GAP_MS ? this.#open : undefined;
     if (open?.up === up && open.local === local) return void (open.end = Math.max(open.end, at));
-    // The change happened between the two requests, but a hang lasts until a response arrives.
+    // Date the change half an interval before this request. For a recovery, count from the response
+    // instead, because a hang lasts until then.
     if (open !== undefined) open.end = Math.max(open.end, (open.up ? at : seenAt) - gap / 2);
     const start = open?.end ?? at;
     const id = Math.max(this.#nextId, (this.history.spans.get(this.#node)?.at(-1)?.id ?? 0) + 1);

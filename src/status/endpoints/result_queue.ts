@@ -42,7 +42,10 @@ export interface Evidence {
 interface Request {
   readonly at: number;
   readonly vantage: Vantage;
-  /** This node had no quorum, so the other nodes may all be down. */
+  /**
+   * Whether this node lacked quorum during the request, in which case all others may have been
+   * down.
+   */
   readonly isAlone: boolean;
   result?: { readonly failure: string | null; readonly at: number };
 }

@@ -92,10 +92,11 @@ function isSeized(state: ReadonlyState, group: ReadonlyGroup, from: Tenure): boo
   ) {
     return true;
   }
-  // A voter may accept the take before its own timer has declared the lease expired.
+  // An accepted failover proposal counts even if this voter's own lease timer has not expired yet.
   const { takes, value } = state.acceptor.accepted.get(group.register)?.proposal ?? {};
   if (takes?.epoch === from.epoch && value && "owner" in value && value.owner !== null) return true;
-  // The grants also end with a release, which the voter may accept long before it is known to be chosen.
+  // A voluntary release also ends the lease. Do not mistake it for a failure while it is accepted
+  // but not yet known to be committed.
   if (value && "owner" in value && (value.owner === null || value.epoch > from.epoch)) return false;
   const record = knownGroup(state, group);
   return from.node !== state.self.node && record?.epoch === from.epoch && record.owner !== null &&

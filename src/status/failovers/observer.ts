@@ -149,7 +149,10 @@ function followOutage(
   if (trace.cause === null || cause.weight > trace.cause.weight) trace.cause = cause;
 }
 
-/** Returns null on a bystander that was cut off, because every node seemed to have failed to it. */
+/**
+ * Builds the record of a move. Returns null if this node took no part in it and was cut off,
+ * because it cannot tell which node failed.
+ */
 function moveOf(
   { self, now, config }: ReadonlyState,
   group: string,
@@ -158,7 +161,8 @@ function moveOf(
   wallTime: number,
 ): Move | null {
   if (blind && self.node !== from && self.node !== to) return null;
-  // In a pair, the loss of quorum is the failure of the peer. Otherwise it hides when that happened.
+  // A node that lost quorum cannot know the downtime. The survivor of a two-node cluster can,
+  // because it lost quorum when its peer failed.
   const isSurvivor = self.node === to && config.cluster.quorum !== "majority";
   const { kind, text: because, isNetwork } = cause!;
   const since = isNetwork && unreachable ? unreachable.since : downSince!;

@@ -59,7 +59,10 @@ export function backupProblems(survey: Survey, volume: VolumeStatus): Problem[] 
   ];
 }
 
-/** Separate backups would not give a group a set of one moment. Off-site updates always do. */
+/**
+ * Returns the command that makes a new copy. A backup needs `--group` to capture several volumes at
+ * the same moment, whereas an off-site update always does so.
+ */
 export function copyCommand(
   survey: Survey,
   volume: VolumeStatus,

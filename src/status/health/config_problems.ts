@@ -107,7 +107,8 @@ function restartRequired(survey: Survey): Problem[] {
   const nodes = restartSequence(document, document.config?.pushed ?? "")
     .filter((name) => reports.some(({ node }) => node === name));
   if (nodes.length === 0) return [];
-  // The finding is named by the kind of restart. Older agents send only their first difference.
+  // The finding's name is the kind of restart. For an older agent, derive it from the reported
+  // change.
   const kinds = reports.map(({ name, detail }) =>
     name || restartKind(document.quorum.mode, [parseChange(detail)])
   );

@@ -5,7 +5,9 @@ import { copyCommand } from "./backup_problems.ts";
 import { destructive, problem, remedy, run } from "./problem.ts";
 import type { Survey } from "./survey.ts";
 
-/** Returns the difference itself, and the copies that have not been renewed since. */
+/**
+ * Returns the problems for differing replicas, and for copies that may still contain the damage.
+ */
 export function differenceProblems(survey: Survey, volume: VolumeStatus): Problem[] {
   const { name } = volume;
   const suspect = (kind: "backup" | "offsite", copy: string) =>

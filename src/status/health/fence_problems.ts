@@ -5,7 +5,7 @@ import type { Problem, Remedy } from "../health_types.ts";
 
 /** Returns the problems of devices that fail, or that do not control the node that they should. */
 export function fenceProblems(survey: Survey): Problem[] {
-  // A failed fence is reported with the same details.
+  // Skip a node that is being fenced, because the fencing problem already has the same details.
   const isNew = ({ name }: Report) => survey.document.quorum.fence?.node !== name;
   const failed = (code: "fence-unavailable" | "fence-device-failed") =>
     survey.reports(code).filter(isNew).map((report) => {

@@ -64,7 +64,8 @@ export function findingsOf(document: StatusDocument): Finding[] {
 
 /** Shortens findings so that they fit into a heartbeat. */
 export function forHeartbeat(findings: readonly Finding[]): Finding[] {
-  // The other half of the room remains for the causes, such as a failed disk.
+  // Outages get priority for only half of the slots, to leave room for causes such as a failed
+  // disk.
   const outages = findings.filter(({ code }) => OUTAGES.has(code)).slice(0, MAX_SENT / 2);
   const sent = [...new Set([...outages, ...findings])].slice(0, MAX_SENT);
   const texts = sent.filter(({ detail }) => detail.length > 40).length;
@@ -166,7 +167,10 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
   ];
 }
 
-/** To the other nodes, a group is running for as long as its active node renews the lease. */
+/**
+ * Reports a group whose resources are not all running. Other nodes cannot see that, because they
+ * know only that the lease is being renewed.
+ */
 function interruption({ name, state, resources }: GroupStatus): Finding[] {
   if (state !== "running" && state !== "stopping") return [];
   const down = resources.filter(({ state }) => state !== "running");

@@ -18,7 +18,7 @@ export function isConstraint(against: string | null): boolean {
 
 /** Returns the forecast for each group. */
 export function forecastOf(survey: Survey): Readiness[] {
-  // The groups share the votes that were counted for each failure.
+  // Cache the state after each failure, so that its votes are counted only once for all groups.
   const aftermaths = new Map<string, Aftermath>();
   const after = (failure: SingleFailure) => {
     const key = `${failure.kind} ${failure.node} ${failure.name}`;
@@ -76,7 +76,7 @@ class Aftermath {
       return this.#survey.servingInstances(group).some((each) => this.#stays(each));
     }
     if (group.ties === undefined) return this.#stays(group) || this.#takers(group).length > 0;
-    // The other nodes place their groups without regard to one that continues without quorum.
+    // Leave a group that continues without quorum out of the placement, as the other nodes would.
     const isApart = (each: GroupStatus) => this.#stays(each) && !this.#hasQuorum(each.owner!);
     if (isApart(group)) return true;
     const claims = group.ties.placed.flatMap((name) => {

@@ -67,7 +67,7 @@ function stateProblems(survey: Survey, group: GroupStatus): Problem[] {
   if (found.code === "group-stopped" || found.code === "group-in-transition") {
     return [{ ...rest, consequence }];
   }
-  // The node has a problem of its own then.
+  // Skip the instance if its node is offline or out of service, which is reported separately.
   if (isEmptied(survey, group) || !survey.isOnline(group.candidates?.[0]?.node ?? "")) return [];
   const { summary, remedies, planned = false } = found;
   return [
@@ -162,7 +162,8 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
     ...(names ? [remedy(`Bring back ${names}`, ...lost.flatMap(restoreSteps))] : []),
   ];
   const [volume] = survey.volumesOf(group);
-  // The decision offers a promotion only if a usable replica is left and nothing else would help.
+  // Suggest a forced promotion only if the placement decision does. It does so as a last resort, if
+  // a usable replica is left.
   if (volume === undefined || !group.reason?.includes("bascule volume promote")) return restore;
   // After the loss of all disks, the decision names the nodes whose new replicas are not empty.
   const advice = new RegExp(`${PHRASE.adoptAdvice} (\\S+), run "(.+?)"`, "g");

@@ -11,7 +11,8 @@ export function networkProblems(survey: Survey): Problem[] {
     interfaceFaults.flatMap((fault) => {
       const active = survey.document.groups.filter(({ name, owner, state, endpoint }) =>
         owner === node && state === "running" && fault.groups.includes(name) &&
-        // A firewall may block only the heartbeats.
+        // Skip a group whose endpoint other nodes can reach, because a firewall may block only
+        // heartbeats.
         !(fault.fault !== "no-carrier" && endpoint?.state === "up" &&
           !endpoint.observers.includes(node))
       ).map(({ name }) => name);

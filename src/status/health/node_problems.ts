@@ -9,8 +9,9 @@ import { reachesNothing, type Report, type Survey } from "./survey.ts";
 import type { Problem } from "../health_types.ts";
 
 /**
- * Votes that take this many milliseconds are reported, because a failover needs several. An idle
- * cluster votes only every few minutes, so one slow write is reported for long, and is no alarm.
+ * A node that needs this many milliseconds to store a vote is reported, because a failover needs
+ * several votes. This is not an alarm, because an idle cluster votes only every few minutes, so a
+ * single slow write stays visible for a long time.
  */
 const SLOW_VOTE = 250;
 
@@ -46,7 +47,8 @@ export function nodeProblems(survey: Survey): Problem[] {
 function maintenance({ document, offline }: Survey): Problem {
   const { groups, quorum, node, cluster } = document;
   const end = run(node, "End maintenance mode", "bascule maintenance off");
-  // A node decides alone only after its peer was fenced or has stopped cleanly.
+  // If this node decides alone, its peer was fenced or stopped cleanly, and cannot be running a
+  // group.
   const lost = offline.filter(({ name }) =>
     quorum.solo !== node &&
     groups.some(({ state, owner, instanceOf }) =>
@@ -171,7 +173,8 @@ function failingChecks({ document }: Survey, node: NodeStatus): Problem[] {
       remedies: [
         remedy("Make the check pass", manual(name, 'Fix the cause that "bascule events" shows')),
       ],
-      // The check may test an instance, which is stopped then.
+      // A failure is expected during standby or shutdown, which stops any instance that the check
+      // tests.
       planned: state === "standby" || stopping === true,
     });
   });

@@ -218,7 +218,8 @@ function keyMismatches(survey: Survey): Problem[] {
   const effect = quorum.have ? {} : { severity: "critical", stops: survey.stopped } as const;
   const isOutvoted = 2 * others.length > nodes.length;
   if (nodes.length === 2 || !quorum.have && !isOutvoted) {
-    // No majority shows which key is the cluster's. The node that can serve should not restart.
+    // No majority shows which key is right, so offer both fixes. Prefer the one that does not
+    // restart a node with quorum.
     const fixes = [fix(node, other), fix(other, node)];
     return [problem("key-mismatch", "cluster", cluster, {
       ...effect,

@@ -7,7 +7,7 @@ import type { Report, Survey } from "./survey.ts";
 
 const LATELY = `in the last ${REPEATED.hours} hours`;
 
-/** Returns these problems. */
+/** Returns the problems of unstable agents and resources, lossy links and failing channels. */
 export function recurringProblems(survey: Survey): Problem[] {
   const links = Map.groupBy(survey.reports("link-lossy"), ({ name }) => Number(name));
   return [
@@ -32,7 +32,7 @@ function unstableAgent({ node, detail }: Report): Problem {
 
 function unstableResource({ document }: Survey, { node, name, detail }: Report): Problem[] {
   const group = document.groups.find((each) => each.name === name);
-  // A ban reports the same failures, and has the same remedy.
+  // Skip a node from which the group is banned, because the ban already reports these failures.
   if (group === undefined || group.failed?.[node] !== undefined) return [];
   const id = detail.slice(detail.indexOf(" ") + 1);
   return [problem("resource-unstable", "group", name, {

@@ -106,7 +106,10 @@ export class Survey {
       !this.reports("disk-failed", name).some((each) => each.node === node);
   }
 
-  /** Tells which node has the newest data, for each volume of these groups that lacks a node. */
+  /**
+   * Describes which node has the newest data, for each volume of these groups with an offline
+   * replica.
+   */
   newestData(groups: readonly string[]): string[] {
     const waiting = this.document.groups.filter(({ name }) => groups.includes(name));
     return waiting.flatMap((group) => this.volumesOf(group)).flatMap((volume) => {
@@ -144,7 +147,10 @@ export class Survey {
       .find(({ node }) => node === owner);
   }
 
-  /** Whether a group has started and has its lease. A former active node may report it as frozen. */
+  /**
+   * Whether a group is running and is not frozen on its active node. Other nodes' reports are
+   * ignored.
+   */
   isActive({ name, state, owner }: GroupStatus): boolean {
     return state === "running" &&
       !this.reports("group-frozen", name).some(({ node }) => node === owner);

@@ -51,7 +51,8 @@ function limitOf({ code, planned }: Problem, progress: string, { nodes }: Status
   if (code === "resync-running" && progress === "") return LIMITS.work;
   const { limit } = CODES[code as Code];
   if (limit !== undefined || !planned) return limit ?? Infinity;
-  // Any other problem is planned as a side effect, and may last as long as its cause.
+  // A planned problem without its own limit gets that of its cause: standby or shutdown, or
+  // otherwise an automatic step.
   const isWork = nodes.some(({ state, stopping }) => state === "standby" || stopping);
   return isWork ? LIMITS.work : LIMITS.step;
 }

@@ -96,7 +96,8 @@ function unavailable(
         "Remove the cause. The agent then opens the replica automatically",
         manual(node, repair),
       ),
-      // The agent keeps its own lock on a disk that it gave up while direct I/O was pending.
+      // Offer a restart, because the agent keeps the lock of a disk that it abandoned with direct
+      // I/O pending.
       ...(detail.includes(PHRASE.diskLocked)
         ? [
           remedy(
@@ -114,7 +115,7 @@ function diskFailed(survey: Survey, volume: VolumeStatus, { node, detail }: Repo
   const peer = goodPeer(survey, volume, node);
   const group = survey.groupOf(volume);
   const create = run(node, "Create an empty replica", `bascule volume create ${name}`);
-  // A disk is never opened while the replica is Primary.
+  // The group must move away first, because a Primary never opens a replacement disk.
   const away = group?.owner === node && peer !== undefined ? group.name : undefined;
   const rebuild = remedy(
     `Replace the disk. The replica is then resynchronized from ${peer}`,
@@ -229,7 +230,10 @@ function splitBrain(survey: Survey, volume: VolumeStatus): Problem[] {
   })];
 }
 
-/** A Primary refuses `volume discard`, so the other replica must take over first if `swaps`. */
+/**
+ * Returns the split-brain remedy that keeps the data of `kept`. If `swaps` is set, `kept` is
+ * promoted first, because a Primary refuses `volume discard`.
+ */
 function keep(volume: string, kept: string, lost: string, swaps: boolean): Remedy {
   return destructive(
     lost,

@@ -36,7 +36,7 @@ export class Triggers {
   readonly #debouncer = new ProblemDebouncer();
   #watchesSince: number | undefined;
 
-  /** @param told the `told` of the previous agent process */
+  /** @param told the last event for each hook and subject, from the previous agent process */
   constructor(told: readonly Call[] = []) {
     told.forEach((call) => this.#changes(call));
   }

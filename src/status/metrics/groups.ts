@@ -14,7 +14,9 @@ const OWNED_GROUPS: Scope<GroupStatus> = {
   items: ({ groups }) => groups.map((group) => [[group.name, group.owner ?? ""], group]),
 };
 
-/** The item is whether the group is banned from the candidate. */
+/**
+ * One series for each group and candidate node, with whether the group is banned from that node.
+ */
 const CANDIDATES: Scope<boolean> = {
   labels: ["group", "node"],
   items: ({ groups }) =>

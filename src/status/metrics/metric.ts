@@ -6,7 +6,7 @@ export interface Sample {
   /** In the order of the metric's labels. The buckets of a histogram have `le` at the end. */
   readonly labels: readonly string[];
   readonly value: number | boolean | undefined;
-  /** The part of a histogram. */
+  /** The suffix of the metric's name, if the series belongs to a histogram. */
   readonly suffix?: "_bucket" | "_sum" | "_count";
 }
 

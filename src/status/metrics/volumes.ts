@@ -20,7 +20,7 @@ const LOCAL_VOLUMES: Scope<VolumeStatus> = {
     ),
 };
 
-/** The item is whether the replica is in the in-sync set. */
+/** One series for each replica, with whether it is in the in-sync set. */
 const REPLICAS: Scope<boolean> = {
   labels: ["volume", "node"],
   items: ({ node, volumes }) =>

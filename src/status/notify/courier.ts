@@ -13,7 +13,7 @@ import type { Settings, Turn } from "./types.ts";
 const RETRY = { first: 1000, most: 30_000 } as const;
 /** A critical message waits at most this many heartbeats for the other nodes to confirm a turn. */
 const CRITICAL_BEATS = 10;
-/** While a delivery takes longer than this, other nodes get the new messages, in milliseconds. */
+/** Once a delivery has run for this many milliseconds, new messages are left to other nodes. */
 const SLOW = 3000;
 
 /** The inputs from which a courier decides whether to send a notification. */
@@ -96,13 +96,14 @@ export class Courier {
     const turn = this.#turn(item);
     if (turn === undefined || turn.done || item.notice === undefined) return false;
     const others = this.#others(around);
-    // A node that is already sending takes the turn back from a node that gave up on it too early.
+    // If this node is still sending the message, it reclaims the turn from any node that has taken
+    // it.
     const isSending = this.#sending.has(item.key);
     if (!isSending && others.some(({ node }) => node === turn.node)) return false;
     if (turn.node !== self) this.#give(item, turn, self, ledger);
     const better = others.find(({ gossip }) => gossip!.channels[this.#channel]);
     if (this.works || isSending || better === undefined) return true;
-    // A turn is only passed on by a node that is known to have it.
+    // Keep the turn until the other nodes have confirmed that this node has it.
     if (!this.#isConfirmed(item, around)) return true;
     this.#give(item, turn, better.node, ledger);
     return false;

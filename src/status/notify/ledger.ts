@@ -82,7 +82,8 @@ export class Ledger {
       const key = `${topic}.${serial}.${mark}`;
       const item = this.#items.get(key);
       if (item === undefined) {
-        // The sender left the notice out for a node that has it. It will send the entry again.
+        // Skip a new, undelivered entry that arrives without its notice. The sender will repeat it
+        // in full.
         if (notice === undefined && isPending({ turns })) continue;
         const fresh = { key, topic, serial, mark, order, turns, notice, born: now - age, told: 0 };
         this.#items.set(key, fresh);

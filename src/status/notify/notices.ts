@@ -74,8 +74,9 @@ function signed(author: Author, kind: Notice["kind"], summary: string): Notice {
 }
 
 /**
- * A problem disappears from the list when the node that has it fails, which is no repair. An outage
- * of a service is different, because it can end while the node that caused it is still down.
+ * Returns the nodes that must be reachable before a problem counts as resolved, because a problem
+ * also disappears when its node fails. An outage needs none, because it can end while the failed
+ * node is still down.
  */
 function neededNodes({ severity, subject, remedies }: Problem): string[] {
   if (subject.kind === "node") return [subject.name];
@@ -96,7 +97,10 @@ function remedyText({ text, destroys, steps }: Remedy): string {
   ].join("\n");
 }
 
-/** Leaves out whole parts, because half of a command or of a procedure would be dangerous. */
+/**
+ * Joins the parts. If they are too long, only the first is kept, with a reference to `bascule
+ * status`, because a truncated command or procedure would be dangerous.
+ */
 function fitted(parts: readonly string[], separator: string, { node }: Author): string {
   const whole = parts.join(separator);
   if (whole.length <= MAX_LENGTH.details) return whole;

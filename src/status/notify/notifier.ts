@@ -80,7 +80,7 @@ export class Notifier {
     this.#peers.hear(from, this.ledger, now);
   }
 
-  /** Returns the field for every heartbeat. */
+  /** Returns the notifier's state for the field `notices` of each heartbeat. */
   gossip(now: number): Gossip {
     const channels = this.#usable(now).map((name) => [name, this.#courier(name).works]);
     return {
@@ -135,8 +135,9 @@ export class Notifier {
   }
 
   /**
-   * The channels on which each node has had a chance to fail since the last delivered message. The
-   * ledger is shared, so all nodes agree. A single message that is always rejected does not count.
+   * The channels on which delivery keeps failing although every node has had a turn. All nodes
+   * agree on them, because the ledger is shared. A single message that is always rejected does not
+   * count.
    */
   get failedChannels(): { name: string; nodes: readonly string[] }[] {
     const { channels, nodes } = this.settings;
@@ -150,12 +151,18 @@ export class Notifier {
     });
   }
 
-  /** Nodes boot at different speeds, and the stored ledger may be out of date. */
+  /**
+   * Whether the notifier is still waiting, for at most initdead, to hear from all nodes. Until
+   * then, they may still be booting, and the stored ledger may be out of date.
+   */
   #isStarting(now: number): boolean {
     return !this.#peers.allHeard && now - this.#startedAt < this.settings.initdead;
   }
 
-  /** An agent that started after a node was shut down cannot tell that from a failure. Others can. */
+  /**
+   * Marks the problem of an unreachable node as planned if a peer saw that node shut down. An agent
+   * that started later cannot distinguish the shutdown from a failure.
+   */
   #withShutdowns(problems: readonly Problem[], now: number): Problem[] {
     const isShutDown = (node: string) =>
       this.#peers.reachable(now).some(({ gossip }) =>
@@ -202,7 +209,7 @@ export class Notifier {
       name !== self && nodes.includes(name) && peers.every(({ node }) => node !== name);
     for (const { topic, notice: alarm, turns, born, witnessed } of this.ledger.open) {
       if (alarm === undefined || seen.includes(topic) || alarm.needs.some(isMissing)) continue;
-      // Some problems are visible on only one node.
+      // Keep a problem open while its reporter is unreachable, unless this node has seen it too.
       if (now - born < delay || !witnessed && isMissing(alarm.node)) continue;
       const notice = resolvedNotice(alarm, author);
       this.ledger.append({ topic, mark: "resolved", notice }, Object.keys(turns), now);

@@ -80,10 +80,14 @@ export function topicOf(id: string): string {
   return digestOf(`problem ${id}`);
 }
 
-/** For example, a group that had failed is now starting, or an outdated replica is now resyncing. */
+/**
+ * Whether `next` continues the problem `old`, as when a failed group is now starting, or an
+ * outdated replica is now resyncing.
+ */
 function replaces(next: Problem, old: Problem): boolean {
   if (next.stops?.some((group) => old.stops?.includes(group))) return true;
-  // A node that returns in standby mode has returned nevertheless.
+  // A node's problem is never continued. For example, a return in standby mode still ends its
+  // absence.
   if (old.subject.kind === "node") return false;
   return next.subject.kind === old.subject.kind && next.subject.name === old.subject.name &&
     SEVERITY_RANK[next.severity] >= SEVERITY_RANK[old.severity];

@@ -39,7 +39,10 @@ export interface Turn {
   readonly done: boolean;
 }
 
-/** The state in which a message leaves its topic. Of two with the same serial, the later one counts. */
+/**
+ * The states of a topic after a message. If two messages have the same serial, the state that is
+ * later in this list wins.
+ */
 export const MARKS = ["event", "resolved", "warning", "critical"] as const;
 
 /** One message in the ledger. Nodes that notice the same occasion create the same entry. */
@@ -51,11 +54,13 @@ export interface Entry {
   readonly mark: typeof MARKS[number];
   /** A logical clock. It orders the entries, because the nodes' wall clocks may be wrong. */
   readonly order: number;
-  /** By channel. */
+  /** For each channel, which node may send the message and whether it has been delivered. */
   readonly turns: Readonly<Record<string, Turn>>;
   /** Milliseconds since the entry was created, at the time when it was sent or stored. */
   readonly age: number;
-  /** Absent if the recipient already has it or will never need it. */
+  /**
+   * The content of the message. It is omitted if the receiving node has it or will never need it.
+   */
   readonly notice?: Notice | undefined;
 }
 

@@ -161,7 +161,8 @@ function beginsIncident(event: MergedEvent, { events, open }: Draft): boolean {
   const silence = since(events.at(-1)!);
   if (silence > QUIET || since(events[0]!) > MAX_DURATION_MS) return true;
   if (silence <= PAUSE) return false;
-  // Nodes boot at different speeds, and the start of the cluster ends when a group runs.
+  // Treat all agent starts as one incident until a group runs, because nodes boot at different
+  // speeds.
   const isBooting = events.some(({ rule }) => rule === "agent-started") &&
     events.findLast((each) => has(["no-candidate", "running", "shutdown"], each))?.rule ===
       "no-candidate";
@@ -198,7 +199,7 @@ function summarized({ events, open, resolvedAt }: Draft): Incident {
   };
 }
 
-/** A group has no node while the cluster shuts down, and until enough nodes have started again. */
+/** Whether a `no-candidate` event is only a normal part of the cluster's shutdown or startup. */
 function isExpectedWait(event: MergedEvent, events: readonly MergedEvent[]): boolean {
   if (event.rule !== "no-candidate") return false;
   if (events.some((each) => has(["shutdown", "peer-stopping"], each))) return true;

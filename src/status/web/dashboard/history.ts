@@ -30,7 +30,7 @@ export class History {
 
   /** Adds a sample if one is due. Rates are computed from the times in each node's own reports. */
   add(now: number, reports: ReadonlyMap<string, NodeReport>): void {
-    // The timer that requests a snapshot for each sample is not exact.
+    // Accept a sample that is slightly early, because the timer is not exact.
     if (now - (this.#samples.at(-1)?.at ?? -Infinity) < 0.9 * SAMPLE_INTERVAL) return;
     const replicas = [...reports].flatMap(([node, { volumes, at }]) =>
       volumes.map((replica) => ({ ...replica, key: `${node} ${replica.name}`, at }))

@@ -154,7 +154,7 @@ function middleOf(column: number): number {
 }
 
 function shortened(name: string): string {
-  // Host names often differ only at the end.
+  // Shorten the middle, because host names often differ only at the end.
   return name.length <= LETTERS ? name : `${name.slice(0, LETTERS - 5)}…${name.slice(-4)}`;
 }
 
