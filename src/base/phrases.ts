@@ -23,6 +23,7 @@ export const PHRASE = {
   stateUnwritableEffect: "The agent may",
   adoptAdvice: "To continue with the data on",
   guestDisk: "disk",
+  blankFirmware: "blank firmware state",
   // The cluster core looks for these in the reason of a group's failure.
   startFailed: "did not start",
   timedOut: "timed out",

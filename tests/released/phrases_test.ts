@@ -21,6 +21,7 @@ Deno.test("the phrases that other versions recognize keep their wording", () => 
     "The agent may",
     "To continue with the data on",
     "disk",
+    "blank firmware state",
     "did not start",
     "timed out",
     "is not supported",

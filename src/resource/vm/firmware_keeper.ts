@@ -13,6 +13,7 @@ import { contentText, hostFilesOf } from "./firmware_paths.ts";
 import { fileStore, type Store, volumeStore } from "./firmware/store.ts";
 import { adoptionOf, lineageOf, withLineage } from "./marks.ts";
 import { parseRoot } from "./xml.ts";
+import { PHRASE } from "../../base/phrases.ts";
 
 /** How often the files are checked for changes, and a failed copy is repeated. In milliseconds. */
 const INTERVALS = { check: 200, retry: 1_000 } as const;
@@ -39,7 +40,7 @@ export class FirmwareKeeper {
    */
   get risk(): string | undefined {
     if (this.#unsaved?.isSubstitute) {
-      return "blank firmware state from another node is in use; the next boot restores the original";
+      return `${PHRASE.blankFirmware} from another node is in use; the next boot restores the original`;
     }
     if (!this.#unsaved || runningMs() - this.#unsaved.since < SAVE_PATIENCE) return undefined;
     return `its TPM state or UEFI variables cannot be saved: ${this.#unsaved.why}`;

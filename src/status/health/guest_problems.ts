@@ -45,7 +45,7 @@ function atRisk({ name, node, detail }: Report): Problem {
     consequence: "After a restart or a failover, the guest may not find what it has written",
     remedies: cause.startsWith(`${PHRASE.guestDisk} `)
       ? ofDisks
-      : cause.startsWith("blank ")
+      : cause.startsWith(PHRASE.blankFirmware)
       ? ofBlankState
       : [
         remedy("Let the agent save the state", manual(node, "Repair the storage that has failed")),
