@@ -328,8 +328,11 @@ export function configureGroups(
     const volumes = volumesOf(config, all.volumes);
     const ties = constraintsOf(all.groups, config.name);
     const group = groups.get(config.name);
-    if (group !== undefined) Object.assign(group, { config, volumes, ties });
-    else {
+    if (group !== undefined) {
+      group.config = config;
+      group.volumes = volumes;
+      group.constraints = ties;
+    } else {
       if (!registers.has(register)) registers.set(register, createRegister(register));
       groups.set(config.name, new Group(config, volumes, register, ties));
     }
