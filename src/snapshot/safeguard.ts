@@ -62,7 +62,7 @@ export class Safeguard {
     if (kind === BEFORE_REPAIR && store.has(name)) return this.#proceed(waiting);
     waiting.hasBegun = this.#isTaking = true;
     const label = { id, name, kind, at: port.wall(), frozen: false, size: port.size() };
-    // The resync replaces the replica's mark, which a revert must restore together with the data.
+    // The resync replaces the replica's `rollback` field, which a revert must restore with the data.
     const rollback = port.rollback();
     this.#keeper.take({ ...label, ...(rollback !== undefined && { rollback }) }, () => {
       this.#isTaking = false;

@@ -31,14 +31,14 @@ function runningOn(world: World, node: string): number {
     .length;
 }
 
-/** Returns a function that lists the groups whose phase the core has read since the last call. */
+/** Returns a function that lists the groups whose life cycle the core has read since the last call. */
 function watchReads(world: World): () => string[] {
   const read = new Set<string>();
   for (const [name, group] of world.node("a").state!.groups) {
-    let { phase } = group;
-    Object.defineProperty(group, "phase", {
-      get: () => (read.add(name), phase),
-      set: (value) => phase = value,
+    let { lifecycle } = group;
+    Object.defineProperty(group, "lifecycle", {
+      get: () => (read.add(name), lifecycle),
+      set: (value) => lifecycle = value,
     });
   }
   return () => {
