@@ -159,3 +159,23 @@ Deno.test("maintenance does not end while the owner of a since renamed group is 
     /a is unreachable and may still be running web/,
   );
 });
+
+Deno.test("while the files differ, a taken group starts only after a grant in a heartbeat", () => {
+  // Breaks when ACCEPTED counts as a grant, although it carries no conflicting reservations.
+  let dropsGrants = false;
+  const world = watched(withJob("web", { volume: false }), {
+    wire: (frame) =>
+      dropsGrants && frame.body.type === "HEARTBEAT"
+        ? { ...frame, body: { ...frame.body, grants: {} } }
+        : frame,
+  });
+  rollOut(world, withJob("app", { volume: false }), ["w"]);
+  world.crash("a");
+  dropsGrants = true;
+  const group = world.node("b").state!.groups.get("web")!;
+  world.until("b takes the group", () => group.phase !== "idle", 9 * DEADTIME);
+  world.run(DEADTIME / 2);
+  assert.equal(group.phase, "taken");
+  dropsGrants = false;
+  world.until("b runs the job", () => holders(world, "process:job").includes("b"), 9 * DEADTIME);
+});

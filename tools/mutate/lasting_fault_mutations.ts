@@ -107,7 +107,7 @@ const ROWS: readonly Row[] = [
   ],
   [
     "take-grants-despite-different-files",
-    HISTORIES,
+    FILES,
     "src/cluster/groups/proposals.ts",
     "  if (filesDiffer(state)) return;\n",
     "",
