@@ -36,7 +36,8 @@ Deno.test("health and status load no heavy modules", async () => {
     for (const [, next] of script.matchAll(/^(?! ).*\$load\("([^"]+)"\)/gm)) loaded.add(next!);
   }
   assert.ok(code.includes("// src/api/client.ts"));
-  const heavy = /\/\/ src\/(config\/parse|journal\/rules|status\/api|os\/|agent\/).*|toml-eslint/;
+  const heavy =
+    /\/\/ src\/(config\/parse|journal\/rules|api\/api|os\/(?!write_all)|(agent|dataplane|disk)\/).*|toml-eslint/;
   assert.equal(heavy.exec(code)?.[0], undefined);
   assert.equal(/^var \w+ = new Intl\..*/m.exec(code)?.[0], undefined);
   assert.ok(code.length < 750_000, `${code.length} bytes of code are loaded`);

@@ -7,7 +7,6 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { optional } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
-import { sleep } from "../../os/process/timers.ts";
 import { defineCommand } from "../base/command.ts";
 import { CommandError, EXIT } from "../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
@@ -51,6 +50,8 @@ export async function runStatus(
   }
   // Only the first request must succeed, so that `--watch` survives a restart of the agent.
   await askStatus(runtimeDir);
+  // A plain `status` starts faster without the timers of Node.js.
+  const { sleep } = await import("../../os/process/timers.ts");
   for (;;) {
     printLine(await renderScreen(runtimeDir, options.json === true));
     await sleep(WATCH_INTERVAL);
