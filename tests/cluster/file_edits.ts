@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Config, GroupConfig } from "../../src/config/types.ts";
 import { DEADTIME, makeConfig, type Shape } from "./configs.ts";
 import { edited, restartAgent, runsAndStays, started } from "./operator.ts";
-import type { World } from "./world.ts";
+import type { World, WorldOptions } from "./world.ts";
 
 /** Group web runs on a, and group app on b. The resource `process:job` belongs to one of them. */
 export function withJob(group: string | null, shape: Shape = {}): Config {
@@ -43,7 +43,7 @@ export function holders(world: World, id: string): string[] {
 }
 
 /** A cluster that fails the test as soon as a resource runs twice. */
-export function watched(config: Config, options = {}): World {
+export function watched(config: Config, options: Partial<WorldOptions> = {}): World {
   const world = started(config, options);
   // The world's checker of writes follows the first file only.
   world.client.stop();
