@@ -55,6 +55,18 @@ Deno.test("push --copy skips system programs, files on a volume and plain argume
   ]);
 });
 
+Deno.test("push --copy sends the scripts that run before and after a snapshot", () => {
+  const text = `${textFor("/h")}[volumes.data.snapshots]
+store = "/store"
+before = ["/h/bin/lock"]
+after = ["/h/bin/unlock"]`;
+  const named = namedFiles({ ...configOf(text), file: "/h/file" });
+  assert.deepEqual(
+    named.filter(({ path }) => path.endsWith("lock")).map(({ path, nodes }) => `${path} ${nodes}`),
+    ["/h/bin/lock a,b", "/h/bin/unlock a,b"],
+  );
+});
+
 // Breaks when a node would look for its votes in another node's directory.
 Deno.test("a copied configuration keeps the receiver's [paths] in every TOML notation", () => {
   const text = textFor("/h");

@@ -48,8 +48,10 @@ export function referencedFiles(config: Config): NamedFile[] {
         "command" in check ? files("script", [node], scriptsIn(check.command)) : []
       )
     ),
-    ...volumes.flatMap(({ replicas, backup }) =>
-      files("script", replicas.map(({ node }) => node), scriptsIn(backup?.test?.command))
+    ...volumes.flatMap(({ replicas, backup, snapshots }) =>
+      [backup?.test, snapshots?.before, snapshots?.after].flatMap((each) =>
+        files("script", replicas.map(({ node }) => node), scriptsIn(each?.command))
+      )
     ),
     ...volumes.flatMap(({ replicas, export: { tcp } }) =>
       files("tls", replicas.map(({ node }) => node), Object.values(tcp?.tls ?? {}))
