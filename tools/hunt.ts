@@ -20,7 +20,8 @@ const FAULT_PHASE_MS = 10 * MINUTE;
 /** The number of worlds of one kind that run between two checks of the time limit. */
 const BATCH = 50;
 /** The production code that runs in the simulator. Other rules are written only by the daemon. */
-const SIMULATED = /^src\/(cluster\/|volume\/|snapshot\/|attachment\/|resource\/runner\.ts$)/;
+const SIMULATED =
+  /^src\/(cluster|volume|snapshot|attachment|resource\/runner)\/(?!group_(runner|ports)\.ts)/;
 const ROOT = new URL("..", import.meta.url).pathname;
 const PROGRAM = [Deno.execPath(), "run", "-A", "--quiet", `${ROOT}main.ts`];
 
