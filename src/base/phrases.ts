@@ -22,6 +22,7 @@ export const PHRASE = {
   stateFullEffect: "Events are",
   stateUnwritableEffect: "The agent may",
   adoptAdvice: "To continue with the data on",
+  promoteCommand: "bascule volume promote",
   guestDisk: "disk",
   blankFirmware: "blank firmware state",
   // The cluster core looks for these in the reason of a group's failure.

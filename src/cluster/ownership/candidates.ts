@@ -160,7 +160,7 @@ function remedyForReplacedDisks(input: OwnershipInput): string | null {
     if (upToDate.length === 0 || replaced.length < replicas.length) continue;
     const holders = replaced.filter(({ blank, disk }) => blank === "no" && disk !== "Inconsistent");
     const ways = holders.map(({ node }) =>
-      `${PHRASE.adoptAdvice} ${node}, run "bascule volume promote ${name} --force" on ${node}`
+      `${PHRASE.adoptAdvice} ${node}, run "${PHRASE.promoteCommand} ${name} --force" on ${node}`
     );
     return `. All replicas of volume ${name} were created again. ` + (ways.join(". ") ||
       `None of them has data. Restore a backup to one disk, and adopt it with --keep-data`);
@@ -176,7 +176,7 @@ function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput)
   const unknown = volumes.find(({ name }) => record?.volumes[name]?.upToDate.length === 0);
   if (unknown !== undefined) {
     return `. The quorum was forced, so no replica is known to have every write: run ` +
-      `"bascule volume promote ${unknown.name} --force" on the node with the newest data`;
+      `"${PHRASE.promoteCommand} ${unknown.name} --force" on the node with the newest data`;
   }
   const candidates = nodes.filter(({ node }) => group.candidates.includes(node));
   const lost = candidates.filter(({ alive }) => !alive).map(({ node }) => node);
@@ -192,6 +192,6 @@ function remedyForLostReplica({ group, nodes, volumes, record }: OwnershipInput)
   return `. Restore ${
     lost.join(" or ")
   }, which may still be running the group. Only if that node ` +
-    `is permanently lost, run "bascule volume promote ${volume.name} --force" on ${left.node}; ` +
+    `is permanently lost, run "${PHRASE.promoteCommand} ${volume.name} --force" on ${left.node}; ` +
     `writes that ${left.node} has not received are then lost`;
 }

@@ -164,7 +164,7 @@ function waysToStart(survey: Survey, group: GroupStatus): Remedy[] {
   const [volume] = survey.volumesOf(group);
   // Suggest a forced promotion only if the placement decision does. It does so as a last resort, if
   // a usable replica is left.
-  if (volume === undefined || !group.reason?.includes("bascule volume promote")) return restore;
+  if (volume === undefined || !group.reason?.includes(PHRASE.promoteCommand)) return restore;
   // After the loss of all disks, the decision names the nodes whose new replicas are not empty.
   const advice = new RegExp(`${PHRASE.adoptAdvice} (\\S+), run "(.+?)"`, "g");
   const adopted = [...group.reason.matchAll(advice)];
