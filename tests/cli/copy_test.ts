@@ -56,10 +56,10 @@ Deno.test("push --copy skips system programs, files on a volume and plain argume
 });
 
 Deno.test("push --copy sends the scripts that run before and after a snapshot", () => {
-  const text = `${textFor("/h")}[volumes.data.snapshots]
-store = "/store"
-before = ["/h/bin/lock"]
-after = ["/h/bin/unlock"]`;
+  const withStores = textFor("/h").replaceAll('"/disk"', '"/disk", store = "/store"');
+  const text = `${withStores}[volumes.data.snapshots]
+before.command = ["/h/bin/lock"]
+after.command = ["/h/bin/unlock"]`;
   const named = namedFiles({ ...configOf(text), file: "/h/file" });
   assert.deepEqual(
     named.filter(({ path }) => path.endsWith("lock")).map(({ path, nodes }) => `${path} ${nodes}`),
