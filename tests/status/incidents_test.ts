@@ -105,3 +105,14 @@ Deno.test("no-candidate is not the heading of a planned shutdown or of the next 
   assert.deepEqual(headings(...stop, ...start, ...rest), ["info shutdown", "info running"]);
   assert.deepEqual(headings(...start), ["warning no-candidate"]);
 });
+
+Deno.test("a reboot resolves an interface fault unless the new agent reports the fault again", () => {
+  const fault = "99 node1 warning interface-down";
+  const again = "901 node1 warning interface-down";
+  const first = (...lines: string[]) => summaries(fault, ...lines)[0]!;
+  assert.match(first(...FAILOVER, ...RETURN), /until 920$/);
+  assert.doesNotMatch(first("900 node2 info agent-started"), /until/);
+  assert.doesNotMatch(first(RETURN[0]!, again), /until/);
+  assert.match(first(RETURN[0]!, again, "2000 node1 info interface-up"), /until 2000$/);
+  assert.match(first(RETURN[0]!, "2000 node1 warning interface-down"), /until 900$/);
+});

@@ -130,7 +130,7 @@ export function incidentsOf(
 ): Incident[] {
   const drafts: Draft[] = [];
   let unresolved: Draft[] = [];
-  for (const event of events) {
+  for (const [index, event] of events.entries()) {
     let current = drafts.at(-1);
     if (current === undefined || beginsIncident(event, current)) {
       drafts.push(current = { events: [], open: new Set(), resolvedAt: null });
@@ -141,19 +141,38 @@ export function incidentsOf(
     if (rule === "failover" && replicated.includes(group) && current.open.has(`node ${from}`)) {
       current.open.add(`replica ${group}`);
     }
-    for (const { name, begins, ends, subject } of CONDITIONS) {
-      if (has(begins, event)) {
-        current.open.add(`${name} ${subject(event)}`);
-        if (!unresolved.includes(current)) unresolved.push(current);
-      } else if (has(ends, event)) {
-        for (const draft of unresolved) {
-          if (draft.open.delete(`${name} ${subject(event)}`)) draft.resolvedAt = event.time;
-        }
-        unresolved = unresolved.filter(({ open }) => open.size > 0);
-      }
+    for (const key of conditionsOf(event, "begins")) {
+      current.open.add(key);
+      if (!unresolved.includes(current)) unresolved.push(current);
+    }
+    for (const key of [...conditionsOf(event, "ends"), ...endedByRestart(events, index)]) {
+      for (const draft of unresolved) if (draft.open.delete(key)) draft.resolvedAt = event.time;
+      unresolved = unresolved.filter(({ open }) => open.size > 0);
     }
   }
   return drafts.map(summarized);
+}
+
+/** The keys of the conditions that an event begins or ends. */
+function conditionsOf(event: MergedEvent, edge: "begins" | "ends"): string[] {
+  return CONDITIONS.filter((condition) => has(condition[edge], event))
+    .map(({ name, subject }) => `${name} ${subject(event)}`);
+}
+
+/**
+ * The keys of the interface faults that are over if the event at `index` is the start of an agent.
+ * A new agent does not know about earlier faults, so it logs only those that still exist.
+ */
+function endedByRestart(events: readonly MergedEvent[], index: number): string[] {
+  const { rule, node, time } = events[index]!;
+  if (rule !== "agent-started") return [];
+  const faultsIn = (part: readonly MergedEvent[]) =>
+    part.filter((event) =>
+      event.rule === "interface-down" && event.node === node &&
+      Date.parse(event.time) - Date.parse(time) <= QUIET
+    ).flatMap((event) => conditionsOf(event, "begins"));
+  const remaining = faultsIn(events.slice(index));
+  return faultsIn(events.slice(0, index)).filter((key) => !remaining.includes(key));
 }
 
 function beginsIncident(event: MergedEvent, { events, open }: Draft): boolean {
