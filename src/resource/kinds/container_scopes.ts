@@ -15,6 +15,7 @@ import {
   RUNTIME_UNITS,
   writeUnitFile,
 } from "../systemd/drop_in.ts";
+import { refreshDropInCache } from "../systemd/reload.ts";
 import { prepareShutdownOrder } from "../systemd/shutdown_order.ts";
 import { hasSystemd, systemctl } from "../systemd/systemctl.ts";
 
@@ -76,6 +77,10 @@ export async function prepareScopes(
     writeUnitFile(dropInPath(unit), dropInText({ unit, isMonitored: true, before }));
     removeStartBlock(unit);
   }
+  await refreshDropInCache(signal).catch((error) => {
+    signal.throwIfAborted();
+    log("warning", `${resource}: systemd may ignore its drop-ins: ${error.message}`);
+  });
 }
 
 /** Removes the drop-ins of containers that the engine has confirmed as stopped. */

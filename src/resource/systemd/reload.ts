@@ -5,7 +5,14 @@
 
 import { withTimeout } from "../../os/process/timers.ts";
 import { showProperty, systemctl, unitsIn, type UnitState } from "./systemctl.ts";
-import { type DropIn, dropInPath, dropInText, removeDropIn, writeUnitFile } from "./drop_in.ts";
+import {
+  type DropIn,
+  dropInPath,
+  dropInText,
+  removeDropIn,
+  RUNTIME_UNITS,
+  writeUnitFile,
+} from "./drop_in.ts";
 
 /** A removal is loaded after this delay, so that it delays no stop or restart. In milliseconds. */
 const REMOVAL_DELAY = 2_000;
@@ -38,6 +45,16 @@ export async function installDropIns(
   }
   const { code, text } = await systemctl(["daemon-reload"], signal);
   if (code !== 0) throw new Error(text);
+}
+
+/**
+ * Makes systemd find the drop-ins of scopes that do not exist yet. It caches the list of drop-in
+ * directories, and refreshes that list when it loads a service, but not when it creates a scope.
+ */
+export async function refreshDropInCache(signal: AbortSignal): Promise<void> {
+  // systemd compares the directory's time, which two changes in one tick of the clock can share.
+  Deno.utimeSync(RUNTIME_UNITS, new Date(), new Date());
+  await showProperty("LoadState", ["bascule-nonexistent.service"], signal);
 }
 
 /** Removes the drop-ins of stopped units. */
