@@ -8,6 +8,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import type { ResourceConfig, SystemdResource } from "../../src/config/types.ts";
+import { readTextOrEmpty } from "../../src/os/best_effort.ts";
 import { listAddresses } from "../../src/os/net/netlink.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
 import { pause } from "../../src/os/process/timers.ts";
@@ -50,7 +51,7 @@ async function mainPid(name: string): Promise<number> {
 function standsStill(pid: number): boolean {
   const events = `${cgroupDirectory(cgroupNameOf(pid))}/cgroup.events`;
   return /^State:\tT/m.test(Deno.readTextFileSync(`/proc/${pid}/status`)) ||
-    (existsSync(events) && Deno.readTextFileSync(events).includes("frozen 1"));
+    readTextOrEmpty(events).includes("frozen 1");
 }
 
 /** Starts an agent as a service, and returns its pid once the resources are running. */

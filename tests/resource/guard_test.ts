@@ -6,6 +6,7 @@ import type {
   ProcessResource,
   ResourceConfig,
 } from "../../src/config/types.ts";
+import { readTextOrEmpty } from "../../src/os/best_effort.ts";
 import { cgroupDirectory, cgroupNameOf } from "../../src/os/process/cgroup.ts";
 import { leadsGroup, parentOf, statOf } from "../../src/os/process/process.ts";
 import { boottimeMs } from "../../src/os/clock.ts";
@@ -58,7 +59,7 @@ async function seenPid(dir: string): Promise<number> {
 function isFrozen(pid: number): boolean {
   const cgroup = cgroupDirectory(cgroupNameOf(pid));
   return /^State:\tT/m.test(Deno.readTextFileSync(`/proc/${pid}/status`)) ||
-    (cgroup !== null && Deno.readTextFileSync(`${cgroup}/cgroup.events`).includes("frozen 1"));
+    (cgroup !== null && readTextOrEmpty(`${cgroup}/cgroup.events`).includes("frozen 1"));
 }
 
 type Make = (resources: readonly ResourceConfig[], deadtime?: number) => GuardedGroup;
