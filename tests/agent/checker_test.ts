@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { Checker, type CheckerEvents } from "../../src/agent/network/checker.ts";
 import type { CheckConfig } from "../../src/config/check_types.ts";
+import { resultKey } from "../../src/config/constraints/check_results.ts";
 import { pause } from "../../src/os/process/timers.ts";
+import { until } from "../wait.ts";
 
 const BASE = { name: "c", interval: 10, rise: 1, fall: 1, invert: false };
 /** A killed command is reaped after its checker has been closed. */
@@ -79,4 +81,25 @@ Deno.test("a check keeps its result while its running instance enters a new epoc
     "false p@a is not running",
   );
   assert.deepEqual(answers, []);
+});
+
+Deno.test("a check that a push removes loses its result, and the others keep theirs", async () => {
+  let results = {};
+  const checker = new Checker("a", {
+    runs: () => false,
+    expects: () => false,
+    isReliedOn: () => false,
+    results: (all) => results = all,
+    changed: () => {},
+  });
+  const kept = { ...BASE, interface: "lo" };
+  try {
+    checker.follow([kept, { ...BASE, name: "removed", interface: "missing0" }]);
+    await until("both checks have a result", () => Object.keys(results).length === 2);
+    checker.follow([kept]);
+    await pause(5 * BASE.interval);
+    assert.deepEqual(results, { [resultKey(kept.name)]: true });
+  } finally {
+    checker.close();
+  }
 });

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { sleep } from "../../src/os/process/timers.ts";
 import { configOf, edited } from "../config/sample.ts";
-import { eventually, lives, TIMES } from "../resource/fixtures.ts";
+import { eventually, lives, numberIn, TIMES } from "../resource/fixtures.ts";
 import { Groups } from "../../src/agent/groups/groups.ts";
 import type { GroupsPorts } from "../../src/agent/groups/groups_ports.ts";
 import type { ClusterEvent } from "../../src/protocol/events.ts";
@@ -225,6 +226,45 @@ Deno.test("the active node stops a service that began at boot before it gives up
     assert.equal(await survivesWith({ node: "b" }), true);
     assert.equal(await survivesWith({ node: "a" }), false);
   } finally {
+    groups.close();
+    await Deno.remove(dir, { recursive: true });
+  }
+});
+
+Deno.test("after a failure of the core, a service is killed, except in maintenance mode", async () => {
+  // Breaks when a service that ignores SIGTERM keeps running for its whole stop timeout.
+  const dir = await Deno.makeTempDir();
+  const base = configOf(edited());
+  const resource: ProcessResource = {
+    kind: "process",
+    id: "process:web",
+    ...TIMES,
+    stopTimeout: 600_000,
+    environment: {},
+    command: ["/bin/sh", "-c", `trap '' TERM; echo $$ >${dir}/pid; sleep 60; : >${dir}/survived`],
+  };
+  const config = {
+    ...base,
+    paths: { state: dir, runtime: dir },
+    groups: base.groups.map((group) => ({ ...group, resources: [resource] })),
+  };
+  const events: string[] = [];
+  const ports: GroupsPorts = { ...NOTHING, note: () => {}, event: ({ type }) => events.push(type) };
+  const groups = new Groups(config, "a", ports);
+  try {
+    groups.lease("web", Infinity);
+    groups.start("web", { version: 1, epoch: 1, owner: null, volumes: {} });
+    const pid = await numberIn(`${dir}/pid`);
+    await eventually("the group has started", () => events.includes("started"));
+    groups.setMaintenance(true);
+    await groups.abandon();
+    assert.ok(lives(pid));
+    groups.setMaintenance(false);
+    await groups.abandon();
+    assert.ok(!lives(pid) && !existsSync(`${dir}/survived`));
+  } finally {
+    groups.setMaintenance(false);
+    await groups.abandon();
     groups.close();
     await Deno.remove(dir, { recursive: true });
   }

@@ -226,3 +226,16 @@ withDirectory(
     ], 2]);
   },
 );
+
+withDirectory("each outdated voter state is kept aside, and accepts no more votes", async (dir) => {
+  for (const number of [1, 2]) {
+    await write(dir, IDENTITY, promise(number));
+    const { store } = VoterStore.open(dir);
+    const bytes = Deno.readFileSync(`${dir}/voter.log`);
+    assert.throws(() => store.forget("outdated"), /outdated. Start the agent again/);
+    await assert.rejects(async () => await store.append(promise(9)), /outdated/);
+    store.close();
+    assert.deepEqual(Deno.readFileSync(`${dir}/voter.log.lost-${number}`), bytes);
+    assert.deepEqual(read(dir), { records: [], voterId: null });
+  }
+});

@@ -13,6 +13,8 @@ class Fixture {
   active = true;
   missing = false;
   stays = false;
+  hasFired = false;
+  isBroken = false;
   /** The longest timeout that the device supports, in seconds. */
   longest = Infinity;
   /** When the device was last fed. Consecutive feedings appear only once in `told`. */
@@ -41,8 +43,9 @@ class Fixture {
         identity: "fake",
         timeout: Math.min(seconds, this.longest),
         stays: this.stays,
-        hasFired: false,
+        hasFired: this.hasFired,
         feed: () => {
+          if (this.isBroken) throw new Error("I/O error");
           this.fedAt = this.#now;
           if (this.told.at(-1) !== "feed") this.told.push("feed");
         },
@@ -223,4 +226,37 @@ Deno.test("nearly the whole watchdog timeout remains whenever the agent dies", (
     fixture.steps(death, death);
     assert.ok(death - fixture.fedAt <= 300, `${death - fixture.fedAt} ms`);
   }
+});
+
+Deno.test("a watchdog that cannot be fed is logged once, and reported until it recovers", () => {
+  const fixture = new Fixture();
+  fixture.steps(0, 1000);
+  fixture.isBroken = true;
+  fixture.steps(1100, 4000);
+  assert.deepEqual(fixture.rules, ["watchdog-armed", "watchdog-deaf"]);
+  assert.equal(fixture.keeper.status?.problem, "I/O error");
+  fixture.isBroken = false;
+  fixture.steps(4100, 6000);
+  assert.equal(fixture.keeper.status?.problem, null);
+});
+
+Deno.test("a reboot that the watchdog caused is logged only when it is first armed", () => {
+  const fixture = new Fixture();
+  fixture.hasFired = true;
+  for (const [index, active] of [true, false, true].entries()) {
+    fixture.active = active;
+    fixture.steps(index * 10_000, index * 10_000 + 9000);
+  }
+  const expected = ["watchdog-armed", "watchdog-fired", "watchdog-off", "watchdog-armed"];
+  assert.deepEqual(fixture.rules, expected);
+});
+
+Deno.test("an exit logs a warning if the watchdog cannot be disarmed", () => {
+  const fixture = new Fixture();
+  fixture.stays = true;
+  fixture.steps(0, 1000);
+  fixture.active = false;
+  fixture.rules.length = 0;
+  fixture.keeper.close();
+  assert.deepEqual(fixture.rules, ["watchdog-stays"]);
 });

@@ -8,6 +8,7 @@
 
 /** The approximate duration of each slow file, in seconds. */
 export const SECONDS: Readonly<Record<string, number>> = {
+  "tests/agent/backup_schedules_test.ts": 9,
   "tests/agent/fence_agent_test.ts": 10,
   "tests/agent/persistence_crash_test.ts": 7,
   "tests/disk/volume_create_test.ts": 5,
@@ -40,6 +41,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/cluster/voter_change_test.ts": 15,
   "tests/cluster/voter_histories_test.ts": 7,
   "tests/compose/failover_test.ts": 3,
+  "tests/compose/new_scope_test.ts": 6,
   "tests/compose/scenarios_test.ts": 12,
   "tests/dashboard/page_test.ts": 25,
   "tests/dataplane/conformance_test.ts": 5,
