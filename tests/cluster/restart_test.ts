@@ -199,3 +199,28 @@ Deno.test("a restart in place is refused if another node's lease depends on this
   world.event("b", { type: "command", id: 1, command: { type: "hold" } });
   assert.match(world.node("b").commands.get(1)!, /web would lose its lease/);
 });
+
+Deno.test("a group is adopted although recently started voters refuse the take that began its epoch", () => {
+  const deadtime = 10 * DEADTIME;
+  for (let seed = 1; seed <= 8; seed++) {
+    for (const restartsWitness of [false, true]) {
+      // Without a volume, the take remains the group's newest record.
+      const config = makeConfig({ volume: false, prefer: ["b"], deadtime });
+      const world = new World({ config, seed, guards: true });
+      world.startAll();
+      world.until("b serves", () => world.owner() === "b", 3 * deadtime);
+      world.node("b").kill(true);
+      world.until("a serves", () => world.owner() === "a", 3 * deadtime);
+      if (restartsWitness) {
+        world.crash("w");
+        world.start("w");
+      }
+      world.start("b");
+      world.run(2 * DEADTIME);
+      leave(world);
+      world.start("a");
+      world.until(`a serves with seed ${seed}`, () => world.owner() === "a", 2 * DEADTIME);
+      assert.equal(adoptions(world), 1);
+    }
+  }
+});

@@ -2,7 +2,13 @@
  * This cluster's extensions to textbook quorums: lent votes, the reunion of two nodes, the
  * replacement of voters, and eras.
  */
-import type { ClusterState, ReadonlyState } from "../state/cluster_state.ts";
+import type { Proposal } from "../../protocol/messages.ts";
+import {
+  type ClusterState,
+  groupOfRegister,
+  isClusterRecord,
+  type ReadonlyState,
+} from "../state/cluster_state.ts";
 import { needsMajority } from "../state/quorum_policy.ts";
 import type {
   AcceptedValue,
@@ -52,18 +58,31 @@ function show(
 }
 
 /**
- * A take that is known to be chosen has had its effect. Its copy for a new voter does not state
- * `takes`, which that voter would refuse for a whole window, granting no lease in the meantime.
+ * A take that is known to be chosen has had its effect, so it is written back without `takes`. A
+ * voter that has just joined or started would otherwise refuse it for a whole window.
  */
 function asCopy(
   state: ReadonlyState,
-  { forceWriteBack, known }: ReadonlyRegister,
+  register: ReadonlyRegister,
   found: AcceptedValue,
 ): AcceptedValue {
-  const isChosen = needsMajority(state.config) &&
-    found?.proposal.value.version === known?.record?.version;
-  if (!forceWriteBack || !found?.proposal.takes || !isChosen) return found;
-  return { ballot: found.ballot, proposal: { value: found.proposal.value } };
+  if (!found?.proposal.takes || !needsMajority(state.config)) return found;
+  const { ballot, proposal: { value } } = found;
+  return isChosen(state, register, value) ? { ballot, proposal: { value } } : found;
+}
+
+/**
+ * A restarted agent has not read any record yet, but it knows that the previous process started
+ * resources only after their take was chosen.
+ */
+function isChosen(
+  state: ReadonlyState,
+  { name, known }: ReadonlyRegister,
+  value: Proposal["value"],
+): boolean {
+  if (value.version === known?.record?.version) return true;
+  return !isClusterRecord(value) && value.owner?.node === state.self.node &&
+    value.epoch === groupOfRegister(state, name)?.leftoverEpoch;
 }
 
 /**
