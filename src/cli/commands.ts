@@ -10,6 +10,7 @@ import { type Command, commandFamily } from "./base/command.ts";
 
 const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
   "init": async () => (await import("./init/init.ts")).initCommand,
+  "apply": async () => (await import("./apply/apply.ts")).applyCommand,
   "run": async () => (await import("./run.ts")).runCommand,
   "restart": async () => (await import("./operate/restart.ts")).restartCommand,
   "check": async () => (await import("./check/check.ts")).checkCommand,
@@ -46,6 +47,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Command>>> = {
       (await import("./config/config_rotate_key.ts")).configRotateKeyCommand,
       (await import("./config/config_push.ts")).configPushCommand,
       (await import("./copy/receive.ts")).configReceiveCommand,
+      (await import("./apply/host/session.ts")).configSessionCommand,
     ]),
   "volume": async () =>
     commandFamily("volume", message`Create, inspect and repair replicated volumes.`, [

@@ -99,27 +99,29 @@ Deno.test("special characters in an answer are quoted for TOML and for the shell
 });
 
 withMachines(
-  "the steps that init prints work, and a second init overwrites nothing",
+  "init prints the next steps, and a second init overwrites nothing",
   async (machines) => {
     const volume = [`--disk=${machines.home}/disk`, "--size=8MiB", `--mount=${machines.home}/srv`];
-    const init = () => machines.bascule("a", "init", ...NODES, ...volume);
+    const init = () =>
+      machines.bascule("a", "init", ...NODES, ...volume, `--state-dir=${machines.home}/state`);
     assert.equal((await machines.bascule("a", "init", ...NODES, "--address=x"))[0], 2);
     assert.equal(await machines.sh("ls -A a"), "");
     const [code, out, err] = await init();
     assert.equal(code, 0, err);
     assert.match(err, /warning: groups.main: mount:/);
-    assert.match(out, /volume format data --type ext4/);
+    assert.match(out, /^ {2}bascule apply -c /m);
     const files = await machines.sh("cat a/etc/*");
     assert.match((await init()).join(), /^1,.*already exists/);
     await machines.sh("rm a/etc/bascule.toml; /sbin/mkfs.ext4 -q a/disk 8M");
     const [, again] = await init();
     assert.match(again, /The disk contains .*ext/);
-    assert.doesNotMatch(again, /volume format/);
-    const steps = again.match(/^ {2}(mkdir|#|.*--keep-data).*/gm)!.join("\n");
-    assert.match(
-      (await machines.on("a", "sh", "-ec", steps)).join(),
-      /^0,.*kept as the initial content/s,
-    );
+    const apply = `${
+      again.match(/^ {2}bascule apply --adopt .*/m)
+    } ${machines.ssh} --json --dry-run`;
+    const [, plan] = await machines.on("a", "sh", "-ec", apply);
+    assert.match(plan, /keep the data on .* as the new volume data/);
+    assert.match(plan, /b: systemd is not running/);
+    assert.equal(await machines.sh("find b w -mindepth 1"), "");
     assert.equal(await machines.sh("cat a/etc/*"), files);
   },
 );

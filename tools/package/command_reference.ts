@@ -39,9 +39,11 @@ export const EXIT_CODES: readonly Item[] = [
   [String(EXIT.usage), "The command line, the configuration file or the key file is invalid."],
   [
     String(EXIT.degraded),
-    'For "bascule health", the cluster is DEGRADED. For "bascule update", the local node is rebooting.',
+    'For "bascule health" and "bascule apply", the cluster is DEGRADED. ' +
+    'For "bascule update", the local node is rebooting.',
   ],
-  [String(EXIT.down), 'For "bascule health", the cluster is DOWN.'],
+  [String(EXIT.down), 'For "bascule health" and "bascule apply", the cluster is DOWN.'],
+  [String(EXIT.pending), 'For "bascule apply --dry-run", changes are pending.'],
 ];
 
 /** The parser library provides these commands, so `commands` does not list them. */

@@ -145,14 +145,21 @@ function receivers(config: Config, options: CopyOptions): NodeConfig[] {
   return others.filter(({ name }) => !options.without.includes(name));
 }
 
-/** Reads each file only once, so that all nodes receive the same content. */
-function pack(config: Config, except: readonly string[]): (node: string) => FileTransfer[] {
+/**
+ * Reads each file only once, so that all nodes receive the same content. Unless `isStrict`, `except`
+ * may list files that the configuration does not refer to.
+ */
+export function pack(
+  config: Config,
+  except: readonly string[],
+  isStrict = true,
+): (node: string) => FileTransfer[] {
   checkKey(config.cluster.keyFile);
   const named = namedFiles(config);
   const excepted = except.map((path) => resolve(path));
   checkAmong(
     "--except",
-    excepted,
+    isStrict ? excepted : [],
     named.filter(({ kind }) => kind !== "configuration").map(({ path }) => path),
   );
   const packed = named.filter(({ path }) => !excepted.includes(path)).flatMap((file) => {
@@ -170,7 +177,12 @@ function pack(config: Config, except: readonly string[]): (node: string) => File
   return (node) => packed.filter(({ nodes }) => nodes.includes(node)).map(({ parcel }) => parcel);
 }
 
-function checkAmong(option: string, given: readonly string[], known: readonly string[]): void {
+/** Throws a usage error unless everything that an option skips is `known`. */
+export function checkAmong(
+  option: string,
+  given: readonly string[],
+  known: readonly string[],
+): void {
   const wrong = given.find((each) => !known.includes(each));
   if (wrong === undefined) return;
   throw new CommandError(

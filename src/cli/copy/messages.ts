@@ -49,8 +49,9 @@ export function encodeMessage(message: CopyRequest | Reply): string {
 }
 
 /** Yields each complete message in a stream. */
-export async function* messagesIn<Message extends CopyRequest | Reply>(
+export async function* messagesIn<Message>(
   stream: ReadableStream<Uint8Array>,
+  mark: string = MARK,
 ): AsyncGenerator<Message, undefined> {
   const decoder = new TextDecoder();
   let rest = "";
@@ -58,7 +59,7 @@ export async function* messagesIn<Message extends CopyRequest | Reply>(
     const lines = (rest + decoder.decode(bytes, { stream: true })).split("\n");
     rest = lines.pop()!;
     for (const line of lines) {
-      if (line.includes(MARK)) yield JSON.parse(line.slice(line.indexOf(MARK) + MARK.length));
+      if (line.includes(mark)) yield JSON.parse(line.slice(line.indexOf(mark) + mark.length));
     }
   }
 }

@@ -119,29 +119,42 @@ class Receiver {
     this.#files.stage(parcel);
   }
 
-  /** Validates and stages the files. Returns the paths of those that differ on this node. */
   #stage(parcels: readonly FileTransfer[], hash: string): string[] {
     const sent = parcels.find(({ kind }) => kind === "configuration")!;
     this.#files.makeFolder(sent);
     this.#lock = lockFolderOf(sent.path);
-    const text = textWithLocalPaths(sent);
-    this.#config = checkedConfig(text, sent.path, hash);
-    const own = { ...sent, base64: new TextEncoder().encode(text).toBase64() };
-    const staged = new Map<string, string>();
-    for (const parcel of parcels) {
-      if (parcel.kind === "key") checkKeys(parcel);
-      if (parcel.kind === "secret") refuseOtherKey(parcel.path, textIn(parcel));
-      const draft = this.#files.stage(parcel === sent ? own : parcel);
-      if (draft !== undefined) staged.set(parcel.path, draft);
-    }
-    for (const { replicas, export: { tcp } } of this.#config.volumes) {
-      if (tcp?.tls && replicas.some(({ node }) => node === this.#node)) checkTls(tcp.tls, staged);
-    }
-    return [...staged.keys()];
+    const { config, paths } = stageFiles(this.#files, this.#node, { parcels, hash });
+    this.#config = config;
+    return paths;
   }
 }
 
-function checkIdentity(node: string, addresses: readonly string[]): void {
+/** Validates and stages the files. Returns the node's configuration, and the paths that differ. */
+export function stageFiles(
+  files: Replacement,
+  node: string,
+  { parcels, hash }: { readonly parcels: readonly FileTransfer[]; readonly hash: string },
+): { config: Config; text: string; paths: string[] } {
+  const sent = parcels.find(({ kind }) => kind === "configuration")!;
+  files.makeFolder(sent);
+  const text = textWithLocalPaths(sent);
+  const config = checkedConfig(text, sent.path, hash);
+  const own = { ...sent, base64: new TextEncoder().encode(text).toBase64() };
+  const staged = new Map<string, string>();
+  for (const parcel of parcels) {
+    if (parcel.kind === "key") checkKeys(parcel);
+    if (parcel.kind === "secret") refuseOtherKey(parcel.path, textIn(parcel));
+    const draft = files.stage(parcel === sent ? own : parcel);
+    if (draft !== undefined) staged.set(parcel.path, draft);
+  }
+  for (const { replicas, export: { tcp } } of config.volumes) {
+    if (tcp?.tls && replicas.some((each) => each.node === node)) checkTls(tcp.tls, staged);
+  }
+  return { config, text, paths: [...staged.keys()] };
+}
+
+/** Throws unless this machine has the name or an address of the node. */
+export function checkIdentity(node: string, addresses: readonly string[]): void {
   const short = (name: string) => name.toLowerCase().split(".")[0];
   if (short(node) === short(Deno.hostname()) || hasOneOf(addresses)) return;
   throw new CommandError(

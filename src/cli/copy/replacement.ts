@@ -21,7 +21,9 @@ export function lockFolderOf(file: string): Deno.FsFile {
   const folder = Deno.openSync(dirname(file));
   if (folder.tryLockSync(true)) return folder;
   folder.close();
-  throw new CommandError(`${file}: another copy is in progress. Try again when it has finished`);
+  throw new CommandError(
+    `${file}: another copy is in progress, or "bascule apply" is running. Try again when it has finished`,
+  );
 }
 
 /**
@@ -131,7 +133,7 @@ export class Replacement {
  * Returns the path of a temporary or backup file. It is hidden, so that it is not mistaken for
  * another init script or resource agent.
  */
-function siblingPath(realPath: string, what: "new" | "undo" | "old"): string {
+export function siblingPath(realPath: string, what: "new" | "undo" | "old"): string {
   return join(dirname(realPath), `.${basename(realPath)}.bascule-${what}`);
 }
 

@@ -102,7 +102,8 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   return EXIT.done;
 }
 
-function durationOf(option: string, text: string): number {
+/** Parses the value of an option as milliseconds, or throws a usage error. */
+export function durationOf(option: string, text: string): number {
   const duration = parseDuration(text);
   if ("error" in duration) throw new CommandError(`${option}: ${duration.error}`, EXIT.usage);
   return duration.value;

@@ -40,9 +40,9 @@ const GROWTH_TIMEOUT_MS = 60_000;
  * The number of initial bytes that are checked for data. Every file system stores more than its
  * superblock in them.
  */
-const BLANK_CHECK_BYTES = 32 << 20;
+export const BLANK_CHECK_BYTES = 32 << 20;
 /** OCFS2 gets journals for this many more nodes than its group has. */
-const SPARE_SLOTS = 2;
+export const SPARE_SLOTS = 2;
 
 const volumeArgument = argument(volumeName, {
   description: message`The name of a volume in the configuration file.`,

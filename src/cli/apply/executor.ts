@@ -1,0 +1,226 @@
+/**
+ * Carries out a plan. It plans again before it keeps the copied files and before it pushes, and stops
+ * if the cluster would now need a step or an interruption that the administrator has not confirmed.
+ *
+ * @module
+ */
+import { parseConfig } from "../../config/parse.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { CommandError } from "../base/exit.ts";
+import type { Pending, Survey, Target } from "./facts.ts";
+import { makePlan } from "./plan/plan.ts";
+import type { Choices } from "./plan/situation.ts";
+import type { Ports } from "./ports.ts";
+import { describeInterruptions, describeStep, type Plan, type Step, unapproved } from "./steps.ts";
+import { GroupFailed, Watch } from "./watch.ts";
+
+/** The steps that come before the remaining work is recorded, because no service notices them. */
+const PREPARATION = /^(install-|create-|format|adopt|copy)/;
+/** Heartbeats tell the agents about each other's files, so a push can come too early. */
+const NOT_YET = /does not have this configuration|has an up-to-date replica|is running group/;
+/** Milliseconds within which a cleanup reaches every node. */
+const CLEANUP_MS = 10_000;
+
+/** A changed group did not start, and the previous configuration is in effect again. */
+export class Restored extends CommandError {}
+
+/** A plan, and everything that it was made from. */
+export interface Job {
+  readonly target: Target;
+  readonly choices: Choices;
+  readonly survey: Survey;
+  readonly plan: Plan;
+}
+
+/** Inspects the nodes, and plans the way to a configuration. */
+export async function prepare({ nodes }: Ports, target: Target, choices: Choices): Promise<Job> {
+  const survey = await nodes.survey(target);
+  return { target, choices, survey, plan: makePlan(target.config, survey, choices) };
+}
+
+/** Throws unless the plan still covers everything that has to be done. */
+export async function recheck(ports: Ports, { target, choices, plan }: Job): Promise<void> {
+  const { obstacles, steps } = (await prepare(ports, target, choices)).plan;
+  if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
+  const extra = unapproved(steps, plan.steps);
+  if (extra === undefined) return;
+  throw new CommandError(
+    `the plan is out of date. ${extra.node} would now have to ${describeStep(extra)}, which ` +
+      `interrupts ${describeInterruptions(extra) || "no service"}`,
+  );
+}
+
+/**
+ * Carries out a plan that has no obstacles.
+ *
+ * @throws {Restored} if the previous configuration had to be restored
+ */
+export async function execute(ports: Ports, job: Job): Promise<void> {
+  try {
+    await new Execution(ports, job).run();
+  } catch (error) {
+    const { previous, guarded } = job.plan.pending;
+    if (!(error instanceof GroupFailed && previous !== null && guarded.includes(error.group))) {
+      throw error;
+    }
+    ports.say(`Restoring the previous configuration, because ${error.message}`);
+    const saved = `Your edit is in ${job.target.config.file}.rejected on ${job.choices.self}`;
+    await ports.nodes.order(job.choices.self, { action: "save-rejected", text: job.target.text });
+    await restore(ports, job, previous).catch((cause) => {
+      if (!(cause instanceof CommandError)) throw cause;
+      throw new CommandError(
+        `${error.message}\nRestoring the previous configuration failed: ${cause.message}\n${saved}`,
+      );
+    });
+    throw new Restored(`${error.message}\nThe previous configuration was restored. ${saved}`);
+  }
+}
+
+async function restore(ports: Ports, failed: Job, text: string): Promise<void> {
+  const { file, paths } = failed.target.config;
+  const target = { config: parseConfig(text, file, paths).config!, text };
+  const choices = { ...failed.choices, adopt: new Map(), ignoreChecks: true };
+  const job = await prepare(ports, target, choices);
+  const { obstacles, steps } = job.plan;
+  if (obstacles.length > 0) throw new CommandError(obstacles.join("\n"));
+  const onDisk = steps.find((step) => "disk" in step);
+  if (onDisk) throw new CommandError(`${onDisk.node} would have to ${describeStep(onDisk)}`);
+  const pending = { ...job.plan.pending, previous: null, guarded: [] };
+  await new Execution(ports, { ...job, plan: { ...job.plan, pending } }, true).run();
+}
+
+class Execution {
+  readonly #ports: Ports;
+  readonly #job: Job;
+  readonly #watch: Watch;
+  /** A failing group keeps moving between nodes, which must not stop its rescue. */
+  readonly #isRestoring: boolean;
+
+  constructor(ports: Ports, job: Job, isRestoring = false) {
+    this.#ports = ports;
+    this.#job = job;
+    this.#watch = new Watch(ports, job.survey);
+    this.#isRestoring = isRestoring;
+  }
+
+  async run(): Promise<void> {
+    const { steps, pending } = this.#job.plan;
+    const firstNoticeable = steps.find(({ action }) => !PREPARATION.test(action));
+    for (const [index, step] of steps.entries()) {
+      if (step === firstNoticeable) await this.#commit(pending);
+      this.#ports.say(`[${index + 1}/${steps.length}] ${step.node}: ${describeStep(step)}`);
+      await this.#perform(step);
+    }
+    await this.#remember(null);
+  }
+
+  async #perform(step: Step): Promise<void> {
+    const { nodes } = this.#ports;
+    switch (step.action) {
+      case "copy":
+        return await nodes.order(step.node, { action: "replace-files" });
+      case "push":
+        return await this.#push(step.node);
+      case "verify":
+        return await this.#verify();
+      case "restart-agent":
+        await this.#watch.redundancy(step.interrupts.length > 0);
+        if (!step.inPlace) await this.#recheck();
+        return await nodes.order(step.node, step);
+      case "grow":
+        return await nodes.order(await this.#primaryOf(step.volume), step);
+      default:
+        return await nodes.order(step.node, step);
+    }
+  }
+
+  async #recheck(): Promise<void> {
+    if (!this.#isRestoring) await recheck(this.#ports, this.#job);
+  }
+
+  /** Only now can the copied scripts be checked, and can every agent judge the file itself. */
+  async #commit(pending: Pending): Promise<void> {
+    await this.#recheck();
+    // The record of the failed run stays, so that an interrupted restore can be repeated.
+    if (!this.#isRestoring) await this.#remember(pending);
+    for (const { action, node } of this.#job.plan.steps) {
+      if (action === "copy") await this.#ports.nodes.order(node, { action: "keep-files" });
+    }
+  }
+
+  async #remember(pending: Pending | null): Promise<void> {
+    for (const { node } of this.#job.survey.hosts) {
+      await this.#ports.nodes.order(node, { action: "remember", pending });
+    }
+  }
+
+  async #push(self: string): Promise<void> {
+    const { target: { config: { hash } }, plan: { steps, differences } } = this.#job;
+    const wasDelayed = steps.some(({ action }) => /^(take-over|start-|retire-)/.test(action));
+    if (wasDelayed && differences.length > 0) await this.#recheck();
+    await this.#watch.until(async (statuses) => {
+      const able = statuses.filter(({ quorum }) => quorum.have);
+      // A node that is only now joining the cluster cannot push.
+      const via = able.find(({ config }) => config?.running !== hash) ?? able[0];
+      if (via === undefined) return `${self} has no quorum. Check the addresses and the firewall`;
+      try {
+        await this.#ports.nodes.order(via.node, {
+          action: "command",
+          command: { type: "push", hash },
+        });
+      } catch (error) {
+        if (!(error instanceof CommandError)) throw error;
+        if (NOT_YET.test(error.message)) return error.message;
+        if (!error.message.includes("still in progress")) throw error;
+      }
+      return undefined;
+    });
+  }
+
+  async #verify(): Promise<void> {
+    const { target, plan: { pending }, choices } = this.#job;
+    await this.#watch.configuration(target.config.hash);
+    // A group that was down may be banned for a cause that has been removed since.
+    const retried = new Set(pending.guarded);
+    for (;;) {
+      try {
+        await this.#watch.groups(target, pending.groups);
+        break;
+      } catch (error) {
+        if (!(error instanceof GroupFailed) || retried.has(error.group)) throw error;
+        retried.add(error.group);
+        if (!await this.#liftBans(error.group, choices.self)) throw error;
+      }
+    }
+    for (const group of pending.groups) {
+      if (!pending.guarded.includes(group)) await this.#liftBans(group, choices.self);
+    }
+  }
+
+  /** Returns false if the group has no bans. */
+  async #liftBans(group: string, node: string): Promise<boolean> {
+    const { nodes, now } = this.#ports;
+    const isBanned = ({ groups }: StatusDocument) =>
+      groups.some(({ name, failed = {} }) => name === group && Object.keys(failed).length > 0);
+    if (!(await this.#watch.until(() => undefined)).some(isBanned)) return false;
+    await nodes.order(node, { action: "command", command: { type: "cleanup", group } });
+    // The wait is limited, because the group may fail again between two polls.
+    const end = now() + CLEANUP_MS;
+    await this.#watch.until((all) =>
+      all.some(isBanned) && now() < end ? `group ${group} is still banned` : undefined
+    );
+    return true;
+  }
+
+  async #primaryOf(volume: string): Promise<string> {
+    const serves = ({ volumes }: StatusDocument) =>
+      volumes.some(({ name, role, peers, upToDate }) =>
+        name === volume && role === "Primary" && upToDate.length > peers.length
+      );
+    const statuses = await this.#watch.until(
+      (all) => all.some(serves) ? undefined : `volume ${volume} is not active and in sync`,
+      true,
+    );
+    return statuses.find(serves)!.node;
+  }
+}

@@ -1,0 +1,92 @@
+/** The state of the nodes, from which `bascule apply` makes its plan. */
+import type { Config } from "../../config/types.ts";
+import type { StatusDocument } from "../../status/types.ts";
+
+/** A configuration together with the text of its file. */
+export interface Target {
+  readonly config: Config;
+  readonly text: string;
+}
+
+/** What ssh needs to reach a node. */
+export interface Login {
+  readonly name: string;
+  readonly addresses: readonly string[];
+}
+
+/** The content of the disk that the configuration specifies for a replica. */
+export type DiskFacts =
+  /** `untouched`: no agent has opened it, and it has no data. `adopted`: it has never served. */
+  | {
+    readonly holds: "replica";
+    readonly use: "untouched" | "empty" | "adopted" | "served";
+    readonly size: number;
+  }
+  | { readonly holds: "nothing" }
+  /** `formatted`: an interrupted run has created the file system, but not the replica. */
+  | { readonly holds: "data" | "formatted"; readonly content: string }
+  | { readonly holds: "unusable"; readonly why: string };
+
+/** One node's side of a volume. */
+export interface ReplicaFacts {
+  readonly volume: string;
+  readonly disk: DiskFacts;
+  readonly needsStore: boolean;
+  /** Why the volume could not be formatted on this node. */
+  readonly unformattable: string | null;
+  /** Why the data on the disk does not fit into the volume. */
+  readonly unadoptable: string | null;
+}
+
+/** A service of a group that the operating system has started, or would start at boot. */
+export interface ServiceFacts {
+  readonly id: string;
+  readonly enabled: boolean;
+  readonly active: boolean;
+}
+
+/** The work that remains after a push, and that the state of the cluster does not reveal. */
+export interface Pending {
+  readonly hash: string;
+  /** The text of the configuration to restore if one of the `guarded` groups does not start. */
+  readonly previous: string | null;
+  /** The groups that must be seen running. */
+  readonly groups: readonly string[];
+  readonly guarded: readonly string[];
+  /** The volumes whose file systems must grow. */
+  readonly grows: readonly string[];
+  readonly leaving: readonly Login[];
+}
+
+/** Everything that the plan needs to know about one node. */
+export interface HostFacts {
+  readonly node: string;
+  readonly hasProgram: boolean;
+  readonly hasUnit: boolean;
+  /** Why systemd cannot start or restart the agent of this node. */
+  readonly unstartable: string | null;
+  /** Null if the agent is not running. */
+  readonly status: StatusDocument | null;
+  readonly hasVoted: boolean;
+  /** The configured volumes that the state directory has a trace of. */
+  readonly remembers: readonly string[];
+  /** The texts of the present and of earlier configuration files. */
+  readonly texts: readonly string[];
+  readonly pending: Pending | null;
+  /** The files that a copy would change. */
+  readonly files: readonly string[];
+  readonly replicas: readonly ReplicaFacts[];
+  readonly missingMountPoints: readonly string[];
+  /** The mount points that contain files and are not mounted. */
+  readonly filledMountPoints: readonly string[];
+  readonly services: readonly ServiceFacts[];
+  /** The problems that `check --host` reports and that no step removes. */
+  readonly findings: readonly string[];
+}
+
+/** The state of all nodes that are not skipped. */
+export interface Survey {
+  readonly hosts: readonly HostFacts[];
+  /** The removed nodes that ssh reaches, and whose agents are still running. */
+  readonly leaving: readonly Login[];
+}

@@ -1,0 +1,61 @@
+/** The files that `bascule apply` reads and keeps in a node's state directory. */
+import { Buffer } from "node:buffer";
+import type { Config } from "../../../config/types.ts";
+import { syncDirectory, writeFileAtomically } from "../../../os/disk/durable_file.ts";
+import { statIfExists } from "../../base/file_errors.ts";
+
+/**
+ * `applied` is the text of the last configuration that worked, `pending` the remaining work of a
+ * run, and `format-VOLUME` the progress of a file system that has no replica yet.
+ */
+type Name = "applied" | "pending" | `format-${string}`;
+
+const pathOf = ({ paths }: Config, name: Name) => `${paths.state}/apply-${name}.json`;
+
+/** Creates the state directory, which does not exist before the agent's first start. */
+export function makeStateDirectory({ paths }: Config): void {
+  Deno.mkdirSync(paths.state, { recursive: true, mode: 0o700 });
+}
+
+/** Returns a stored value, or null if it is missing or damaged. */
+export function recall<T>(config: Config, name: Name): T | null {
+  try {
+    return JSON.parse(Deno.readTextFileSync(pathOf(config, name)));
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound || error instanceof SyntaxError) return null;
+    throw error;
+  }
+}
+
+/** Durably stores a value. Null removes it. */
+export function remember(config: Config, name: Name, value: unknown): void {
+  const path = pathOf(config, name);
+  if (value !== null) {
+    makeStateDirectory(config);
+    writeFileAtomically(path, new TextEncoder().encode(JSON.stringify(value)));
+  } else if (statIfExists(path) !== undefined) {
+    Deno.removeSync(path);
+    syncDirectory(config.paths.state);
+  }
+}
+
+/** Whether an agent has ever run on this node. */
+export function hasVoted({ paths }: Config): boolean {
+  return statIfExists(`${paths.state}/voter.log`) !== undefined;
+}
+
+/** Whether an agent on this node has ever opened a replica of the volume. */
+export function hasOpened({ paths }: Config, volume: string): boolean {
+  return statIfExists(`${paths.state}/replica-${volume}.json`) !== undefined;
+}
+
+/**
+ * The configured volumes that this node's votes mention. The log is searched instead of parsed, so
+ * that a damaged log, or one that is being written, still counts as a trace.
+ */
+export function votedVolumes(config: Config): string[] {
+  if (!hasVoted(config)) return [];
+  const log = Buffer.from(Deno.readFileSync(`${config.paths.state}/voter.log`)).toString("latin1");
+  const found = [...log.matchAll(/"([^"]+)":\{[^{}]*"upToDate"/g)].map(([, name]) => name);
+  return config.volumes.map(({ name }) => name).filter((name) => found.includes(name));
+}

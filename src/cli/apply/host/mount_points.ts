@@ -1,0 +1,49 @@
+/** Finds the mount points that have to be created. */
+import { relative } from "node:path";
+import { isBind } from "../../../config/groups/bind_mounts.ts";
+import type { Config, MountResource } from "../../../config/types.ts";
+import { isWithin, mountTable } from "../../../resource/mount/mount_table.ts";
+import { providersOf } from "../../../resource/preflight.ts";
+import { statIfExists } from "../../base/file_errors.ts";
+import type { HostFacts } from "../facts.ts";
+
+interface Point {
+  readonly path: string;
+  /** The earlier mount on which the mount point lies. */
+  readonly parent: MountResource | undefined;
+}
+
+/** The mount point of a bind mount is left out, because it may have to be a file. */
+function pointsOn({ groups }: Config, node: string): Point[] {
+  return groups.filter(({ candidates }) => candidates.includes(node)).flatMap((group) => {
+    const mounts = [...providersOf(groups, group.name, node), ...group.resources]
+      .filter((each) => each.kind === "mount");
+    return mounts.flatMap((mount, index) => {
+      const parent = mounts.slice(0, index).findLast(({ path }) => isWithin(mount.path, path));
+      return isBind(mount) ? [] : [{ path: mount.path, parent }];
+    });
+  });
+}
+
+/** The mount points on a volume's file system, relative to its root. */
+export function mountPointsWithin(config: Config, volume: string): string[] {
+  return config.nodes.flatMap(({ name }) => pointsOn(config, name))
+    .flatMap(({ path, parent }) => parent?.volume === volume ? [relative(parent.path, path)] : []);
+}
+
+/** A mount point on another volume is visible only on the node that has mounted that volume. */
+export async function inspectMountPoints(
+  config: Config,
+  node: string,
+): Promise<Pick<HostFacts, "missingMountPoints" | "filledMountPoints">> {
+  const mounted = new Set((await mountTable()).map(({ path }) => path));
+  const visible = pointsOn(config, node)
+    .filter(({ path, parent }) => !mounted.has(path) && (!parent || mounted.has(parent.path)));
+  const paths = [...new Set(visible.map(({ path }) => path))];
+  return {
+    missingMountPoints: paths.filter((path) => statIfExists(path) === undefined),
+    filledMountPoints: paths.filter((path) =>
+      statIfExists(path)?.isDirectory && [...Deno.readDirSync(path)].length > 0
+    ),
+  };
+}

@@ -1,0 +1,84 @@
+/** Plans the starts, restarts and stops of agents. */
+import { listed } from "../../../base/format.ts";
+import { parseChange } from "../../../config/changes/change_text.ts";
+import { restartKind } from "../../../config/changes/self_restart.ts";
+import { isActiveNode } from "../../../status/health/survey.ts";
+import type { Step } from "../steps.ts";
+import { interruptedByReturn, interruptedOn } from "./interruptions.ts";
+import { type Situation, step } from "./situation.ts";
+
+/** Starts the agents that are not running. */
+export function startSteps(situation: Situation): Step[] {
+  const { hosts, status, obstacles } = situation;
+  return hosts.filter((host) => host.status === null).map(({ node, hasVoted, unstartable }) => {
+    if (unstartable !== null) obstacles.push(`${node}: ${unstartable}`);
+    const joins = status?.nodes.every(({ name }) => name !== node);
+    if (joins && hasVoted && situation.unfinished === undefined) {
+      obstacles.push(
+        `${node} has been a voter before. Move voter.log and voter.mark out of its state directory`,
+      );
+    }
+    return step(node, { action: "start-agent" }, interruptedByReturn(situation, node));
+  });
+}
+
+/** Restarts the agents that cannot take the change while they run, with the active nodes last. */
+export function restartSteps(situation: Situation): Step[] {
+  const { hosts, status, obstacles, skipped } = situation;
+  const rank = (node: string) => Number(isActiveNode(status?.groups ?? [], node));
+  const due = hosts.filter(({ node }) => situation.differences(node).restart.length > 0)
+    .sort((a, b) => rank(a.node) - rank(b.node));
+  if (due.length > 0 && skipped.length > 0) {
+    obstacles.push(
+      `This change restarts agents, which could stop the cluster without ${listed(skipped)}. ` +
+        "Apply it when all nodes are up",
+    );
+  }
+  const stopped: string[] = [];
+  return due.map(({ node, status, unstartable }) => {
+    const changes = situation.differences(node).restart.map(parseChange);
+    const inPlace = restartKind(status!.quorum.mode, changes) !== "switchover";
+    if (inPlace) return step(node, { action: "restart-agent", inPlace });
+    if (unstartable !== null) obstacles.push(`${node}: ${unstartable}`);
+    // The groups of the nodes that were restarted earlier may have moved to this node.
+    stopped.push(node);
+    return step(node, { action: "restart-agent", inPlace }, interruptedOn(situation, stopped));
+  });
+}
+
+/**
+ * Stops the agents of removed nodes. A node with a group or a replica must stop before the push.
+ * Any other node keeps its vote until afterwards.
+ */
+export function retireSteps(situation: Situation): { before: Step[]; after: Step[] } {
+  const { config, status, leaving, obstacles, notes } = situation;
+  const stays = (node: string) => config.nodes.some(({ name }) => name === node);
+  const isUsed = (node: string) =>
+    status?.groups.some(({ owner }) => owner === node) ||
+    status?.volumes.some(({ upToDate }) => upToDate.includes(node));
+  for (const { name, state } of status?.nodes ?? []) {
+    if (stays(name) || leaving.some((each) => each.name === name)) continue;
+    const text = `Run "systemctl disable --now bascule" on the removed node ${name}`;
+    if (state !== "offline" && isUsed(name)) obstacles.push(`${text}, which ssh cannot reach`);
+    else notes.push(`${text}, unless that has been done or the machine is gone`);
+  }
+  for (const { name, upToDate } of status?.volumes ?? []) {
+    const { replicas } = config.volumes.find((each) => each.name === name) ?? {};
+    if (!replicas || replicas.some(({ node }) => upToDate.includes(node))) continue;
+    if (!status?.nodes.some((node) => upToDate.includes(node.name))) continue;
+    obstacles.push(
+      `volume ${name}: the change would remove every up-to-date replica (${listed(upToDate)})`,
+    );
+  }
+  const steps = leaving.map(({ name }) =>
+    step(name, { action: "retire-agent" }, interruptedOn(situation, [name]))
+  );
+  const before = steps.filter(({ node }) => isUsed(node));
+  if (before.length > 0 && 2 * (status!.quorum.votes - before.length) <= status!.quorum.expected) {
+    obstacles.push(
+      `The cluster would lose its quorum without ${listed(before.map(({ node }) => node))}. ` +
+        "Start the other nodes first, and remove one node at a time",
+    );
+  }
+  return { before, after: steps.filter(({ node }) => !isUsed(node)) };
+}

@@ -1,0 +1,26 @@
+/** The interfaces through which the executor acts. */
+import type { StatusDocument } from "../../status/types.ts";
+import type { Survey, Target } from "./facts.ts";
+import type { Order } from "./requests.ts";
+
+/** The nodes of the cluster. Every method rejects if the connection to a node is lost. */
+export interface Nodes {
+  /** Compares every node with a configuration, to which all later orders refer. */
+  survey(target: Target): Promise<Survey>;
+  /** Null while the node's agent does not answer. */
+  status(node: string): Promise<StatusDocument | null>;
+  order(node: string, order: Order): Promise<void>;
+}
+
+/** The executor's surroundings. */
+export interface Ports {
+  readonly nodes: Nodes;
+  /** Milliseconds after which a wait fails. */
+  readonly timeout: number;
+  /** Shows a line to the administrator. */
+  say(line: string): void;
+  /** Sleeps between two polls. */
+  pause(): Promise<void>;
+  /** Milliseconds of a monotonic clock. */
+  now(): number;
+}

@@ -1,0 +1,99 @@
+/** The steps of a plan, and how they are shown. */
+import { listed } from "../../base/format.ts";
+import type { Pending } from "./facts.ts";
+
+/** A change that one node makes on its own. */
+export type HostWork =
+  | { readonly action: "install-program" | "install-unit" }
+  | { readonly action: "start-agent" | "retire-agent" }
+  | { readonly action: "restart-agent"; readonly inPlace: boolean }
+  | { readonly action: "create-mount-point"; readonly path: string }
+  | { readonly action: "take-over"; readonly service: string; readonly stops: boolean }
+  | { readonly action: "create-store" | "grow"; readonly volume: string }
+  | {
+    readonly action: "create-replica" | "format" | "adopt";
+    readonly volume: string;
+    readonly disk: string;
+  };
+
+/** What a step does. */
+export type Work =
+  | HostWork
+  | { readonly action: "copy"; readonly files: readonly string[] }
+  | { readonly action: "push" }
+  | { readonly action: "verify" };
+
+/** The resources of a group that a step stops or may move. */
+export interface Interruption {
+  readonly group: string;
+  readonly resources: readonly string[];
+}
+
+/** One line of a plan. `--json` prints these keys. */
+export type Step = Work & { readonly node: string; readonly interrupts: readonly Interruption[] };
+
+/** The result of the planner. It must not be carried out if it has obstacles. */
+export interface Plan {
+  readonly differences: readonly string[];
+  readonly steps: readonly Step[];
+  readonly notes: readonly string[];
+  readonly obstacles: readonly string[];
+  readonly pending: Pending;
+}
+
+/** Describes a step in the imperative. */
+export function describeStep(step: Work): string {
+  switch (step.action) {
+    case "install-program":
+      return "install the bascule executable";
+    case "install-unit":
+      return "install bascule.service";
+    case "create-mount-point":
+      return `create the mount point ${step.path}`;
+    case "create-store":
+      return `create the snapshot store of volume ${step.volume}`;
+    case "create-replica":
+      return `create an empty replica of volume ${step.volume} on ${step.disk}`;
+    case "format":
+      return `format the new volume ${step.volume} on the blank disk ${step.disk}`;
+    case "adopt":
+      return `keep the data on ${step.disk} as the new volume ${step.volume}`;
+    case "copy":
+      return `write ${listed(step.files)}`;
+    case "take-over":
+      return `${step.stops ? "stop and disable" : "disable"} ${step.service}`;
+    case "start-agent":
+      return "enable and start the agent";
+    case "restart-agent":
+      return step.inPlace ? "restart the agent in place" : "stop and start the agent";
+    case "retire-agent":
+      return "stop and disable the agent";
+    case "push":
+      return "push the configuration";
+    case "verify":
+      return "verify that the cluster runs the configuration";
+    case "grow":
+      return `grow volume ${step.volume}, and its file system if it has a mount`;
+  }
+}
+
+/** Describes the interruptions of a step, as in `web (systemd:nginx)`. */
+export function describeInterruptions({ interrupts }: Step): string {
+  return interrupts.map(({ group, resources }) => `${group} (${resources.join(", ")})`).join(", ");
+}
+
+/** The first of `steps` that does or interrupts something that the `approved` steps do not. */
+export function unapproved(steps: readonly Step[], approved: readonly Step[]): Step | undefined {
+  // An agent takes its whole groups with it, whichever resources they have by then.
+  const services = ({ action, interrupts }: Step) =>
+    interrupts.flatMap(({ group, resources }) =>
+      action.endsWith("-agent") ? [group] : resources.map((id) => `${group} ${id}`)
+    );
+  const accepted = new Set(approved.flatMap(services));
+  // A volume grows on whichever node is active by then.
+  const title = (step: Step) => `${step.action === "grow" ? "" : step.node} ${describeStep(step)}`;
+  return steps.find((step) =>
+    !approved.some((each) => title(each) === title(step)) ||
+    services(step).some((each) => !accepted.has(each))
+  );
+}

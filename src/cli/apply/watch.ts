@@ -1,0 +1,167 @@
+/** Waits for the cluster to reach the states that the steps of a plan require. */
+import { reportedHealth } from "../../status/health/health.ts";
+import { isStoppedByOperator } from "../../status/health/survey.ts";
+import type { Problem } from "../../status/health_types.ts";
+import type { StatusDocument } from "../../status/types.ts";
+import { CommandError } from "../base/exit.ts";
+import type { Survey, Target } from "./facts.ts";
+import type { Ports } from "./ports.ts";
+
+/** Milliseconds between two reports of a wait. */
+const REPORT_INTERVAL = 5_000;
+/** A changed group must run for this many milliseconds, because a service may exit after its start. */
+const STEADY_MS = 3_000;
+/** Replicas with different settings may be unable to connect until both agents have restarted. */
+const RECONNECT_MS = 30_000;
+
+/** A wait has reached its time limit. */
+export class TimedOut extends CommandError {}
+
+/** A new or changed group does not run. */
+export class GroupFailed extends CommandError {
+  constructor(readonly group: string, why: string) {
+    super(`group ${group} did not start: ${why}`);
+  }
+}
+
+type Statuses = readonly StatusDocument[];
+/** Returns what is still missing, or undefined if the wait is over. */
+type Probe = (statuses: Statuses) => string | undefined | Promise<string | undefined>;
+
+const problemsOf = (statuses: Statuses) =>
+  statuses.flatMap((status) => reportedHealth(status).problems)
+    .filter(({ severity }) => severity !== "info");
+const isResync = ({ code, overdue }: Problem) => code === "resync-running" && !overdue;
+
+/** Polls the agents of all surveyed nodes. */
+export class Watch {
+  readonly #ports: Ports;
+  readonly #nodes: readonly string[];
+  readonly #before: Statuses;
+
+  constructor(ports: Ports, { hosts }: Survey) {
+    this.#ports = ports;
+    this.#nodes = hosts.map(({ node }) => node);
+    this.#before = hosts.flatMap(({ status }) => status ?? []);
+  }
+
+  /** Waits until every agent answers and `probe` is satisfied. */
+  async until(probe: Probe, awaitsResync = false): Promise<Statuses> {
+    const { nodes, now, pause, say, timeout } = this.#ports;
+    for (let since = now(), saidAt = since, said = "";; await pause()) {
+      const answers = await Promise.all(this.#nodes.map((node) => nodes.status(node)));
+      const statuses = answers.flatMap((status) => status ?? []);
+      const silent = this.#nodes[answers.indexOf(null)];
+      const missing = silent ? `the agent on ${silent} does not answer` : await probe(statuses);
+      if (missing === undefined) return statuses;
+      if (awaitsResync && problemsOf(statuses).some(isResync)) since = now();
+      if (now() - since >= timeout) {
+        throw new TimedOut(`timed out after ${timeout / 1000} s: ${missing}`);
+      }
+      if (missing === said || now() - saidAt < REPORT_INTERVAL) continue;
+      [said, saidAt] = [missing, now()];
+      say(`Waiting: ${missing}`);
+    }
+  }
+
+  /** Waits until the cluster can do without one agent. With `handsOver`, its groups must move. */
+  redundancy(handsOver: boolean): Promise<Statuses> {
+    const { now } = this.#ports;
+    let since = now();
+    return this.until((statuses) => {
+      const short = statuses.find(({ quorum }) => !quorum.have || quorum.votes < quorum.expected);
+      if (short !== undefined) return `${short.node} does not reach all voters`;
+      const busy = statuses.flatMap(({ groups }) => groups)
+        .find(({ state }) => ["taking", "starting", "stopping"].includes(state));
+      if (busy !== undefined) return `group ${busy.name} is ${busy.state}`;
+      if (problemsOf(statuses).some(isResync)) since = now();
+      if (!handsOver || now() - since > RECONNECT_MS) return undefined;
+      const behind = statuses.flatMap(({ volumes }) => volumes)
+        .find(({ role, peers, upToDate }) => role === "Primary" && upToDate.length <= peers.length);
+      return behind && `the replicas of volume ${behind.name} are not in sync`;
+    }, true);
+  }
+
+  /** Waits until every agent runs the configuration, and the voters have followed. */
+  configuration(hash: string): Promise<Statuses> {
+    return this.until((statuses) =>
+      statuses.flatMap(({ node, config, quorum }) => {
+        if (config?.running !== hash) return `${node} does not run the configuration yet`;
+        if (config.waitsFor) return `the cluster is waiting for ${config.waitsFor}`;
+        return quorum.have ? [] : `${node} has no quorum`;
+      })[0]
+    );
+  }
+
+  /**
+   * Waits until these groups have been running steadily with their configured resources.
+   *
+   * @throws {GroupFailed} at the first failure of one of them, or at the time limit
+   */
+  async groups({ config }: Target, names: readonly string[]): Promise<void> {
+    const { now } = this.#ports;
+    const wanted = config.groups.filter(({ name, candidates }) =>
+      names.includes(name) && candidates.some((node) => this.#mayRun(node))
+    );
+    if (wanted.length === 0) return;
+    let [since, restarts, late] = [now(), 0, ""];
+    await this.until((statuses) => {
+      const waits = wanted.flatMap(({ name, resources }) => {
+        const why = this.#whyDown(statuses, name, resources.map(({ id }) => id));
+        return why === undefined ? [] : [{ name, why }];
+      });
+      const count = statuses.flatMap(({ groups }) => groups).filter((it) => names.includes(it.name))
+        .flatMap(({ resources }) => resources).reduce((sum, it) => sum + (it.restarts ?? 0), 0);
+      if (waits.length > 0 || count !== restarts) since = now();
+      [restarts, late] = [count, waits[0]?.name ?? ""];
+      return waits[0]?.why ??
+        (now() - since < STEADY_MS ? "the groups have just started" : undefined);
+    }).catch((error) => {
+      throw error instanceof TimedOut && late ? new GroupFailed(late, error.message) : error;
+    });
+  }
+
+  /**
+   * Waits for the verdict OK, apart from problems that the run has not caused and that do not
+   * concern the `repaired` nodes and volumes. Returns the remaining problems.
+   */
+  async health(repaired: readonly string[]): Promise<Problem[]> {
+    const old = problemsOf(this.#before.filter(({ quorum }) => quorum.have))
+      .filter((each) => !isResync(each) && !repaired.includes(each.subject.name))
+      .filter(({ code }) => !/^config-|^restart-required|^group-in-transition/.test(code));
+    const isExcused = ({ id, code }: Problem) =>
+      ["node-standby", "group-stopped"].includes(code) || old.some((each) => each.id === id);
+    const statuses = await this.until(
+      (statuses) => problemsOf(statuses).find((each) => !isExcused(each))?.summary,
+      true,
+    );
+    return [...new Map(problemsOf(statuses).map((each) => [each.id, each])).values()];
+  }
+
+  #mayRun(node: string): boolean {
+    return this.#nodes.includes(node) && !this.#before.flatMap(({ nodes }) => nodes)
+      .some(({ name, state }) => name === node && state === "standby");
+  }
+
+  #whyDown(statuses: Statuses, name: string, ids: readonly string[]): string | undefined {
+    const viewsIn = (all: Statuses) =>
+      all.flatMap((status) =>
+        status.groups.filter((each) => each.name === name).map((group) => ({ ...group, status }))
+      );
+    const views = viewsIn(statuses);
+    if (views.some(isStoppedByOperator)) return undefined;
+    const active = views.find(({ owner, status }) => owner === status.node);
+    const running = active?.resources.filter(({ state }) => state === "running").map(({ id }) =>
+      id
+    );
+    if (active?.state === "running" && running!.join() === ids.join()) {
+      return problemsOf([active.status]).find(({ stops }) => stops?.includes(name))?.summary;
+    }
+    const earlier = viewsIn(this.#before).find(({ state }) => state === "running")?.failed ?? {};
+    for (const { failed = {}, status: { node } } of views) {
+      if (failed[node] === undefined || failed[node] === earlier[node]) continue;
+      throw new GroupFailed(name, `on ${node}, ${failed[node]}`);
+    }
+    return `group ${name} is not running yet: ${(active ?? views[0])?.reason}`;
+  }
+}

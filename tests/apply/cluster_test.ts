@@ -1,0 +1,134 @@
+/** `bascule apply` with real agents, systemd and sshd. The lab covers mounts. */
+import assert from "node:assert/strict";
+import { FULL } from "../size.ts";
+import { type Administrator, FILE, interruptedBy, siteTest, stepsOf } from "./site.ts";
+
+/** A container may not raise its limits, so the installed unit needs a drop-in. */
+const UNINSTALL = `mount -t tmpfs -o mode=755 empty /usr/local/bin
+rm /usr/lib/systemd/system/bascule.service
+mkdir -p /var/tmp /etc/systemd/system/bascule.service.d
+printf '[Service]\\nOOMScoreAdjust=\\n' >/etc/systemd/system/bascule.service.d/test.conf
+systemctl daemon-reload`;
+const HARMLESS = '/^\\[groups/a failure_timeout = "7m"';
+const BROKEN = 's/"systemd:app"/"systemd:broken", &/';
+const WAL = `s/"volume:data"/&, "volume:wal"/; $a [volumes.wal]\\nsize = "8MiB"` +
+  [1, 2].map((n) => `\\nreplicas.node${n} = { disk = "/var/wal", address = "10.88.1.${n}:6942" }`)
+    .join("");
+
+async function setUp(admin: Administrator): Promise<string> {
+  await admin.init();
+  await admin.apply("applied");
+  return await admin.pids();
+}
+
+siteTest("apply sets up a cluster, changes it, and undoes a change that fails", async (admin) => {
+  await admin.sh("witness", UNINSTALL);
+  await admin.init();
+  await admin.sh("node2", "echo precious >/var/data.img");
+  await admin.refuses(/data.img on node2 holds data.*--adopt data=node2/);
+  await admin.sh("witness", "test ! -e /etc/bascule -a ! -e /usr/local/bin/bascule");
+  await admin.apply("applied", "--yes --adopt data=node2");
+  assert.equal(await admin.sh("node1", "head -c 8 /var/data.img"), "precious");
+  assert.equal(await admin.sh("witness", "ls /var/tmp; systemctl is-enabled bascule"), "enabled\n");
+  const pids = await admin.pids();
+  assert.match(pids, /^0 [1-9]/);
+  await admin.apply("unchanged", "--adopt data=node2", "witness");
+
+  await admin.edit(`s/8MiB/12MiB/; ${HARMLESS}`);
+  assert.equal((await admin.apply("pending", "--dry-run")).code, 5);
+  assert.equal((await admin.apply("pending", "")).code, 2);
+  await admin.refuses(/on node1 has an edit that was not applied/, "--yes", "node2");
+  const locked = await admin.site.run("node1", "flock /etc/bascule bascule apply --yes");
+  assert.match(locked.stderr, /"bascule apply" is running/);
+  assert.deepEqual(interruptedBy(await admin.apply("applied")), []);
+  assert.match(await admin.sh("node1", "bascule volume status"), /data: 12(.0)? MiB/);
+  assert.equal(await admin.pids(), pids);
+
+  await admin.edit(BROKEN);
+  const failed = await admin.apply("restored");
+  assert.match(failed.error!, /group web did not start: on node.*broken/);
+  assert.deepEqual(interruptedBy(failed), ["systemd:app", "ip:10.88.0.3/24"]);
+  assert.equal(await admin.sh("node1", `grep -l broken ${FILE}*`), `${FILE}.rejected\n`);
+  assert.match(await admin.pids(), /^0 [1-9]|^[1-9]\d* 0/);
+  await admin.apply("unchanged");
+});
+
+if (FULL) {
+  siteTest("apply rebuilds a server, but never a volume that has lost its data", async (admin) => {
+    const pids = await setUp(admin);
+    const wipe = "systemctl disable --now bascule; rm -r /var/lib/bascule /var/data.img";
+    await admin.sh("node2", `${wipe} /etc/bascule`);
+    assert.deepEqual(
+      stepsOf(await admin.apply("applied")),
+      ["node2 create-replica", "node2 copy", "node2 start-agent", "node1 verify"],
+    );
+    await admin.edit("/10.88.1.2:6941/s/data.img/new.img/");
+    await admin.apply("applied");
+    assert.equal(await admin.pids(), pids);
+    await admin.edit("s/\\(volumes*[.:]\\)data/\\1other/");
+    await admin.refuses(/holds a replica of volume data/);
+    await admin.edit("s/\\(volumes*[.:]\\)other/\\1data/");
+    await admin.sh("node2", `${wipe} /var/new.img`);
+    await admin.sh("node1", wipe);
+    await admin.sh("witness", "systemctl stop bascule");
+    await admin.refuses(/has used this volume before/);
+  });
+
+  siteTest("apply copes with maintenance, a paused agent and a dead node", async (admin) => {
+    await setUp(admin);
+    await admin.edit(HARMLESS, "node2");
+    await admin.sh("node2", "bascule maintenance on");
+    await admin.refuses(/maintenance off/, "--yes", "node2");
+    await admin.sh("node2", "bascule maintenance off");
+    const signal = "systemctl kill --kill-who=main bascule -s";
+    await admin.sh("witness", `${signal} STOP`);
+    await admin.refuses(/witness: .*did not respond/, "--yes", "node2");
+    await admin.sh("witness", `${signal} CONT`);
+    await admin.site.power("node1", false);
+    await admin.refuses(/add --without node1/, "--yes", "node2");
+    await admin.sh("node2", "until systemctl -q is-active app; do sleep 0.2; done");
+    await admin.apply("applied", "--yes --without node1", "node2");
+    await admin.site.power("node1", true);
+    await admin.sh("node1", "systemctl start bascule");
+    await admin.refuses(/its file may be out of date/);
+    const pids = await admin.pids();
+    await admin.apply("applied", "--yes", "node2");
+    assert.equal(await admin.pids(), pids);
+  });
+
+  siteTest("apply exchanges a data node, and adds and removes a node", async (admin) => {
+    const [pid] = (await setUp(admin)).split(" ");
+    await admin.installServices("client");
+    await admin.edit("s/node2/client/g; s/\\.2:/.100:/g");
+    assert.ok(stepsOf(await admin.apply("applied")).includes("node2 retire-agent"));
+    await admin.edit("s/nodes.witness/nodes.node2/; s/^witness = {/node2 = {/; s/\\.9:/.2:/g");
+    await admin.refuses(/node2 has been a voter before/);
+    await admin.sh("node2", "rm /var/lib/bascule/voter.*");
+    assert.equal(stepsOf(await admin.apply("applied")).at(-1), "witness retire-agent");
+    await admin.apply("unchanged");
+    assert.equal(await admin.pids(), `${pid} 0`);
+  }, ["client"]);
+
+  siteTest("another node finishes a run that was killed, and restores the file", async (admin) => {
+    const killAt = (word: string) => admin.killAt(word);
+    await admin.init();
+    for (const word of ["empty replica", "write", "start the agent"]) await killAt(word);
+    await admin.apply("applied", "--yes", "witness");
+    await admin.edit(WAL);
+    await killAt("push");
+    await admin.apply("applied", "--yes", "node2");
+    await admin.edit(BROKEN);
+    await killAt("verify");
+    await admin.apply("restored", "--yes", "node2");
+    await admin.apply("unchanged");
+  });
+
+  siteTest("apply restarts agents for a change that needs it", async (admin) => {
+    const pids = await setUp(admin);
+    await admin.edit("/^deadtime/a realtime = false");
+    const restarts = stepsOf(await admin.apply("applied")).filter((it) => it.includes("restart"));
+    assert.equal(restarts.at(-1), "node1 restart-agent");
+    assert.equal(await admin.pids(), pids);
+    await admin.apply("unchanged");
+  });
+}

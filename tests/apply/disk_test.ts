@@ -1,0 +1,67 @@
+/** The steps that write to disks, with real files and the real mkfs. */
+import assert from "node:assert/strict";
+import { inspectReplica } from "../../src/cli/apply/host/disk_facts.ts";
+import { prepareDisk } from "../../src/cli/apply/host/disk_work.ts";
+import { remember } from "../../src/cli/apply/host/memory.ts";
+import { configOf } from "../config/sample.ts";
+import { sh, testWhere } from "../shell.ts";
+
+function nodeIn(dir: string, { type = "ext4", size = "16MiB", name = "data" } = {}) {
+  const config = configOf(`cluster.name = "web"
+    paths.state = "${dir}/state"
+    nodes.a.links = ["udp://192.0.2.1:6940"]
+    nodes.b.links = ["udp://192.0.2.2:6940"]
+    nodes.c.links = ["udp://192.0.2.3:6940"]
+    groups.web.resources = ["volume:${name}", { kind = "mount", path = "/srv", type = "${type}" }]
+    [volumes.${name}]
+    size = "${size}"
+    replicas.a = { disk = "${dir}/disk", address = "192.0.2.1:6941" }`);
+  const volume = config.volumes[0]!;
+  return {
+    mark: (done: boolean) => remember(config, "format-data", { disk: `${dir}/disk`, done }),
+    holds: async () =>
+      Object.values((await inspectReplica(config, volume, volume.replicas[0]!)).disk).join(),
+    run: (action: "format" | "adopt" | "create-replica") =>
+      prepareDisk(config, volume, "a", action),
+  };
+}
+
+const CHECKS = { ext4: "e2fsck -fn", xfs: "xfs_repair -fn", btrfs: "btrfs check" };
+for (const [type, check] of Object.entries(CHECKS)) {
+  testWhere(`which mkfs.${type}`, `a new volume is formatted as ${type} only once`, async (dir) => {
+    const node = nodeIn(dir, { type, size: "304MiB" });
+    await node.run("format");
+    assert.match(await node.holds(), /^replica,adopted/);
+    await assert.rejects(node.run("format"), /has changed since the plan/);
+    await sh(dir, `truncate -s 304M disk; ${check} disk`);
+  });
+}
+
+testWhere("which mkfs.ext4", "data that appears after the plan is not overwritten", async (dir) => {
+  const node = nodeIn(dir);
+  await sh(dir, "truncate -s 9M disk; echo precious >>disk; cp disk before");
+  for (const action of ["format", "create-replica"] as const) {
+    await assert.rejects(node.run(action));
+  }
+  await sh(dir, "cmp disk before; rm disk");
+  await node.run("create-replica");
+  assert.match(await nodeIn(dir, { name: "other" }).holds(), /cannot be renamed/);
+  assert.match(await nodeIn(dir, { size: "32MiB" }).holds(), /for a different size/);
+  await sh(dir, "cp disk before; echo precious | dd of=disk conv=notrunc");
+  await assert.rejects(node.run("format"));
+  await sh(dir, "mv before disk");
+  await node.run("format");
+});
+
+testWhere("which mkfs.ext4", "an interrupted format never replaces a file system", async (dir) => {
+  const node = nodeIn(dir);
+  node.mark(false);
+  await sh(dir, "truncate -s 1M disk; echo inodes >>disk");
+  assert.equal(await node.holds(), "nothing");
+  await sh(dir, "mkfs.ext4 -qF disk 16M; cp disk before");
+  assert.match(await node.holds(), /^unusable.*was interrupted/);
+  node.mark(true);
+  assert.match(await node.holds(), /^formatted/);
+  await node.run("adopt");
+  await sh(dir, "cmp -n 16M disk before");
+});

@@ -1,0 +1,109 @@
+/** Machines with systemd and sshd, on which tests run `bascule apply` as an administrator would. */
+import assert from "node:assert/strict";
+import { shellQuote } from "../../src/base/quote.ts";
+import type { Step } from "../../src/cli/apply/steps.ts";
+import { withMachines } from "../guides/namespaces.ts";
+import { mustRun, type Site } from "../guides/runner.ts";
+import { testUnless } from "../needs.ts";
+import { namespacesMissing } from "../os/namespace.ts";
+import { systemdMissing } from "../resource/with_systemd.ts";
+
+export const FILE = "/etc/bascule/bascule.toml";
+
+/** The output of `--json`, and the exit code. */
+export interface Result {
+  readonly code: number;
+  readonly outcome: string;
+  readonly steps: readonly Step[];
+  readonly error: string | null;
+}
+
+/** The steps of a result in short form. */
+export const stepsOf = ({ steps }: Result): string[] =>
+  steps.map(({ node, action }) => `${node} ${action}`);
+
+/** The resources that a result lists as interrupted. */
+export const interruptedBy = ({ steps }: Result): string[] =>
+  steps.flatMap(({ interrupts }) => interrupts).flatMap(({ resources }) => resources);
+
+export class Administrator {
+  constructor(readonly site: Site) {}
+
+  sh(host: string, script: string): Promise<string> {
+    return mustRun(this.site, host, script);
+  }
+
+  /** Installs the services `app` and `broken`, and writes the configuration on node1. */
+  async init(quorum = "--witness-node witness=10.88.0.9,10.88.1.9"): Promise<void> {
+    for (const host of ["node1", "node2"]) await this.installServices(host);
+    await this.sh(
+      "node1",
+      `bascule init --cluster web --server node1=10.88.0.1,10.88.1.1 \\
+        --server node2=10.88.0.2,10.88.1.2 ${quorum} \\
+        --disk /var/data.img --size 8MiB --service app --address 10.88.0.3/24`,
+    );
+    await this.edit('/^deadtime/c deadtime = "5s"');
+  }
+
+  async installServices(host: string): Promise<void> {
+    await this.sh(
+      host,
+      `cd /etc/systemd/system
+      printf '[Service]\\nExecStart=/bin/sleep 1d\\n[Install]\\nWantedBy=multi-user.target' >app.service
+      printf '[Service]\\nType=notify\\nExecStart=/bin/false' >broken.service
+      systemctl enable --now app`,
+    );
+  }
+
+  async edit(sed: string, host = "node1"): Promise<void> {
+    await this.sh(host, `sed -i ${shellQuote(sed)} ${FILE}`);
+  }
+
+  /** Runs the command, and checks its outcome. */
+  async apply(outcome: string, options = "--yes", host = "node1"): Promise<Result> {
+    const command = `bascule apply --json --timeout 45s ${options}`;
+    const { code, stdout, stderr } = await this.site.run(host, command);
+    const result: Result = { ...JSON.parse(stdout || "{}"), code };
+    assert.equal(result.outcome, outcome, stderr);
+    if (["applied", "unchanged"].includes(outcome)) assert.equal(code, 0, stderr);
+    return result;
+  }
+
+  /** Kills the command at the step that mentions `word`, and waits until its sessions have ended. */
+  async killAt(word: string, host = "node1"): Promise<void> {
+    await this.sh(
+      host,
+      `: >/run/log; bascule apply --yes >/run/log 2>&1 &
+      until grep -q '^\\[.*${word}' /run/log; do kill -0 $! || { cat /run/log; false; }; sleep 0.01; done
+      kill -9 $! || :`,
+    );
+    for (const each of ["node1", "node2", "witness"]) {
+      await this.sh(each, "[ ! -e /etc/bascule ] || flock /etc/bascule true");
+    }
+  }
+
+  async refuses(why: RegExp, options = "--yes", host = "node1"): Promise<void> {
+    assert.match((await this.apply("refused", options, host)).error!, why);
+  }
+
+  /** The process ids of the service on both data nodes. */
+  async pids(): Promise<string> {
+    const ask = (host: string) => this.sh(host, "systemctl show --value -p MainPID app");
+    return `${Number(await ask("node1"))} ${Number(await ask("node2"))}`;
+  }
+}
+
+/** Defines a test on fresh machines. */
+export function siteTest(
+  name: string,
+  body: (admin: Administrator) => Promise<void>,
+  more: readonly "client"[] = [],
+): void {
+  const reason = namespacesMissing(["cc", "systemctl", "ssh", "sshd", "flock"]);
+  testUnless(
+    reason ?? (systemdMissing || undefined),
+    name,
+    () =>
+      withMachines(["node1", "node2", "witness", ...more], (site) => body(new Administrator(site))),
+  );
+}
